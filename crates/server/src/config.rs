@@ -48,6 +48,8 @@ pub struct NodeConfig {
     /// Whether an unknown topic is created when a Kafka client requests its metadata
     /// (`auto.create.topics.enable`).
     pub auto_create_topics: bool,
+    /// Whether Kafka clients see node 1 as broker 0, node 2 as broker 1, and so on. Must be the same on all nodes.
+    pub broker_ids_from_zero: bool,
     /// Rack of this machine. The replicas of a partition are spread across racks.
     pub rack: Option<String>,
     /// gRPC addresses of nodes in the cluster to join, as host:port.
@@ -163,6 +165,7 @@ impl NodeConfig {
             advertised_kafka: None,
             amqp: None,
             auto_create_topics: false,
+            broker_ids_from_zero: false,
             rack: None,
             seeds: Vec::new(),
             first_voters: Vec::new(),

@@ -15,6 +15,7 @@ mod api_versions;
 mod authorize;
 mod authorized_operations;
 mod auto_create_topic;
+mod broker_ids;
 mod classic_groups;
 mod client_quotas;
 mod config_entry;
@@ -87,6 +88,7 @@ use crate::config::NodeConfig;
 use crate::listener::connection::{ClientStream, Connection};
 use crate::listener::inbound_budget::InboundBudget;
 use crate::queues::CoordinatorCalls;
+use broker_ids::BrokerIds;
 use config_entry::ConfigEntry;
 use handler::Handler;
 use node_configs::node_configs;
@@ -98,6 +100,7 @@ pub(crate) use request_stats::RequestStats;
 pub(crate) struct KafkaOptions {
     /// Whether a metadata request for an unknown topic creates the topic.
     auto_create_topics: bool,
+    ids: BrokerIds,
     /// Data directory of the node.
     data: PathBuf,
     /// Configuration of the node, as reported to Kafka clients.
@@ -109,6 +112,7 @@ impl KafkaOptions {
     pub(crate) fn of(config: &NodeConfig, listening: SocketAddr) -> Self {
         Self {
             auto_create_topics: config.auto_create_topics,
+            ids: BrokerIds::of(config),
             data: config.data.clone(),
             node_configs: node_configs(config, listening),
         }

@@ -5,7 +5,13 @@ mod support;
 use std::time::Duration;
 
 use highwater_kafka::messages::api_versions::ApiVersionsResponse;
+use highwater_kafka::messages::create_topics::{
+    CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
+};
 use highwater_kafka::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use highwater_kafka::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+};
 use highwater_kafka::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use highwater_kafka::messages::get_telemetry_subscriptions::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
@@ -126,4 +132,36 @@ async fn clients_get_an_id_for_their_metrics_and_are_asked_for_none() {
     request.client_instance_id = first.client_instance_id;
     let next: GetTelemetrySubscriptionsResponse = client.call(Api::GetTelemetrySubscriptions, &request).await;
     assert_eq!(next, first);
+}
+
+#[tokio::test]
+async fn node_1_can_be_broker_0_in_requests_and_in_responses() {
+    let (_node, mut client) = start(|config| NodeConfig { broker_ids_from_zero: true, ..config }).await;
+    let on = |name: &str, broker| CreatableTopic {
+        name: name.to_owned(),
+        num_partitions: -1,
+        replication_factor: -1,
+        assignments: vec![CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![broker] }],
+        ..Default::default()
+    };
+    let topics = vec![on("orders", 0), on("elsewhere", 1)];
+    let request = CreateTopicsRequest { topics, timeout_ms: 30_000, ..Default::default() };
+    let created: CreateTopicsResponse = client.call(Api::CreateTopics, &request).await;
+    let codes: Vec<i16> = created.topics.iter().map(|topic| topic.error_code).collect();
+    assert_eq!(codes, [ErrorCode::None.code(), ErrorCode::InvalidReplicaAssignment.code()]);
+
+    let request = MetadataRequest { topics: None, ..Default::default() };
+    let metadata: MetadataResponse = client.call(Api::Metadata, &request).await;
+    let partition = &metadata.topics[0].partitions[0];
+    assert_eq!((metadata.controller_id, metadata.brokers[0].node_id, partition.leader_id), (0, 0, 0));
+    assert_eq!((&partition.replica_nodes[..], &partition.isr_nodes[..]), (&[0][..], &[0][..]));
+
+    let broker = DescribeConfigsResource {
+        resource_type: 4,
+        resource_name: "0".to_owned(),
+        configuration_keys: Some(vec!["broker.id".to_owned()]),
+    };
+    let request = DescribeConfigsRequest { resources: vec![broker], ..Default::default() };
+    let described: DescribeConfigsResponse = client.call(Api::DescribeConfigs, &request).await;
+    assert_eq!(described.results[0].configs[0].value.as_deref(), Some("0"), "{described:?}");
 }

@@ -256,6 +256,16 @@ pub(crate) const SETTINGS: &[Setting] = &[
         store: |config, value| config.node.auto_create_topics = value.switch(),
     },
     Setting {
+        name: "kafka.broker_ids_from_zero",
+        kind: Kind::Switch,
+        default: Is("false"),
+        example: "true",
+        documentation: "Kafka clients see node 1 as broker 0, node 2 as broker 1, and so on, for programs and \
+                        scripts that expect a broker 0. Use the same value on all nodes, and change it only \
+                        while no Kafka client is connected.",
+        store: |config, value| config.node.broker_ids_from_zero = value.switch(),
+    },
+    Setting {
         name: "groups.session_timeout",
         kind: Kind::Duration { min: Duration::from_millis(100), max: Duration::from_secs(30 * 60) },
         default: Is("15s"),

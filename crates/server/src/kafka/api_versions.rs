@@ -9,7 +9,7 @@ impl Handler {
     pub(super) fn api_versions(&self, request: &ApiVersionsRequest) -> ApiVersionsResponse {
         let (cluster, node) = self.broker.cluster().identity();
         let is_other_cluster = request.cluster_id.as_ref().is_some_and(|id| *id != cluster.to_string());
-        let is_other_node = request.node_id >= 0 && u64::try_from(request.node_id) != Ok(node.0);
+        let is_other_node = request.node_id >= 0 && request.node_id != self.options.ids.broker(node);
         let error = match is_other_cluster || is_other_node {
             true => ErrorCode::RebootstrapRequired,
             false => ErrorCode::None,

@@ -43,7 +43,8 @@ impl Handler {
         let placement = match topic.assignments {
             None => None,
             Some(assignments) if assignments.len() as u64 == u64::from(total.saturating_sub(before)) => {
-                let placed = assignments.into_iter().map(|assignment| replicas(assignment.broker_ids));
+                let placed =
+                    assignments.into_iter().map(|assignment| replicas(assignment.broker_ids, self.options.ids));
                 Some(placed.collect::<Result<Vec<_>, _>>()?)
             }
             Some(assignments) => {

@@ -13,6 +13,7 @@ use highwater_types::limits::{KAFKA_CHANGES_AT_ONCE, PARTITIONS_PER_REQUEST_MAX}
 use highwater_types::{ConfigOverrides, NodeId};
 use uuid::Uuid;
 
+use super::broker_ids::BrokerIds;
 use super::handler::Handler;
 use super::metadata::wire_index;
 use super::rejection::{Rejection, duplicate, remove_duplicates, timeout};
@@ -46,7 +47,7 @@ impl Handler {
     ) -> CreatableTopicResult {
         let name = topic.name.clone();
         let is_placed = !topic.assignments.is_empty();
-        let create = match parse(topic, validate_only, wait_max) {
+        let create = match parse(topic, self.options.ids, validate_only, wait_max) {
             Ok(create) => create,
             Err(rejection) => return failed(name, rejection),
         };
@@ -59,12 +60,17 @@ impl Handler {
     }
 }
 
-fn parse(topic: CreatableTopic, validate_only: bool, wait_max: Duration) -> Result<CreateTopic, Rejection> {
+fn parse(
+    topic: CreatableTopic,
+    ids: BrokerIds,
+    validate_only: bool,
+    wait_max: Duration,
+) -> Result<CreateTopic, Rejection> {
     let (partitions, replicas) = (topic.num_partitions, i32::from(topic.replication_factor));
     let placement = match topic.assignments.is_empty() {
         true => None,
         false if (partitions, replicas) == (CHOSEN_BY_CLUSTER, CHOSEN_BY_CLUSTER) => {
-            Some(placement(topic.assignments)?)
+            Some(placement(topic.assignments, ids)?)
         }
         false => {
             let message = "with a manual assignment, the partition count and the replication factor must be -1";
@@ -106,7 +112,10 @@ fn positive(count: i32) -> Result<Option<u32>, ()> {
 }
 
 /// Orders the replicas by partition. The partitions must be numbered 0, 1, 2 and so on.
-fn placement(assignments: Vec<CreatableReplicaAssignment>) -> Result<Vec<Vec<NodeId>>, Rejection> {
+fn placement(
+    assignments: Vec<CreatableReplicaAssignment>,
+    ids: BrokerIds,
+) -> Result<Vec<Vec<NodeId>>, Rejection> {
     let count = assignments.len();
     let by_partition: BTreeMap<i32, Vec<i32>> =
         assignments.into_iter().map(|assignment| (assignment.partition_index, assignment.broker_ids)).collect();
@@ -115,11 +124,11 @@ fn placement(assignments: Vec<CreatableReplicaAssignment>) -> Result<Vec<Vec<Nod
         let message = "the assignment must contain each partition once, and the partitions must start at 0";
         return Err(Rejection::new(Kafka::InvalidReplicaAssignment, message));
     }
-    by_partition.into_values().map(replicas).collect()
+    by_partition.into_values().map(|brokers| replicas(brokers, ids)).collect()
 }
 
 /// Converts the broker ids of a partition's replicas.
-pub(super) fn replicas(brokers: Vec<i32>) -> Result<Vec<NodeId>, Rejection> {
+pub(super) fn replicas(brokers: Vec<i32>, ids: BrokerIds) -> Result<Vec<NodeId>, Rejection> {
     if brokers.is_empty() {
         let message = "the assignment has a partition without replicas";
         return Err(Rejection::new(Kafka::InvalidReplicaAssignment, message));
@@ -127,7 +136,7 @@ pub(super) fn replicas(brokers: Vec<i32>) -> Result<Vec<NodeId>, Rejection> {
     let node = |broker: i32| {
         let unknown =
             || Rejection::new(Kafka::InvalidReplicaAssignment, format!("there is no broker {broker}"));
-        u64::try_from(broker).map(NodeId).map_err(|_| unknown())
+        ids.node(broker).ok_or_else(unknown)
     };
     brokers.into_iter().map(node).collect()
 }

@@ -7,7 +7,6 @@ use highwater_kafka::messages::describe_cluster::{
 
 use super::authorized_operations as operations;
 use super::handler::Handler;
-use super::metadata::wire_node;
 
 /// Endpoint type of brokers, to which clients usually connect.
 const BROKERS: i8 = 1;
@@ -32,7 +31,7 @@ impl Handler {
         }
         let cluster = self.broker.cluster();
         let brokers = cluster.kafka_brokers().into_iter().map(|broker| DescribeClusterBroker {
-            broker_id: wire_node(broker.node),
+            broker_id: self.options.ids.broker(broker.node),
             host: broker.host,
             port: i32::from(broker.port),
             rack: broker.rack,

@@ -8,8 +8,8 @@ use highwater_kafka::messages::describe_quorum::{
 };
 use highwater_types::TimestampMs;
 
+use super::broker_ids::BrokerIds;
 use super::handler::Handler;
-use super::metadata::wire_node;
 
 /// Name of the topic that represents the metadata log in Kafka. The topic has one partition.
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -28,13 +28,13 @@ impl Handler {
         };
         let brokers = self.broker.cluster().kafka_brokers().into_iter();
         let nodes = brokers.map(|broker| Node {
-            node_id: wire_node(broker.node),
+            node_id: self.options.ids.broker(broker.node),
             listeners: vec![Listener { name: LISTENER.to_owned(), host: broker.host, port: broker.port }],
         });
         let topics = request.topics.into_iter().map(|TopicData { topic_name, partitions }| {
             let partitions = partitions.into_iter().map(|PartitionData { partition_index }| {
                 match topic_name == METADATA_TOPIC && partition_index == 0 {
-                    true => describe(&quorum),
+                    true => describe(&quorum, self.options.ids),
                     false => PartitionDataResponse {
                         partition_index,
                         error_code: Kafka::UnknownTopicOrPartition.code(),
@@ -48,13 +48,13 @@ impl Handler {
     }
 }
 
-fn describe(quorum: &MetadataQuorum) -> PartitionDataResponse {
+fn describe(quorum: &MetadataQuorum, ids: BrokerIds) -> PartitionDataResponse {
     let (voters, observers): (Vec<_>, Vec<_>) = quorum.replicas.iter().partition(|replica| replica.is_voter);
     let states = |replicas: Vec<&MetadataReplica>| {
-        replicas.into_iter().map(|replica| replica_state(replica, quorum.high_watermark)).collect()
+        replicas.into_iter().map(|replica| replica_state(replica, quorum.high_watermark, ids)).collect()
     };
     PartitionDataResponse {
-        leader_id: wire_node(quorum.leader),
+        leader_id: ids.broker(quorum.leader),
         leader_epoch: quorum.leader_epoch.0,
         high_watermark: wire_offset(quorum.high_watermark),
         current_voters: states(voters),
@@ -63,10 +63,10 @@ fn describe(quorum: &MetadataQuorum) -> PartitionDataResponse {
     }
 }
 
-fn replica_state(replica: &MetadataReplica, high_watermark: u64) -> ReplicaState {
+fn replica_state(replica: &MetadataReplica, high_watermark: u64, ids: BrokerIds) -> ReplicaState {
     let heard = replica.last_heard.unwrap_or(TimestampMs::NONE).0;
     ReplicaState {
-        replica_id: wire_node(replica.node),
+        replica_id: ids.broker(replica.node),
         log_end_offset: wire_offset(replica.log_end),
         last_fetch_timestamp: heard,
         last_caught_up_timestamp: if replica.log_end >= high_watermark { heard } else { TimestampMs::NONE.0 },

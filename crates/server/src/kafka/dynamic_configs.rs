@@ -72,7 +72,8 @@ impl Handler {
     /// some tools always send all settings.
     fn check_unchanged(&self, name: &str, value: &str) -> Result<(), Rejection> {
         let default_of_topics = node_setting(name);
-        let entries = self.configs_of_node(&self.broker.cluster().identity().1.to_string())?;
+        let entries =
+            self.configs_of_node(&self.options.ids.broker(self.broker.cluster().identity().1).to_string())?;
         let entry = entries.iter().find(|entry| entry.name == default_of_topics.unwrap_or(name));
         let (code, message) = match (entry, default_of_topics) {
             (Some(entry), _) if entry.value.as_deref() == Some(value) => return Ok(()),
@@ -97,11 +98,12 @@ impl Handler {
     /// they concern.
     fn node_scope(&self, name: &str) -> Result<SettingsScope, Rejection> {
         let own = self.broker.cluster().identity().1;
+        let broker = self.options.ids.broker(own);
         match name {
             "" => Ok(SettingsScope::Cluster),
-            name if name == own.to_string() => Ok(SettingsScope::Node(own)),
+            name if name == broker.to_string() => Ok(SettingsScope::Node(own)),
             _ => {
-                let message = format!("this is node {own}; ask node {name} about its configuration");
+                let message = format!("this is broker {broker}; ask broker {name} about its configuration");
                 Err(Rejection::new(Kafka::InvalidRequest, message))
             }
         }

@@ -16,7 +16,6 @@ use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex};
 use super::errors;
 use super::fetch_session::{FetchSession, SessionPartition};
 use super::handler::{Call, Handler};
-use super::metadata::wire_node;
 use super::throttle::throttle_time_ms;
 
 /// `isolation_level` of consumers that read only committed transactions.
@@ -156,7 +155,7 @@ impl Handler {
         endpoints: &mut Vec<NodeEndpoint>,
     ) -> Option<LeaderIdAndEpoch> {
         let leader = self.leader_after(error)?;
-        let node_id = wire_node(leader.broker.node);
+        let node_id = self.options.ids.broker(leader.broker.node);
         if endpoints.iter().all(|endpoint| endpoint.node_id != node_id) {
             let port = i32::from(leader.broker.port);
             endpoints.push(NodeEndpoint { node_id, host: leader.broker.host, port, rack: leader.broker.rack });

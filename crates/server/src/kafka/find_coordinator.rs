@@ -9,7 +9,6 @@ use highwater_kafka::messages::find_coordinator::{
 
 use super::errors;
 use super::handler::{Call, Handler};
-use super::metadata::wire_node;
 
 /// Key type of consumer groups.
 const GROUP: i8 = 0;
@@ -81,7 +80,7 @@ impl Handler {
             (Kafka::CoordinatorNotAvailable, message)
         })?;
         Ok(Coordinator {
-            node_id: wire_node(broker.node),
+            node_id: self.options.ids.broker(broker.node),
             host: broker.host,
             port: i32::from(broker.port),
             ..Default::default()

@@ -42,8 +42,8 @@ impl Handler {
         }
         if asked.contains(&resource_type::NODE) {
             let nodes = self.broker.cluster().kafka_brokers();
-            let nodes = nodes.iter().map(|broker| resource(&broker.node.to_string(), resource_type::NODE));
-            config_resources.extend(nodes);
+            let brokers = nodes.iter().map(|broker| self.options.ids.broker(broker.node));
+            config_resources.extend(brokers.map(|id| resource(&id.to_string(), resource_type::NODE)));
         }
         if asked.contains(&resource_type::GROUP) {
             let settings = self.broker.cluster().settings();

@@ -36,7 +36,7 @@ impl Handler {
             brokers: brokers
                 .into_iter()
                 .map(|broker| MetadataResponseBroker {
-                    node_id: wire_node(broker.node),
+                    node_id: self.options.ids.broker(broker.node),
                     host: broker.host,
                     port: i32::from(broker.port),
                     rack: broker.rack,
@@ -59,7 +59,7 @@ impl Handler {
         let described = self.broker.cluster().describe().ok();
         let leader = described.and_then(|cluster| cluster.controller);
         let leader = leader.filter(|leader| self.broker.cluster().kafka_broker(*leader).is_some());
-        wire_node(leader.unwrap_or_else(|| self.broker.cluster().identity().1))
+        self.options.ids.broker(leader.unwrap_or_else(|| self.broker.cluster().identity().1))
     }
 
     async fn metadata_of(&self, asked: MetadataRequestTopic, may_create: bool) -> MetadataResponseTopic {
@@ -103,22 +103,13 @@ impl Handler {
         MetadataResponsePartition {
             error_code: if leader.is_some() { Kafka::None } else { Kafka::LeaderNotAvailable }.code(),
             partition_index: wire_index(partition.partition.0),
-            leader_id: leader.map_or(-1, wire_node),
+            leader_id: leader.map_or(-1, |leader| self.options.ids.broker(leader)),
             leader_epoch: leader.map_or(-1, |_| wire_index(partition.leader_epoch)),
-            replica_nodes: wire_nodes(&partition.replicas),
-            isr_nodes: wire_nodes(&live),
-            offline_replicas: wire_nodes(&offline),
+            replica_nodes: self.options.ids.brokers(&partition.replicas),
+            isr_nodes: self.options.ids.brokers(&live),
+            offline_replicas: self.options.ids.brokers(&offline),
         }
     }
-}
-
-/// Converts a node id to Kafka's 32-bit format. All configured ids are far below the 32-bit limit.
-pub(super) fn wire_node(node: NodeId) -> i32 {
-    wire_index(node.0)
-}
-
-pub(super) fn wire_nodes(nodes: &[NodeId]) -> Vec<i32> {
-    nodes.iter().copied().map(wire_node).collect()
 }
 
 /// Converts a small number, such as a partition index or a leader epoch.

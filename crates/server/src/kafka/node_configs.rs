@@ -9,6 +9,7 @@ use highwater_types::dynamic_settings::{self, NODE_SETTINGS_WITHOUT_EFFECT};
 use highwater_types::limits;
 use highwater_types::topic_config::{SETTINGS, SETTINGS_WITHOUT_EFFECT};
 
+use super::broker_ids::BrokerIds;
 use super::config_entry::{ConfigEntry, ConfigSource, ConfigType, Synonym};
 use super::topic_configs;
 use crate::config::{KAFKA_PORT, NodeConfig};
@@ -85,11 +86,11 @@ fn address_rows(config: &NodeConfig, listening: SocketAddr) -> Vec<Row> {
     // With certificates, clients can also log in with a certificate alone, which Kafka calls SSL.
     let protocol = if config.tls.certificate.is_some() { "SASL_SSL" } else { "PLAINTEXT" };
     let with_protocol = |address: String| format!("{protocol}://{address}");
-    let data = config.data.to_string_lossy();
+    let (data, broker) = (config.data.to_string_lossy(), BrokerIds::of(config).broker(config.node));
     vec![
         list("advertised.listeners", with_protocol(advertised), "Address that Kafka clients connect to."),
         text("authorizer.class.name", "", "Always empty. If the node has certificates, access rules apply."),
-        integer("broker.id", config.node, "Id of the node."),
+        integer("broker.id", broker, "Id of the node for Kafka clients."),
         Row {
             name: "broker.rack",
             value: config.rack.clone(),
@@ -108,7 +109,7 @@ fn address_rows(config: &NodeConfig, listening: SocketAddr) -> Vec<Row> {
         ),
         text("log.dir", &data, "Data directory of the node."),
         list("log.dirs", data.clone().into_owned(), "Data directory of the node."),
-        integer("node.id", config.node, "Id of the node."),
+        integer("node.id", broker, "Id of the node for Kafka clients."),
         list("process.roles", "broker,controller".to_owned(), "Every node stores records and metadata."),
     ]
 }

@@ -18,7 +18,7 @@ use highwater_types::NodeId;
 use super::create_topics::replicas;
 use super::handler::Handler;
 use super::list_offsets::partition_index;
-use super::metadata::{wire_index, wire_nodes};
+use super::metadata::wire_index;
 use super::rejection::{Rejection, outcome};
 
 impl Handler {
@@ -54,7 +54,7 @@ impl Handler {
         let mut moves = Vec::new();
         for ReassignablePartition { partition_index: index, replicas: wanted } in partitions {
             let partition = PartitionRef { topic: TopicRef::named(topic), index: partition_index(index) };
-            match wanted.map(replicas) {
+            match wanted.map(|brokers| replicas(brokers, self.options.ids)) {
                 None => results.push((index, self.cancel_reassignment(partition).await)),
                 Some(Err(rejection)) => results.push((index, Err(rejection))),
                 Some(Ok(wanted)) => match self.check_factor(topic, &wanted, may_change_factor) {
@@ -122,9 +122,9 @@ impl Handler {
             let all: Vec<NodeId> = moving.replicas.iter().chain(leaving).copied().collect();
             topics.entry(moving.topic).or_default().push(OngoingPartitionReassignment {
                 partition_index: wire_index(moving.partition.0),
-                replicas: wire_nodes(&all),
-                adding_replicas: wire_nodes(&moving.adding),
-                removing_replicas: wire_nodes(&moving.removing),
+                replicas: self.options.ids.brokers(&all),
+                adding_replicas: self.options.ids.brokers(&moving.adding),
+                removing_replicas: self.options.ids.brokers(&moving.removing),
             });
         }
         let topics = topics.into_iter().map(|(name, partitions)| OngoingTopicReassignment { name, partitions });

@@ -23,7 +23,7 @@ use super::errors;
 use super::handler::{Call, Handler};
 use super::leader_hint::CurrentLeader;
 use super::list_offsets::partition_index;
-use super::metadata::{wire_index, wire_node};
+use super::metadata::wire_index;
 
 /// A request's batches, queued in their partitions.
 pub(super) struct SubmittedProduce(Vec<SubmittedTopic>);
@@ -149,7 +149,7 @@ impl Handler {
         let Some(CurrentLeader { broker, epoch }) = self.leader_after(error) else {
             return LeaderIdAndEpoch::default();
         };
-        let node_id = wire_node(broker.node);
+        let node_id = self.options.ids.broker(broker.node);
         if endpoints.iter().all(|endpoint| endpoint.node_id != node_id) {
             let port = i32::from(broker.port);
             endpoints.push(NodeEndpoint { node_id, host: broker.host, port, rack: broker.rack });

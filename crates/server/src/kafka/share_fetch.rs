@@ -22,7 +22,7 @@ use uuid::Uuid;
 use super::errors;
 use super::handler::{Call, Handler};
 use super::list_offsets::partition_index;
-use super::metadata::{wire_index, wire_node};
+use super::metadata::wire_index;
 use super::rejection::{Rejection, outcome};
 use super::share_acknowledge::read_acknowledgements;
 use super::share_session::{Acquired, FINAL_EPOCH, FetchLimits, INITIAL_EPOCH, ShareContext, ShareSession};
@@ -123,7 +123,7 @@ impl Handler {
                 data.error_message = Some(error.to_string());
                 data.current_leader = LeaderIdAndEpoch { leader_id: -1, leader_epoch: -1 };
                 let Some(leader) = self.leader_after(&error) else { return };
-                let node_id = wire_node(leader.broker.node);
+                let node_id = self.options.ids.broker(leader.broker.node);
                 data.current_leader = LeaderIdAndEpoch { leader_id: node_id, leader_epoch: leader.epoch.0 };
                 if response.endpoints.iter().all(|endpoint| endpoint.node_id != node_id) {
                     let (host, port) = (leader.broker.host, i32::from(leader.broker.port));
