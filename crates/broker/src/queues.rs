@@ -5,8 +5,8 @@
 //! Messages are ordinary records in the queue's topic. Share groups deliver them to consumers. See
 //! [`Partitions`](crate::Partitions) and [`ConsumerGroups`](crate::ConsumerGroups).
 
-mod delayed;
 mod error;
+mod internal_topics;
 mod replies;
 
 use std::collections::BTreeSet;

@@ -28,6 +28,7 @@ mod timers;
 mod topic_changes;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use classic::Rebalance;
@@ -42,8 +43,8 @@ use crate::ids::{GroupName, MemberId};
 use crate::record::GroupRecord;
 use crate::request::{CommitRequest, HeartbeatRequest, JoinRequest, LeaveRequest};
 use crate::share::{
-    Dispatcher, PartitionLog, ShareBacklog, ShareDelivery, ShareJoin, ShareRank, ShareSettle, ShareTake,
-    ShareWithdraw, Withdrawn, upkeep_member,
+    Dispatcher, PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareJoin, ShareRank, ShareSettle,
+    ShareTake, ShareWithdraw, Unfinished, Withdrawn, upkeep_member,
 };
 use crate::state::GroupsState;
 use crate::time::{Now, Uptime};
@@ -343,6 +344,28 @@ impl Coordinator {
         let mut builder = DecisionBuilder::new(self, now, topics);
         let answer = builder.rank(request);
         builder.finish_for_member(&request.group, &upkeep_member(), answer)
+    }
+
+    /// Returns the unfinished records of a share group within a range, and where their copies are. This is a decision, so
+    /// that the answer waits until it is durable that the other records are finished.
+    pub fn unfinished(
+        &mut self,
+        now: Now,
+        topics: &dyn TopicCatalog,
+        group: &GroupName,
+        partition: PartitionId,
+        offsets: Range<Offset>,
+    ) -> Decision<Unfinished> {
+        let builder = DecisionBuilder::new(self, now, topics);
+        let answer = builder.unfinished(group, partition, offsets);
+        builder.finish(Ok(answer))
+    }
+
+    /// Stores where the copies of unfinished records are. These records then outlast their deletion from the log.
+    pub fn store_copies(&mut self, now: Now, topics: &dyn TopicCatalog, request: &ShareCopies) -> Decision<()> {
+        let mut builder = DecisionBuilder::new(self, now, topics);
+        let answer = builder.store_copies(request);
+        builder.finish(answer)
     }
 
     /// Counts the records of a share group. If one of its members asks for this, that member is not woken.

@@ -227,6 +227,16 @@ pub enum GroupsError {
         /// The partition.
         partition: PartitionId,
     },
+    /// Too many unfinished records of a share group have copies.
+    #[error(
+        "{max} unfinished messages of queue '{group}' are stored outside of its log already; finish some of them"
+    )]
+    TooManyCopies {
+        /// Group name.
+        group: GroupName,
+        /// Maximum number of records with a copy.
+        max: usize,
+    },
     /// The consumer cannot read the topic, because the share group belongs to a queue with another topic.
     #[error(
         "share group '{group}' belongs to the queue with this name, so it can read only the topic '{group}'; \
@@ -435,9 +445,10 @@ impl GroupsError {
             | Self::UnknownVersion { .. }
             | Self::ShareUnsupported { .. }
             | Self::ClassicUnsupported { .. } => ErrorCode::Unsupported,
-            Self::TooManyGroups { .. } | Self::GroupFull { .. } | Self::TooManyOffsets { .. } => {
-                ErrorCode::Throttled
-            }
+            Self::TooManyGroups { .. }
+            | Self::TooManyCopies { .. }
+            | Self::GroupFull { .. }
+            | Self::TooManyOffsets { .. } => ErrorCode::Throttled,
             Self::NoTopicYet | Self::ClaimsPending { .. } => ErrorCode::Unavailable,
             Self::NewLeaderEpoch { .. } => ErrorCode::UnknownLeaderEpoch,
             Self::OldLeaderEpoch { .. } => ErrorCode::FencedLeaderEpoch,

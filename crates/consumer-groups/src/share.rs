@@ -15,6 +15,8 @@
 //! With `durability=memory`, a log can lose its end, and other records get the same offsets. The ledger therefore
 //! contains the log's leader epochs ([`EpochStart`]).
 //!
+//! A record that is deleted from the log counts as finished, unless it has a [`RecordCopy`].
+//!
 //! Invariants:
 //! - A finished record is never delivered again.
 //! - A record is held by at most one consumer.
@@ -34,7 +36,7 @@ use highwater_types::{LeaderEpoch, Offset, PartitionId};
 
 pub(crate) use dispatcher::Dispatcher;
 pub use dispatcher::{HeldRecord, QueueLength, ReturnedRecord, ShareConsumer, ShareDescription};
-pub use ledger::{EpochStart, Ledger, LedgerChange, Returned, ShareGroup};
+pub use ledger::{EpochStart, Ledger, LedgerChange, RecordCopy, Returned, ShareGroup};
 pub use offset_ranges::OffsetRanges;
 
 use crate::ids::{GroupName, MemberId};
@@ -190,6 +192,42 @@ pub struct ShareRank {
     pub first: Offset,
     /// Priorities of consecutive records.
     pub priorities: Vec<u8>,
+}
+
+/// Request to store where the copies of unfinished records are.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ShareCopies {
+    /// Group name.
+    pub group: GroupName,
+    /// The log of the records, before they were read.
+    pub log: PartitionLog,
+    /// The copies, which must be durable.
+    pub copies: Vec<RecordCopy>,
+}
+
+/// The unfinished records of a share group within a range of offsets.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Unfinished {
+    /// The records, in ascending order.
+    pub ranges: Vec<Range<Offset>>,
+    /// The latest copies of those that have one, in ascending order of the originals.
+    pub copies: Vec<RecordCopy>,
+    /// Number of further records in the partition that can get a copy.
+    pub copies_left: usize,
+}
+
+impl Unfinished {
+    /// Returns whether a record is among these.
+    pub fn contains(&self, offset: Offset) -> bool {
+        let next = self.ranges.partition_point(|range| range.end <= offset);
+        self.ranges.get(next).is_some_and(|range| range.contains(&offset))
+    }
+
+    /// Returns the offset of a record's latest copy.
+    pub fn copy_of(&self, original: Offset) -> Option<Offset> {
+        let found = self.copies.binary_search_by_key(&original, |copy| copy.original).ok()?;
+        Some(self.copies[found].copy)
+    }
 }
 
 /// Records withdrawn from a queue. No consumer receives them any more.

@@ -16,7 +16,7 @@ use highwater_consumer_groups::classic::{
     ClassicJoin, ClassicLeave, ClassicProtocol, ClassicSync, LeavingMember, encode_subscription,
 };
 use highwater_consumer_groups::codec::{decode_records, encode_records};
-use highwater_consumer_groups::share::{EpochStart, LedgerChange, Returned};
+use highwater_consumer_groups::share::{EpochStart, LedgerChange, RecordCopy, Returned};
 use highwater_consumer_groups::{
     Assignor, CommitRequest, Committer, Epoch, GroupChange, GroupName, GroupRecord, GroupTimeouts,
     GroupsConfig, GroupsError, GroupsState, HeartbeatRequest, InstanceId, JoinRequest, Leave, LeaveRequest,
@@ -181,8 +181,6 @@ fn share_group() -> (GroupsState, Vec<GroupRecord>) {
 
 /// A share group whose log has got new leaders.
 fn share_group_with_epochs() -> (GroupsState, Vec<GroupRecord>) {
-    let mut topics = Topics::default();
-    topics.put("jobs", 1);
     let epoch =
         |epoch, first| LedgerChange::Epoch(EpochStart { epoch: LeaderEpoch(epoch), first: Offset(first) });
     let changes = [
@@ -193,13 +191,34 @@ fn share_group_with_epochs() -> (GroupsState, Vec<GroupRecord>) {
         LedgerChange::Finished(vec![Offset(7)..Offset(9)]),
         epoch(7, 400),
     ];
-    let records = changes.map(|change| GroupRecord {
-        group: GroupName::new("e").unwrap(),
+    group_with_ledger("e", changes)
+}
+
+/// A share group with a record that has a copy, and another one that had one until it was finished.
+fn share_group_with_copies() -> (GroupsState, Vec<GroupRecord>) {
+    let copy = |original, copy| RecordCopy { original: Offset(original), copy: Offset(copy) };
+    let changes = [
+        LedgerChange::Started(Offset(5)),
+        LedgerChange::Finished(vec![Offset(7)..Offset(900)]),
+        LedgerChange::Copied(vec![copy(5, 70), copy(6, 71)]),
+        LedgerChange::Finished(vec![Offset(5)..Offset(6)]),
+    ];
+    group_with_ledger("c", changes)
+}
+
+fn group_with_ledger(
+    name: &str,
+    changes: impl IntoIterator<Item = LedgerChange>,
+) -> (GroupsState, Vec<GroupRecord>) {
+    let mut topics = Topics::default();
+    topics.put("jobs", 1);
+    let record = |change| GroupRecord {
+        group: GroupName::new(name).unwrap(),
         change: GroupChange::Ledger { partition: topics.partition("jobs:0"), change },
-    });
-    let mut state = GroupsState::default();
+    };
+    let (records, mut state): (Vec<_>, _) = (changes.into_iter().map(record).collect(), GroupsState::default());
     records.iter().for_each(|record| state.apply(record).unwrap());
-    (state, records.into())
+    (state, records)
 }
 
 /// A group with a session timeout of its own, which its member keeps.
@@ -254,7 +273,13 @@ fn an_empty_classic_group_keeps_its_protocol_type_after_a_failover() {
 /// The groups from all functions above, with their records.
 fn all_groups() -> (GroupsState, Vec<GroupRecord>) {
     let (mut state, mut records) = busy_group();
-    let others = [classic_group(), share_group(), share_group_with_epochs(), group_with_session_timeout()];
+    let others = [
+        classic_group(),
+        share_group(),
+        share_group_with_epochs(),
+        share_group_with_copies(),
+        group_with_session_timeout(),
+    ];
     for (_, others) in others {
         others.iter().for_each(|record| state.apply(record).unwrap());
         records.extend(others);
@@ -289,8 +314,14 @@ fn golden(name: &str, now: &[u8]) -> Vec<u8> {
 
 #[test]
 fn the_golden_files_of_each_version_are_read_and_written_unchanged() {
-    let versions =
-        [busy_group_of_version_1(), busy_group(), classic_group(), share_group(), group_with_session_timeout()];
+    let versions = [
+        busy_group_of_version_1(),
+        busy_group(),
+        classic_group(),
+        share_group(),
+        group_with_session_timeout(),
+        share_group_with_copies(),
+    ];
     for (version, (state, records)) in (1..).zip(versions) {
         let encoded = encode_records(&records);
         let written = golden(&format!("records-version-{version}.bin"), &encoded);

@@ -44,6 +44,9 @@ impl FeatureLevel {
     pub const DYNAMIC_SETTINGS: Self = Self(10);
     /// Policies contain settings for several queues. Older nodes cannot decode them.
     pub const POLICIES: Self = Self(11);
+    /// Unfinished messages can be copied out of their queue's log. Older nodes cannot decode the records that say so, and
+    /// would take such messages for deleted.
+    pub const STRAGGLERS: Self = Self(12);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every
@@ -51,7 +54,7 @@ impl FeatureLevel {
     /// This value must never change.
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
     /// Newest level supported by this build. All older levels are supported as well.
-    pub const NEWEST: Self = Self::POLICIES;
+    pub const NEWEST: Self = Self::STRAGGLERS;
 
     /// Returns true if this build supports the level.
     pub fn is_supported(self) -> bool {

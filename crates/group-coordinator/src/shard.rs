@@ -1,13 +1,14 @@
 //! Interface through which the rest of the node uses a shard of the cluster's consumer groups.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use highwater_consumer_groups::classic::{
     ClassicHeartbeat, ClassicJoin, ClassicJoinAnswer, ClassicLeave, ClassicSync, SyncAnswer,
 };
 use highwater_consumer_groups::share::{
-    PartitionLog, ShareBacklog, ShareDelivery, ShareJoin, ShareRank, ShareSettle, ShareTake, ShareWithdraw,
-    Withdrawn,
+    PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareJoin, ShareRank, ShareSettle, ShareTake,
+    ShareWithdraw, Unfinished, Withdrawn,
 };
 use highwater_consumer_groups::{
     CommitRequest, Coordinator, Decision, GroupName, GroupsConfig, GroupsError, GroupsState, HeartbeatRequest,
@@ -257,6 +258,30 @@ impl<R: Replica> Shard<R> {
     /// See [`CoordinatorError`].
     pub async fn rank(&self, request: ShareRank) -> Result<Option<Offset>, CoordinatorError> {
         self.submit(move |coordinator, now, topics| coordinator.rank(now, topics, &request)).await
+    }
+
+    /// Returns the unfinished records of a share group within a range, and where their copies are.
+    ///
+    /// # Errors
+    /// See [`CoordinatorError`].
+    pub async fn unfinished(
+        &self,
+        group: GroupName,
+        partition: PartitionId,
+        offsets: Range<Offset>,
+    ) -> Result<Unfinished, CoordinatorError> {
+        self.submit(move |coordinator, now, topics| {
+            coordinator.unfinished(now, topics, &group, partition, offsets)
+        })
+        .await
+    }
+
+    /// Stores where the copies of unfinished records are.
+    ///
+    /// # Errors
+    /// See [`CoordinatorError`].
+    pub async fn store_copies(&self, request: ShareCopies) -> Result<(), CoordinatorError> {
+        self.submit(move |coordinator, now, topics| coordinator.store_copies(now, topics, &request)).await
     }
 
     /// Counts the records of a share group. If one of its members asks for this, that member is not woken.

@@ -25,6 +25,7 @@ mod replies;
 mod retry;
 mod room;
 mod settler;
+mod stragglers;
 mod upkeep;
 mod withdrawal;
 
@@ -38,7 +39,7 @@ use highwater_consumer_groups::share::{PartitionLog, ShareBacklog, ShareJoin, Sh
 use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_proto::v1;
 use highwater_routing::QueueOptions;
-use highwater_types::{ErrorCode, Offset, PartitionIndex, TopicId, TopicName};
+use highwater_types::{ErrorCode, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -53,12 +54,13 @@ pub(crate) use self::message_sizes::MessageSizes;
 pub(crate) use self::oldest_messages::{OldestMessage, OldestMessages};
 pub(crate) use self::publisher::{PublishResults, Published, Publisher};
 use self::queue_log::QueueLog;
-pub(crate) use self::queue_log::read_records;
+pub(crate) use self::queue_log::{read_records, stored};
 pub(crate) use self::replies::accept_reply;
 pub(crate) use self::retry::retry;
 pub(crate) use self::room::Place;
 use self::room::{Room, rejects_messages};
 pub(crate) use self::settler::{Confirmation, Held};
+pub(crate) use self::stragglers::read_straggler;
 pub(crate) use self::withdrawal::Withdrawal;
 use crate::access::Rights;
 use crate::grpc::Forwarding;
@@ -86,6 +88,21 @@ pub(crate) struct QueueTopic {
 impl From<QueueOnTopic> for QueueTopic {
     fn from(found: QueueOnTopic) -> Self {
         Self { id: found.queue.topic, name: found.topic_name, partition: PartitionIndex(0) }
+    }
+}
+
+impl QueueTopic {
+    fn partition_id(&self) -> PartitionId {
+        PartitionId { topic: self.id, index: self.partition }
+    }
+
+    /// Reads a message that the log no longer contains; see [`read_straggler`].
+    async fn read_straggler(
+        &self,
+        calls: &CoordinatorCalls,
+        offset: Offset,
+    ) -> Result<Option<v1::Record>, BrokerError> {
+        read_straggler(calls, &GroupName::new(self.name.as_str())?, self.partition_id(), offset).await
     }
 }
 
@@ -118,8 +135,8 @@ impl Messaging {
     pub(crate) fn new(broker: Arc<Broker>, forwarding: Forwarding, stopping: CancellationToken) -> Self {
         let calls = CoordinatorCalls::new(Arc::clone(&broker), forwarding.clone());
         let upkeep = upkeep::run(Arc::clone(&broker), forwarding.clone(), calls.clone());
-        let stopped = stopping.clone();
-        tokio::spawn(async move { stopped.run_until_cancelled(upkeep).await });
+        tokio::spawn(stopping.clone().run_until_cancelled_owned(upkeep));
+        tokio::spawn(stopping.clone().run_until_cancelled_owned(stragglers::compact::run(calls.clone())));
         let shared = Arc::new(Shared {
             broker,
             forwarding,
@@ -397,16 +414,31 @@ impl Messaging {
         }
     }
 
-    /// Reads messages from a queue's log, beginning at an offset. This does not remove them from the queue.
+    /// Reads consecutive messages of a queue, beginning at an offset. This does not remove them from the queue.
     ///
     /// # Errors
-    /// Returns `OFFSET_OUT_OF_RANGE` if the log no longer contains the first message.
+    /// Returns `OFFSET_OUT_OF_RANGE` if the first message was deleted.
     pub(crate) async fn read_from(
         &self,
         queue: &QueueTopic,
         offset: Offset,
     ) -> Result<Vec<v1::Record>, BrokerError> {
-        read_records(&self.0.broker, &self.0.forwarding, queue, offset, READ_BYTES).await
+        self.read_at_most(queue, offset, READ_BYTES).await
+    }
+
+    /// Like [`Messaging::read_from`]. Returns at most `bytes_max` bytes, but at least one message.
+    async fn read_at_most(
+        &self,
+        queue: &QueueTopic,
+        offset: Offset,
+        bytes_max: u32,
+    ) -> Result<Vec<v1::Record>, BrokerError> {
+        match read_records(&self.0.broker, &self.0.forwarding, queue, offset, bytes_max).await {
+            Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
+                queue.read_straggler(&self.0.calls, offset).await?.map(|message| vec![message]).ok_or(error)
+            }
+            read => read,
+        }
     }
 
     /// Returns the current start and end of a queue's log, and counts its messages. `asker` is set if a member of the

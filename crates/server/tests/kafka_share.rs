@@ -326,6 +326,21 @@ async fn a_member_is_a_consumer_of_the_queue_with_the_name_of_its_group() {
 }
 
 #[tokio::test]
+async fn a_member_receives_a_message_that_its_queue_has_moved_out_of_the_log() {
+    let node = with_jobs(1).await;
+    let client = highwater_client::Client::connect([node.node.grpc_address().to_string()]).expect("an address");
+    client.admin().create_queue(highwater_client::NewQueue::new(GROUP)).await.expect("created");
+    soon("the message is stored", client.queue(GROUP).put("slow")).await.expect("put");
+    let held = soon("it is delivered", client.queue(GROUP).get()).await.expect("taken").expect("it is there");
+    support::stragglers::overtake(&node, &client, GROUP).await;
+    soon("it is returned", held.requeue(Duration::ZERO)).await.expect("stored");
+    let mut member = Member::join(&node, "a", GROUP).await;
+    assert_eq!(member.receive().await, [(0, 0, 2)]);
+    assert_eq!(member.acknowledge(0, 0..1, ACCEPT).await, 0);
+    assert!(soon("the queue is counted", client.queue(GROUP).is_empty()).await.expect("counted"));
+}
+
+#[tokio::test]
 async fn a_group_with_the_name_of_a_queue_reads_no_other_topic() {
     let node = with_jobs(1).await;
     let queue = v1::CreateQueueRequest { name: GROUP.to_owned(), ..Default::default() };

@@ -292,6 +292,9 @@ pub const SHARE_REACH_STEP: i64 = 1024;
 /// Maximum number of leader epochs that a share group remembers per partition. It needs them only if a log loses its
 /// end.
 pub const SHARE_EPOCHS_MAX: usize = 16;
+/// Maximum number of unfinished records of a queue that have a copy outside of its log. Further ones keep the log from
+/// being deleted.
+pub const SHARE_COPIES_MAX: usize = SHARE_WINDOW_RECORDS;
 /// Maximum number of records that a queue's upkeep holds until they are stored as dead letters.
 pub const SHARE_WITHDRAWN_RECORDS_MAX: usize = 1024;
 /// Maximum number of records in a response to a consumer of a share group.

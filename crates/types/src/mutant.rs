@@ -79,11 +79,13 @@ pub enum Mutant {
     ClaimsUncounted,
     /// A queue deletes its log up to the end, including messages that nobody has finished.
     UnfinishedDeleted,
+    /// A queue deletes the originals of stragglers, although its ledger does not contain their copies.
+    CopiesUnlogged,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 33] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::LeaderRestore,
@@ -116,6 +118,7 @@ impl Mutant {
         Self::FinishUnlogged,
         Self::ClaimsUncounted,
         Self::UnfinishedDeleted,
+        Self::CopiesUnlogged,
     ];
 }
 

@@ -14,6 +14,8 @@ use crate::limits::TOPIC_NAME_BYTES_MAX;
 pub const GROUPS_TOPIC: &str = "__groups";
 /// Internal topic that stores delayed messages until they go to their queues.
 pub const DELAYED_TOPIC: &str = "__highwater_delayed";
+/// Internal topic that stores copies of unfinished messages whose originals were deleted from their queue's log.
+pub const STRAGGLERS_TOPIC: &str = "__highwater_stragglers";
 /// Prefix reserved for internal topics.
 const INTERNAL_PREFIX: &str = "__highwater_";
 /// Prefix that the first releases reserved for internal topics. Later releases let clients create topics with

@@ -61,6 +61,7 @@ fn concerns_queues(mutant: Mutant) -> bool {
             | Mutant::FinishUnlogged
             | Mutant::ClaimsUncounted
             | Mutant::UnfinishedDeleted
+            | Mutant::CopiesUnlogged
     )
 }
 
@@ -100,7 +101,8 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         | Mutant::DelayForgotten
         | Mutant::FinishUnlogged
         | Mutant::ClaimsUncounted
-        | Mutant::UnfinishedDeleted => vec![FaultKind::Kill],
+        | Mutant::UnfinishedDeleted
+        | Mutant::CopiesUnlogged => vec![FaultKind::Kill],
         Mutant::AnsweredBeforeReplicated => vec![FaultKind::Isolate, FaultKind::Kill, FaultKind::Minority],
         Mutant::InitializeTwice => vec![FaultKind::EmptyDisk, FaultKind::Kill, FaultKind::Isolate],
     }

@@ -1,15 +1,16 @@
 //! Share groups coordinated by this node: consumers receive individual records and acknowledge each one.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use highwater_consensus::RaftGroup;
 use highwater_consumer_groups::share::{
-    PartitionLog, ShareBacklog, ShareDelivery, ShareDescription, ShareJoin, ShareRank, ShareSettle, ShareTake,
-    ShareWithdraw, Withdrawn, upkeep_member,
+    PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareDescription, ShareJoin, ShareRank,
+    ShareSettle, ShareTake, ShareWithdraw, Unfinished, Withdrawn, upkeep_member,
 };
 use highwater_consumer_groups::{GroupName, GroupsError, MemberId};
 use highwater_group_coordinator::{CoordinatorError, HeartbeatWakeup, Shard};
-use highwater_types::{LeaderEpoch, Offset};
+use highwater_types::{LeaderEpoch, Offset, PartitionId};
 use tokio::time::sleep;
 
 use super::ConsumerGroups;
@@ -126,6 +127,30 @@ impl ConsumerGroups {
     pub async fn rank(&self, request: ShareRank) -> Result<Option<Offset>, BrokerError> {
         let shard = self.share_shard(&request.group).await?;
         shard.rank(request).await.map_err(|error| self.explain(error))
+    }
+
+    /// Returns the unfinished records of a share group within a range, and where their copies are. The other records in
+    /// the range are finished, durably.
+    ///
+    /// # Errors
+    /// Returns an error if the group currently has no coordinator.
+    pub async fn unfinished(
+        &self,
+        group: GroupName,
+        partition: PartitionId,
+        offsets: Range<Offset>,
+    ) -> Result<Unfinished, BrokerError> {
+        let shard = self.share_shard(&group).await?;
+        shard.unfinished(group, partition, offsets).await.map_err(|error| self.explain(error))
+    }
+
+    /// Stores where the copies of unfinished records are. On return, the originals can be deleted from the log.
+    ///
+    /// # Errors
+    /// After an error, the originals are still needed. The request is safe to retry.
+    pub async fn store_copies(&self, request: ShareCopies) -> Result<(), BrokerError> {
+        let shard = self.share_shard(&request.group).await?;
+        shard.store_copies(request).await.map_err(|error| self.explain(error))
     }
 
     /// Registers the upkeep of a queue that this node coordinates. It is woken when records have been withdrawn, and

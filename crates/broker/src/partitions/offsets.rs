@@ -2,13 +2,14 @@
 //! given offset.
 
 use std::collections::HashSet;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_controller::{MetadataImage, TopicRecord};
 use highwater_partition::{DeleteBefore, OffsetQuery};
 use highwater_storage::disk::blocking;
-use highwater_types::{Offset, PartitionIndex, TimestampMs, limits};
+use highwater_types::{Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, limits};
 use tokio::time::Instant;
 
 use super::{Partitions, Route};
@@ -51,6 +52,17 @@ impl Partitions {
     /// behind the leader. Returns `None` if no replica of the partition is running on this node.
     pub fn log_start(&self, topic: &TopicRef, index: PartitionIndex) -> Option<Offset> {
         self.route(topic, index).ok().map(|route| route.partition.log_start())
+    }
+
+    /// Estimates the total size of some records in this node's replica, in bytes. Returns 0 if it has no replica.
+    pub fn bytes_in(&self, partition: PartitionId, offsets: Range<Offset>) -> u64 {
+        let group = self.replicas.group(partition);
+        group.and_then(|group| Some(group.log().segments()?.bytes_in(offsets))).unwrap_or_default()
+    }
+
+    /// Returns `segment.bytes` of a topic on this node, or `None` if the topic does not exist.
+    pub fn segment_bytes(&self, topic: TopicId) -> Option<u64> {
+        Some(self.cluster.image().topic_on(self.cluster.node(), topic)?.config.segment_bytes)
     }
 
     /// Runs a single offset query. Queries by timestamp have to read records, possibly from disk.

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use futures_util::future::BoxFuture;
 use highwater_partition::{Appended, NewAppend, PartitionError, PendingAppend};
 use highwater_records::{Batch, RecordsError};
-use highwater_types::{ErrorCode, TopicName};
+use highwater_types::{ErrorCode};
 use tokio::time::Instant;
 
 use super::request_metrics::Operation;
@@ -96,7 +96,7 @@ impl Partitions {
         let route = location.local?;
         let topic = &route.topic.name;
         let about = |error: BrokerError| error.with_topic(topic.as_str()).with_partition(route.index);
-        if TopicName::is_internal(topic) && !location.is_from_node {
+        if location.is_internal && !location.is_from_node {
             let message = format!("'{topic}' is the cluster's own topic: clients only read it");
             return Err(about(BrokerError::new(ErrorCode::InvalidRequest, message)));
         }

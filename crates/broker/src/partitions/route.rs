@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use highwater_controller::{MetadataImage, TopicRecord};
 use highwater_partition::{Partition, PartitionError};
-use highwater_types::{ErrorCode, NodeId, PartitionId, PartitionIndex};
+use highwater_types::{ErrorCode, NodeId, PartitionId, PartitionIndex, TopicName};
 
 use super::Partitions;
 use crate::cluster::{find_topic, leader_hint, no_such_partition};
@@ -28,6 +28,8 @@ pub struct Location {
     pub leader_elsewhere: Option<LeaderHint>,
     /// Whether a node makes the request for itself. Only then can it write to an internal topic.
     pub is_from_node: bool,
+    /// Whether the request is for an internal topic, or may be for one that this node does not know yet.
+    pub is_internal: bool,
     /// Replica on this node, or the reason why there is none.
     pub(super) local: Result<Route, BrokerError>,
 }
@@ -35,7 +37,7 @@ pub struct Location {
 impl From<BrokerError> for Location {
     /// Returns the location for a request that fails with this error regardless of the node.
     fn from(error: BrokerError) -> Self {
-        Self { leader_elsewhere: None, is_from_node: false, local: Err(error) }
+        Self { leader_elsewhere: None, is_from_node: false, is_internal: false, local: Err(error) }
     }
 }
 
@@ -99,13 +101,14 @@ impl Partitions {
             Ok(topic) => {
                 let local = self.route_within(&image, topic, index);
                 let leader_elsewhere = self.other_leader(&image, topic, index, &local);
-                Location { leader_elsewhere, is_from_node: false, local }
+                Location { leader_elsewhere, is_from_node: false, is_internal: topic.name.is_internal(), local }
             }
             // Look up the leader by topic name only. If the topic was deleted and recreated, this node may not
             // know the new topic id yet.
             Err(error) => {
                 let leader_elsewhere = self.leader_elsewhere(&topic.name, index);
-                Location { leader_elsewhere, ..Location::from(error) }
+                let is_internal = TopicName::new(&topic.name).is_ok_and(|name| name.is_internal());
+                Location { leader_elsewhere, is_internal, ..Location::from(error) }
             }
         }
     }
@@ -113,7 +116,9 @@ impl Partitions {
     /// Like [`Partitions::locate`], but does not look for a leader on another node. For clients that find the leader
     /// themselves.
     pub fn locate_here(&self, topic: &TopicRef, index: PartitionIndex) -> Location {
-        Location { leader_elsewhere: None, is_from_node: false, local: self.route(topic, index) }
+        let local = self.route(topic, index);
+        let is_internal = local.as_ref().is_ok_and(|route| route.topic.name.is_internal());
+        Location { leader_elsewhere: None, is_from_node: false, is_internal, local }
     }
 
     /// Returns [`Location::leader_elsewhere`] for a partition.

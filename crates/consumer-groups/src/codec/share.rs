@@ -8,7 +8,7 @@ use highwater_types::{LeaderEpoch, Offset, PartitionId, TimestampMs};
 use super::{Reader, wire, write_partition};
 use crate::error::GroupsError;
 use crate::record::GroupChange;
-use crate::share::{EpochStart, LedgerChange, Returned};
+use crate::share::{EpochStart, LedgerChange, RecordCopy, Returned};
 
 pub(super) fn write_ledger(partition: PartitionId, change: &LedgerChange) -> wire::Ledger {
     let mut epoch = None;
@@ -24,6 +24,10 @@ pub(super) fn write_ledger(partition: PartitionId, change: &LedgerChange) -> wir
             times: records.iter().map(|(_, returned)| returned.times).collect(),
             ready_at_ms: records.iter().map(|(_, returned)| returned.ready_at.0).collect(),
             delay_ms: records.iter().map(|(_, returned)| returned.delay.as_millis() as u64).collect(),
+        }),
+        LedgerChange::Copied(copies) => wire::LedgerChange::Copied(wire::Copies {
+            original: copies.iter().map(|copy| copy.original.0).collect(),
+            copy: copies.iter().map(|copy| copy.copy.0).collect(),
         }),
         LedgerChange::Epoch(start) => {
             epoch = Some(wire::EpochStart { epoch: start.epoch.0, first: start.first.0 });
@@ -57,6 +61,11 @@ pub(super) fn read_ledger(reader: Reader, ledger: wire::Ledger) -> Result<GroupC
                 delay: Duration::from_millis(delay_ms),
             });
             LedgerChange::Returned(offset.into_iter().map(Offset).zip(returned).collect())
+        }
+        wire::LedgerChange::Copied(wire::Copies { original, copy }) => {
+            check_lengths(reader, original.len(), &[copy.len()])?;
+            let copies = original.into_iter().map(Offset).zip(copy.into_iter().map(Offset));
+            LedgerChange::Copied(copies.map(|(original, copy)| RecordCopy { original, copy }).collect())
         }
     };
     Ok(GroupChange::Ledger { partition, change })

@@ -69,7 +69,7 @@ pub(super) enum Change {
 pub(super) struct Ledger {
     #[prost(message, optional, tag = "1")]
     pub(super) partition: Option<Partition>,
-    #[prost(oneof = "LedgerChange", tags = "2, 3, 4, 5")]
+    #[prost(oneof = "LedgerChange", tags = "2, 3, 4, 5, 7")]
     pub(super) change: Option<LedgerChange>,
     /// If set, `change` is empty.
     #[prost(message, optional, tag = "6")]
@@ -97,6 +97,18 @@ pub(super) enum LedgerChange {
     Finished(Ranges),
     #[prost(message, tag = "5")]
     Returned(ReturnedRecords),
+    /// Written only from feature level 12 on.
+    #[prost(message, tag = "7")]
+    Copied(Copies),
+}
+
+/// Copies of records, as parallel lists.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Copies {
+    #[prost(int64, repeated, tag = "1")]
+    pub(super) original: Vec<i64>,
+    #[prost(int64, repeated, tag = "2")]
+    pub(super) copy: Vec<i64>,
 }
 
 /// A list of offset ranges.

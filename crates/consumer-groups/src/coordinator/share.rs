@@ -1,5 +1,6 @@
 //! Handles share group requests: join, take, settle, leave.
 
+mod copies;
 mod lost_records;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -461,7 +462,7 @@ impl DecisionBuilder<'_> {
     }
 
     /// Updates the bounds of the partitions' logs, and creates ledgers for partitions that have none. Marks
-    /// records that are no longer in the log as finished.
+    /// records that are no longer in the log as finished, unless they have copies.
     fn update_logs(&mut self, group: &GroupName, logs: &[PartitionLog]) {
         // If a topic was deleted and recreated with the same name, the group might still have ledgers for the
         // old topic. Remove them.
@@ -481,26 +482,21 @@ impl DecisionBuilder<'_> {
                 // The ledger is new, or an earlier version has written it.
                 self.begin_epoch(group, partition, EpochStart { epoch, first: log.end });
             }
-            if let Some(ledger) = self.ledger(group, partition)
-                && ledger.floor() < log.start
-                && !ledger.is_outdated(log)
-            {
-                let floor = ledger.floor();
-                self.finish_records(group, partition, floor, log.start);
-            }
             let Coordinator { state, shares, .. } = &mut *self.coordinator;
             if let Some(found) = state.share_group(group)
                 && let Some(ledger) = found.ledger(log.partition)
             {
                 let dispatcher = shares.entry(group.clone()).or_insert_with(|| Dispatcher::new(found));
+                let deleted = dispatcher.log_shrank(log, ledger);
                 dispatcher.log_grew(log, ledger);
+                self.finish_deleted(group, partition, deleted);
             }
         }
     }
 
     fn finish_records(&mut self, group: &GroupName, partition: PartitionId, first: Offset, end: Offset) {
         let Some(ledger) = self.ledger(group, partition) else { return };
-        let finished = ledger.finished().missing_in(first.max(ledger.floor())..end);
+        let finished = ledger.unfinished_in(first..end);
         if let Some(dispatcher) = self.coordinator.shares.get_mut(group) {
             dispatcher.release(partition, first..end, None);
         }

@@ -323,6 +323,16 @@ impl Dispatcher {
         }
     }
 
+    /// Updates the start of a partition's log. Returns the records that were deleted since the last call.
+    pub(crate) fn log_shrank(&mut self, log: &PartitionLog, ledger: &Ledger) -> Range<Offset> {
+        let deliveries = self.partitions.entry(log.partition).or_insert_with(|| Deliveries::take_over(ledger));
+        let before = deliveries.log_start;
+        if !ledger.is_outdated(log) {
+            deliveries.log_start = before.max(log.start);
+        }
+        before..deliveries.log_start
+    }
+
     /// Forgets all records of a partition from `first` on, because the log has lost them. `ledger` must still contain
     /// them.
     pub(crate) fn forget_from(&mut self, partition: PartitionId, ledger: &Ledger, first: Offset) {
@@ -425,6 +435,10 @@ impl Dispatcher {
                 deliveries.rank_next(ledger, *priority);
             }
             offset = offset.next();
+        }
+        // The log may no longer contain finished records.
+        if let Some(finished) = ledger.finished().range_of(deliveries.next) {
+            deliveries.next = finished.end;
         }
         deliveries.log_end = deliveries.log_end.max(deliveries.next);
     }

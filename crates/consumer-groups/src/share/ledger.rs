@@ -1,10 +1,10 @@
-//! Replicated state of share groups: which records are finished, and which were returned.
+//! Replicated state of share groups: which records are finished, which were returned, and which have copies.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use highwater_types::limits::{SHARE_EPOCHS_MAX, SHARE_WINDOW_RECORDS};
+use highwater_types::limits::{SHARE_COPIES_MAX, SHARE_EPOCHS_MAX, SHARE_WINDOW_RECORDS};
 use highwater_types::{LeaderEpoch, Offset, PartitionId, TimestampMs, TopicId};
 
 use super::PartitionLog;
@@ -24,6 +24,17 @@ pub enum LedgerChange {
     Returned(Vec<(Offset, Returned)>),
     /// The log has a new leader epoch.
     Epoch(EpochStart),
+    /// These unfinished records have new copies.
+    Copied(Vec<RecordCopy>),
+}
+
+/// A copy of an unfinished record in another log. With it, the original can be deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RecordCopy {
+    /// Offset of the record in its own log. It remains the record's identity.
+    pub original: Offset,
+    /// Offset of the copy in the other log.
+    pub copy: Offset,
 }
 
 /// Start of a leader epoch in a log, from the point of view of a share group.
@@ -64,6 +75,8 @@ pub struct Ledger {
     returned: BTreeMap<Offset, Returned>,
     /// The log's latest leader epochs, in ascending order. All but the first one start above the floor.
     epochs: Vec<EpochStart>,
+    /// Offset of the latest copy of each unfinished record that has one.
+    copies: BTreeMap<Offset, Offset>,
 }
 
 impl Ledger {
@@ -74,6 +87,7 @@ impl Ledger {
             finished: OffsetRanges::default(),
             returned: BTreeMap::new(),
             epochs: Vec::new(),
+            copies: BTreeMap::new(),
         }
     }
 
@@ -97,6 +111,32 @@ impl Ledger {
         &self.returned
     }
 
+    /// Returns the unfinished records within a range.
+    pub fn unfinished_in(&self, offsets: Range<Offset>) -> Vec<Range<Offset>> {
+        self.finished.missing_in(offsets.start.max(self.floor)..offsets.end)
+    }
+
+    /// Returns whether a record is finished.
+    pub fn is_finished(&self, offset: Offset) -> bool {
+        offset < self.floor || self.finished.range_of(offset).is_some()
+    }
+
+    /// Returns the copies of the unfinished records within a range.
+    pub fn copies_in(&self, offsets: Range<Offset>) -> impl Iterator<Item = RecordCopy> {
+        let copies = self.copies.range(offsets.start..offsets.end.max(offsets.start));
+        copies.map(|(original, copy)| RecordCopy { original: *original, copy: *copy })
+    }
+
+    /// Returns the offset of a record's latest copy.
+    pub(crate) fn copy_of(&self, original: Offset) -> Option<Offset> {
+        self.copies.get(&original).copied()
+    }
+
+    /// Returns the number of further records that can get a copy.
+    pub(crate) fn copies_left(&self) -> usize {
+        SHARE_COPIES_MAX.saturating_sub(self.copies.len())
+    }
+
     /// Returns the log's latest leader epoch that the group knows. `None` if an earlier version has written the ledger.
     pub fn epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.last().map(|last| last.epoch)
@@ -117,13 +157,15 @@ impl Ledger {
     /// Returns the ledger without the records from `first` on. `None` if it contains none of them.
     pub(crate) fn cut_at(&self, first: Offset) -> Option<Self> {
         let last_returned = self.returned.last_key_value().map(|(last, _)| *last);
-        if self.floor <= first && self.finished.end() <= Some(first) && last_returned < Some(first) {
+        let last = last_returned.max(self.copies.last_key_value().map(|(last, _)| *last));
+        if self.floor <= first && self.finished.end() <= Some(first) && last < Some(first) {
             return None;
         }
         let mut cut = self.clone();
         (cut.floor, cut.reach) = (self.floor.min(first), self.reach.min(first));
         cut.finished.remove_from(first);
         drop(cut.returned.split_off(&first));
+        drop(cut.copies.split_off(&first));
         Some(cut)
     }
 
@@ -131,11 +173,13 @@ impl Ledger {
     pub(crate) fn changes(&self) -> impl Iterator<Item = LedgerChange> {
         let finished: Vec<_> = self.finished.iter().collect();
         let returned: Vec<_> = self.returned.iter().map(|(offset, returned)| (*offset, *returned)).collect();
+        let copies: Vec<_> = self.copies_in(self.floor..Offset(i64::MAX)).collect();
         [
             Some(LedgerChange::Started(self.floor)),
             Some(LedgerChange::Reached(self.reach)),
             (!finished.is_empty()).then_some(LedgerChange::Finished(finished)),
             (!returned.is_empty()).then_some(LedgerChange::Returned(returned)),
+            (!copies.is_empty()).then_some(LedgerChange::Copied(copies)),
         ]
         .into_iter()
         .flatten()
@@ -163,6 +207,7 @@ impl Ledger {
                 return Err(contradiction(format!("leader epoch {} begins again", next.epoch)));
             }
             LedgerChange::Epoch(next) => self.begin_epoch(*next),
+            LedgerChange::Copied(copies) => self.add_copies(copies)?,
         }
         // Deliveries in earlier epochs can only be about finished records, or about lost ones.
         while self.epochs.get(1).is_some_and(|second| second.first <= self.floor) {
@@ -177,7 +222,18 @@ impl Ledger {
 
     /// Returns whether the record may have been delivered and is not finished yet.
     fn is_deliverable(&self, offset: Offset) -> bool {
-        (self.floor..self.reach).contains(&offset) && self.finished.range_of(offset).is_none()
+        offset < self.reach && !self.is_finished(offset)
+    }
+
+    fn add_copies(&mut self, copies: &[RecordCopy]) -> Result<(), GroupsError> {
+        if let Some(RecordCopy { original, .. }) = copies.iter().find(|copy| self.is_finished(copy.original)) {
+            return Err(contradiction(format!("record {original} is copied but finished")));
+        }
+        self.copies.extend(copies.iter().map(|copy| (copy.original, copy.copy)));
+        match self.copies.len() > SHARE_COPIES_MAX {
+            true => Err(contradiction(format!("more than {SHARE_COPIES_MAX} records have copies"))),
+            false => Ok(()),
+        }
     }
 
     fn begin_epoch(&mut self, next: EpochStart) {
@@ -194,10 +250,8 @@ impl Ledger {
     /// Marks a range of records as finished. The range can extend past `reach` if the log no longer contains
     /// the records.
     fn finish(&mut self, range: Range<Offset>) {
-        let returned: Vec<Offset> = self.returned.range(range.clone()).map(|(offset, _)| *offset).collect();
-        for offset in returned {
-            self.returned.remove(&offset);
-        }
+        self.returned.extract_if(range.clone(), |_, _| true).for_each(drop);
+        self.copies.extract_if(range.clone(), |_, _| true).for_each(drop);
         self.reach = self.reach.max(range.end);
         self.finished.insert(range);
         while let Some(end) = self.finished.pop_from(self.floor) {

@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use highwater_consumer_groups::share::{
-    DeliveredRecords, EpochStart, LedgerChange, Outcome, PartitionLog, ShareDelivery, ShareJoin, ShareRank,
-    ShareSettle, ShareTake, ShareWithdraw,
+    DeliveredRecords, EpochStart, LedgerChange, Outcome, PartitionLog, RecordCopy, ShareCopies, ShareDelivery,
+    ShareJoin, ShareRank, ShareSettle, ShareTake, ShareWithdraw,
 };
 use highwater_consumer_groups::{Decision, MemberId};
 use highwater_types::{LeaderEpoch, Offset, PartitionId};
@@ -16,6 +16,11 @@ use super::script::{Script, Words, duration};
 /// Formats ranges of offsets as `0-5`, with an exclusive end.
 fn range(range: &Range<Offset>) -> String {
     format!("{}-{}", range.start, range.end)
+}
+
+/// Formats the copy of record 3 at offset 70 as `3>70`.
+fn copy(copy: &RecordCopy) -> String {
+    format!("{}>{}", copy.original, copy.copy)
 }
 
 /// Formats a change to a ledger.
@@ -33,6 +38,9 @@ pub(super) fn ledger_change(change: &LedgerChange) -> String {
             format!("returned {}", records.iter().map(record).collect::<Vec<_>>().join(", "))
         }
         LedgerChange::Epoch(EpochStart { epoch, first }) => format!("epoch {epoch} from {first}"),
+        LedgerChange::Copied(copies) => {
+            format!("copied {}", copies.iter().map(copy).collect::<Vec<_>>().join(","))
+        }
     }
 }
 
@@ -93,6 +101,8 @@ impl Script {
                 lines
             }
             "withdraw" => self.share_withdraw(words),
+            "copied" => self.share_copied(words),
+            "unfinished" => self.share_unfinished(words),
             "rank" => {
                 let log = self.logs(words, &words.plain[2..3])[0];
                 let first = Offset(words.plain[3].parse().unwrap());
@@ -207,6 +217,28 @@ impl Script {
             let letters = answer.dead_letters.iter();
             lines.extend(letters.map(|(id, records)| format!("dead letters {}={}", name(id), range(records))));
             lines.extend(answer.oldest.iter().map(|(id, offset)| format!("oldest {}={offset}", name(id))));
+        }
+        lines
+    }
+
+    fn share_copied(&mut self, words: &Words<'_>) -> Vec<String> {
+        let parse = |word: &&str| {
+            let (original, copy) = word.split_once('>').expect("original>copy");
+            RecordCopy { original: Offset(original.parse().unwrap()), copy: Offset(copy.parse().unwrap()) }
+        };
+        let (log, copies) = (self.logs(words, &words.plain[2..3])[0], words.plain[3..].iter().map(parse));
+        let request = ShareCopies { group: words.group(), log, copies: copies.collect() };
+        let stored = self.cluster.coordinator.store_copies(self.cluster.now(), &self.topics, &request);
+        self.outcome(&stored)
+    }
+
+    fn share_unfinished(&mut self, words: &Words<'_>) -> Vec<String> {
+        let (now, (partition, offsets)) = (self.cluster.now(), self.ranges(&words.plain[2..]).remove(0));
+        let listed = self.cluster.coordinator.unfinished(now, &self.topics, &words.group(), partition, offsets);
+        let mut lines = self.outcome(&listed);
+        if let Ok(unfinished) = &listed.answer {
+            lines.extend(unfinished.ranges.iter().map(|records| format!("unfinished {}", range(records))));
+            lines.extend(unfinished.copies.iter().map(|found| format!("copy {}", copy(found))));
         }
         lines
     }

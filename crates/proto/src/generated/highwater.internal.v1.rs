@@ -1281,6 +1281,61 @@ pub struct ReturnedRecord {
     #[prost(int64, tag = "3")]
     pub ready_ms: i64,
 }
+/// A copy of an unfinished record in the topic '__highwater_stragglers'.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordCopy {
+    /// Offset of the record in its own log.
+    #[prost(int64, tag = "1")]
+    pub original: i64,
+    /// Offset of the copy.
+    #[prost(int64, tag = "2")]
+    pub copy: i64,
+}
+/// Lists unfinished records.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListUnfinishedRequest {
+    /// Name of the group.
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    /// Id of the topic, 16 bytes.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub topic_id: ::prost::bytes::Bytes,
+    /// Partition index.
+    #[prost(uint32, tag = "3")]
+    pub partition: u32,
+    /// The records to look at.
+    #[prost(message, optional, tag = "4")]
+    pub records: ::core::option::Option<RecordRange>,
+}
+/// The unfinished records. All others in the range are finished.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListUnfinishedResponse {
+    /// The records, in ascending order.
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<RecordRange>,
+    /// The latest copies of those that have one, in ascending order of the originals.
+    #[prost(message, repeated, tag = "2")]
+    pub copies: ::prost::alloc::vec::Vec<RecordCopy>,
+    /// Number of further records in the partition that can get a copy.
+    #[prost(uint32, tag = "3")]
+    pub copies_left: u32,
+}
+/// Stores where copies are.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoreCopiesRequest {
+    /// Name of the group.
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    /// The log of the originals, before they were read.
+    #[prost(message, optional, tag = "2")]
+    pub log: ::core::option::Option<SharedLog>,
+    /// The copies, which are durable.
+    #[prost(message, repeated, tag = "3")]
+    pub copies: ::prost::alloc::vec::Vec<RecordCopy>,
+}
+/// The coordinator has stored the copies' offsets durably.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoreCopiesResponse {}
 /// Generated client implementations.
 pub mod share_group_service_client {
     #![allow(
@@ -1577,6 +1632,66 @@ pub mod share_group_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the unfinished records within a range, and their copies.
+        pub async fn list_unfinished(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListUnfinishedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListUnfinishedResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.internal.v1.ShareGroupService/ListUnfinished",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.internal.v1.ShareGroupService",
+                        "ListUnfinished",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores where the copies of unfinished records are. The originals can then be deleted from the log.
+        pub async fn store_copies(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StoreCopiesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StoreCopiesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.internal.v1.ShareGroupService/StoreCopies",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.internal.v1.ShareGroupService",
+                        "StoreCopies",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1636,6 +1751,22 @@ pub mod share_group_service_server {
             &self,
             request: tonic::Request<super::LogGrewRequest>,
         ) -> std::result::Result<tonic::Response<super::LogGrewResponse>, tonic::Status>;
+        /// Lists the unfinished records within a range, and their copies.
+        async fn list_unfinished(
+            &self,
+            request: tonic::Request<super::ListUnfinishedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListUnfinishedResponse>,
+            tonic::Status,
+        >;
+        /// Stores where the copies of unfinished records are. The originals can then be deleted from the log.
+        async fn store_copies(
+            &self,
+            request: tonic::Request<super::StoreCopiesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StoreCopiesResponse>,
+            tonic::Status,
+        >;
     }
     /// Share groups. Their consumers receive records individually and acknowledge each one. Nodes call the
     /// coordinator of a group on behalf of their clients. Never forwarded: a node that does not coordinate the group
@@ -2056,6 +2187,98 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LogGrewSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.internal.v1.ShareGroupService/ListUnfinished" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListUnfinishedSvc<T: ShareGroupService>(pub Arc<T>);
+                    impl<
+                        T: ShareGroupService,
+                    > tonic::server::UnaryService<super::ListUnfinishedRequest>
+                    for ListUnfinishedSvc<T> {
+                        type Response = super::ListUnfinishedResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListUnfinishedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShareGroupService>::list_unfinished(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListUnfinishedSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.internal.v1.ShareGroupService/StoreCopies" => {
+                    #[allow(non_camel_case_types)]
+                    struct StoreCopiesSvc<T: ShareGroupService>(pub Arc<T>);
+                    impl<
+                        T: ShareGroupService,
+                    > tonic::server::UnaryService<super::StoreCopiesRequest>
+                    for StoreCopiesSvc<T> {
+                        type Response = super::StoreCopiesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StoreCopiesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShareGroupService>::store_copies(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StoreCopiesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -111,7 +111,7 @@ impl Forwarding {
         };
         location.is_from_node = origin != Origin::Client;
         // The leader would take a client's request to an internal topic for one of this node.
-        if origin == Origin::Node || (origin == Origin::Client && request.topic == DELAYED_TOPIC) {
+        if origin == Origin::Node || (origin == Origin::Client && location.is_internal) {
             location.leader_elsewhere = None;
         }
         location

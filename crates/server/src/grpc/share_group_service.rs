@@ -13,7 +13,8 @@ use tonic::{Request, Response, Status};
 
 use super::convert::broker_error::status;
 use super::convert::share_groups::{
-    read_join, read_log, read_settle, read_take, read_take_in_settle, write_deliveries, write_description,
+    read_copies, read_join, read_list_unfinished, read_log, read_settle, read_take, read_take_in_settle,
+    write_deliveries, write_description, write_unfinished,
 };
 
 /// Implements the `ShareGroupService`.
@@ -99,6 +100,24 @@ impl ShareGroupService for ShareGroups {
         let ended = ended.map(|ended| (LeaderEpoch(ended.epoch), Offset(ended.end)));
         let unknown = self.0.groups().log_grew(group, log, ended).await.map_err(status)?;
         Ok(Response::new(v1::LogGrewResponse { ended_epoch: unknown.map(|epoch| epoch.0) }))
+    }
+
+    async fn list_unfinished(
+        &self,
+        request: Request<v1::ListUnfinishedRequest>,
+    ) -> Result<Response<v1::ListUnfinishedResponse>, Status> {
+        let (group, partition, offsets) = read_list_unfinished(request.get_ref()).map_err(status)?;
+        let unfinished = self.0.groups().unfinished(group, partition, offsets).await.map_err(status)?;
+        Ok(Response::new(write_unfinished(&unfinished)))
+    }
+
+    async fn store_copies(
+        &self,
+        request: Request<v1::StoreCopiesRequest>,
+    ) -> Result<Response<v1::StoreCopiesResponse>, Status> {
+        let copies = read_copies(request.into_inner()).map_err(status)?;
+        self.0.groups().store_copies(copies).await.map_err(status)?;
+        Ok(Response::new(v1::StoreCopiesResponse {}))
     }
 }
 

@@ -1,12 +1,14 @@
 //! Sends calls to share group coordinators. If another node coordinates the group, the call is sent to that
 //! node.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_broker::{Broker, BrokerError, LeaderHint};
 use highwater_consumer_groups::share::{
-    PartitionLog, ShareBacklog, ShareDelivery, ShareDescription, ShareJoin, ShareSettle, ShareTake,
+    PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareDescription, ShareJoin, ShareSettle,
+    ShareTake, Unfinished,
 };
 use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_proto::internal::v1;
@@ -31,8 +33,8 @@ struct Coordinator {
 /// Sends calls to share group coordinators. Clones share the connections.
 #[derive(Clone)]
 pub(crate) struct CoordinatorCalls {
-    broker: Arc<Broker>,
-    forwarding: Forwarding,
+    pub(super) broker: Arc<Broker>,
+    pub(super) forwarding: Forwarding,
 }
 
 impl CoordinatorCalls {
@@ -203,6 +205,34 @@ impl CoordinatorCalls {
         let request = v1::PurgeRequest { group, log: Some(messages::write_log(log)) };
         let call = |mut client: Client, request| async move { client.purge(request).await };
         Ok(self.call(&coordinator, Duration::ZERO, request, call).await?.purged)
+    }
+
+    /// Returns the unfinished records of a group within a range, and where their copies are.
+    pub(super) async fn unfinished(
+        &self,
+        group: &GroupName,
+        partition: PartitionId,
+        offsets: Range<Offset>,
+    ) -> Result<Unfinished, BrokerError> {
+        let Some(coordinator) = self.coordinator_elsewhere(group).await? else {
+            return self.broker.groups().unfinished(group.clone(), partition, offsets).await;
+        };
+        let request = messages::write_list_unfinished(group, partition, &offsets);
+        let call = |mut client: Client, request| async move { client.list_unfinished(request).await };
+        messages::read_unfinished(self.call(&coordinator, Duration::ZERO, request, call).await?)
+    }
+
+    /// Stores where the copies of unfinished records are. On return, the originals can be deleted.
+    pub(super) async fn store_copies(&self, request: &ShareCopies) -> Result<(), BrokerError> {
+        self.with_logs(&request.group, &[request.log], || self.send_copies(request)).await
+    }
+
+    async fn send_copies(&self, request: &ShareCopies) -> Result<(), BrokerError> {
+        let Some(coordinator) = self.coordinator_elsewhere(&request.group).await? else {
+            return self.broker.groups().store_copies(request.clone()).await;
+        };
+        let call = |mut client: Client, request| async move { client.store_copies(request).await };
+        self.call(&coordinator, Duration::ZERO, messages::write_copies(request), call).await.map(drop)
     }
 
     /// Reports that the log of a queue has grown.

@@ -22,10 +22,8 @@ use highwater_types::topic_name::DELAYED_TOPIC;
 use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
 use prost::Message as _;
 
-use super::queue_log::fetch_records;
+use super::queue_log::{append_records, fetch_records};
 use super::{Messaging, QueueTopic, READ_BYTES};
-use crate::grpc::Origin;
-use crate::grpc::produce::produce;
 
 /// In level n, a message waits for this time multiplied by 2^n. In level 0, it waits for the rest of its delay instead. When
 /// a message enters level 0, at least this time is left, so that it can be sorted.
@@ -143,14 +141,7 @@ impl Messaging {
         records: Vec<v1::Record>,
         timeout: Duration,
     ) -> Result<(), BrokerError> {
-        let request = v1::ProduceRequest {
-            topic: topic.name.to_string(),
-            topic_id: topic.id.to_string(),
-            partition: topic.partition.0,
-            timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
-            data: Some(v1::produce_request::Data::Records(v1::RecordList { records })),
-        };
-        produce(&self.0.broker, &self.0.forwarding, Origin::ThisNode, request).await.map(drop)
+        append_records(&self.0.broker, &self.0.forwarding, topic, records, timeout).await.map(drop)
     }
 
     /// Returns the offset of the first message in a level.

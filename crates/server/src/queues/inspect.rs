@@ -2,9 +2,8 @@
 
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::{PartitionLog, ShareBacklog, ShareDescription};
-use highwater_types::TimestampMs;
+use highwater_types::{ErrorCode, TimestampMs};
 
-use super::queue_log::read_records;
 use super::{Messaging, QueueTopic};
 
 /// State of a queue.
@@ -28,8 +27,11 @@ impl Messaging {
             0 => None,
             _ => {
                 // With this limit, the leader returns only the first record.
-                let from = backlog.floor.unwrap_or(log.start).max(log.start);
-                let found = read_records(&self.0.broker, &self.0.forwarding, queue, from, 1).await?;
+                let found = match self.read_at_most(queue, backlog.floor.unwrap_or(log.start), 1).await {
+                    // The message was finished and deleted a moment ago.
+                    Err(error) if error.code == ErrorCode::OffsetOutOfRange => Vec::new(),
+                    found => found?,
+                };
                 found.first().and_then(|record| record.timestamp_ms).map(TimestampMs)
             }
         };

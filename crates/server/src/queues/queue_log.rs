@@ -26,6 +26,7 @@ use crate::grpc::convert::{read_epoch, write_epoch};
 use crate::grpc::fetch::fetch_from;
 use crate::grpc::forward::{Forwarding, Origin, missing_result};
 use crate::grpc::list_offsets::list_offsets;
+use crate::grpc::produce::produce;
 
 /// Maximum time that a leader waits for new records before it returns an empty response.
 const FETCH_WAIT: Duration = Duration::from_secs(10);
@@ -49,6 +50,7 @@ pub(super) struct QueueLog {
 /// Reads the records, and keeps the recent ones.
 struct Reader {
     source: Source,
+    calls: CoordinatorCalls,
     state: Mutex<State>,
     /// Held while records are read that consumers need, so that each one is usually read once.
     turn: tokio::sync::Mutex<()>,
@@ -128,6 +130,7 @@ impl QueueLog {
         let state = State { ends, recent: RecentRecords::default(), epoch: ends.epoch, next: None };
         let reader = Arc::new(Reader {
             source: Source { broker, forwarding, queue, is_decoded_by_leader: AtomicBool::default() },
+            calls,
             state: Mutex::new(state),
             turn: tokio::sync::Mutex::default(),
             is_next_set: Notify::new(),
@@ -135,7 +138,7 @@ impl QueueLog {
         let working = Arc::clone(&reader);
         let work = async move {
             tokio::select! {
-                () = working.watch(&calls) => {}
+                () = working.watch() => {}
                 () = working.read_ahead() => {}
             }
         };
@@ -166,7 +169,7 @@ impl QueueLog {
         Some(record)
     }
 
-    /// Returns a delivered record, or `None` if the log no longer contains it. Waits while the partition has no
+    /// Returns a delivered record, or `None` if it was deleted. Waits while the partition has no
     /// leader. Cancel-safe.
     ///
     /// # Errors
@@ -197,7 +200,14 @@ impl Reader {
         if self.state.lock().recent.contains(offset) {
             return Ok(Some(offset));
         }
-        let Read { records, epoch, .. } = self.source.read(offset, Duration::ZERO).await?;
+        let (records, epoch) = match self.source.read(offset, Duration::ZERO).await {
+            Ok(Read { records, epoch, .. }) => (records, epoch),
+            Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
+                let straggler = self.source.queue.read_straggler(&self.calls, offset).await?;
+                (vec![stored(straggler.ok_or(error)?)], None)
+            }
+            Err(error) => return Err(error),
+        };
         let first = records.first().map(|first| first.offset);
         if first == Some(offset) {
             let mut state = self.state.lock();
@@ -223,8 +233,8 @@ impl Reader {
 
     /// Reads new records as they are committed, and reports them to the coordinator of the queue's share group. Also
     /// reports each new leader, because the log may have lost its end. Ends when the queue is deleted.
-    async fn watch(&self, calls: &CoordinatorCalls) {
-        let Self { source, state, .. } = self;
+    async fn watch(&self) {
+        let Self { source, calls, state, .. } = self;
         let (mut reported, mut wait) = (state.lock().ends, FETCH_WAIT);
         loop {
             let before = state.lock().ends;
@@ -321,7 +331,7 @@ fn decode(batches: Vec<Bytes>, from: Offset) -> Option<Vec<Record>> {
 }
 
 /// Converts a record that the leader has decoded.
-pub(super) fn stored(record: v1::Record) -> Record {
+pub(crate) fn stored(record: v1::Record) -> Record {
     let headers = record.headers.into_iter().map(|header| Header::new(header.key, header.value));
     Record {
         offset: Offset(record.offset.unwrap_or_default()),
@@ -392,6 +402,25 @@ pub(crate) async fn read_records(
     Ok(data.records)
 }
 
+/// Appends records with one request, either all of them or none. Returns the offset of the first one once they are
+/// durable. Uses the node's rights. After `TIMEOUT`, the records may have been stored.
+pub(super) async fn append_records(
+    broker: &Arc<Broker>,
+    forwarding: &Forwarding,
+    topic: &QueueTopic,
+    records: Vec<v1::Record>,
+    timeout: Duration,
+) -> Result<Offset, BrokerError> {
+    let request = v1::ProduceRequest {
+        topic: topic.name.to_string(),
+        topic_id: topic.id.to_string(),
+        partition: topic.partition.0,
+        timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
+        data: Some(v1::produce_request::Data::Records(v1::RecordList { records })),
+    };
+    Ok(Offset(produce(broker, forwarding, Origin::ThisNode, request).await?.base_offset))
+}
+
 /// Returns the current start and end of a queue's log.
 pub(super) async fn find_ends(
     broker: &Broker,
@@ -411,7 +440,7 @@ pub(super) async fn find_ends(
     let mut results = listed.results.into_iter();
     let (start, end) = (found(results.next())?, found(results.next())?);
     Ok(PartitionLog {
-        partition: PartitionId { topic: queue.id, index: queue.partition },
+        partition: queue.partition_id(),
         start: Offset(start.offset.unwrap_or_default()),
         end: Offset(end.offset.unwrap_or_default()),
         epoch: end.leader_epoch.map(read_epoch).transpose()?,

@@ -8,12 +8,13 @@ use std::time::Duration;
 use highwater_broker::{Broker, BrokerError, QueueOnTopic};
 use highwater_consumer_groups::share::PartitionLog;
 use highwater_proto::v1;
-use highwater_types::{TopicId, mutant};
+use highwater_types::{Offset, TopicId, mutant};
 use tokio::time::{Instant, sleep};
 
 use super::QueueTopic;
 use super::coordinator_calls::CoordinatorCalls;
 use super::queue_log::find_ends;
+use super::stragglers::evacuate::evacuate;
 use crate::grpc::delete_records::delete_records;
 use crate::grpc::forward::{Forwarding, Origin};
 
@@ -75,17 +76,10 @@ async fn look(
     let log = find_ends(broker, forwarding, &topic).await?;
     let backlog = calls.count(&topic.name, log, None).await?;
     // A topic that was not created for the queue keeps its records, because other applications may need them.
-    let floor = if mutant!(UnfinishedDeleted) { Some(log.end) } else { backlog.floor };
-    let floor = floor.filter(|floor| queue.queue.owns_topic && *floor > log.start);
-    if let Some(floor) = floor {
-        let partition = v1::DeleteRecordsPartition { partition: 0, before_offset: floor.0 };
-        let request = v1::DeleteRecordsRequest {
-            topic: topic.name.to_string(),
-            topic_id: topic.id.to_string(),
-            partitions: vec![partition],
-        };
-        delete_records(broker, forwarding, Origin::Client, request).await?;
-    }
+    let has_shrunk = match backlog.floor.filter(|_| queue.queue.owns_topic) {
+        Some(floor) => delete_finished(calls, &topic, log, floor).await?,
+        None => false,
+    };
     let now = Instant::now();
     let first_seen = before.as_ref().map_or(now, |seen| seen.unused_since);
     let last_use = match backlog.is_used() {
@@ -110,9 +104,29 @@ async fn look(
             tracing::debug!(queue = %queue.queue.name, %error, "the queue is not deleted yet");
         }
     }
-    let is_quiet = floor.is_none() && before.as_ref().is_some_and(|seen| seen.log == log);
+    let is_quiet = !has_shrunk && before.as_ref().is_some_and(|seen| seen.log == log);
     let pause = before.filter(|_| is_quiet).map_or(LOOK_AFTER, |seen| (seen.pause * 2).min(LOOK_AFTER_MAX));
     let pause = expires.map_or(pause, |expires| pause.min(expires / 2).max(INTERVAL));
     let pause = if properties.is_auto_delete { pause.min(AUTO_DELETE_AFTER) } else { pause };
     Ok(Seen { next_look: now + pause, pause, log, unused_since })
+}
+
+/// Deletes finished messages from the start of a queue's log. Returns whether there were any.
+async fn delete_finished(
+    calls: &CoordinatorCalls,
+    topic: &QueueTopic,
+    log: PartitionLog,
+    floor: Offset,
+) -> Result<bool, BrokerError> {
+    let end = if mutant!(UnfinishedDeleted) { log.end } else { evacuate(calls, topic, log, floor).await? };
+    if end <= log.start {
+        return Ok(false);
+    }
+    let request = v1::DeleteRecordsRequest {
+        topic: topic.name.to_string(),
+        topic_id: topic.id.to_string(),
+        partitions: vec![v1::DeleteRecordsPartition { partition: 0, before_offset: end.0 }],
+    };
+    delete_records(&calls.broker, &calls.forwarding, Origin::Client, request).await?;
+    Ok(true)
 }

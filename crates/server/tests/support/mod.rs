@@ -12,6 +12,7 @@ pub(crate) mod peer_link;
 pub(crate) mod promql;
 pub(crate) mod secure_node;
 pub(crate) mod simulated;
+pub(crate) mod stragglers;
 
 use std::collections::BTreeMap;
 use std::fs;

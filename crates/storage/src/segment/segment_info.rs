@@ -1,5 +1,7 @@
 //! Metadata of a log's segments. Retention uses it to decide which segments to delete.
 
+use std::ops::Range;
+
 use highwater_types::{FilePosition, Offset, RaftIndex, TimestampMs};
 
 use super::segmented_log::SegmentedLog;
@@ -45,6 +47,19 @@ impl SegmentedLog {
             }
         };
         published.segments.iter().map(info).collect()
+    }
+
+    /// Estimates the total size of the records in a range, in bytes. Assumes that all records of a segment have the same
+    /// size.
+    #[must_use]
+    pub fn bytes_in(&self, offsets: Range<Offset>) -> u64 {
+        let published = self.published.read();
+        let extents = published.segments.iter().map(|segment| &segment.extent);
+        let parts = extents.filter_map(|extent| {
+            let within = extent.next.min(offsets.end).0 - extent.base.max(offsets.start).0;
+            (within > 0).then(|| extent.size as f64 * within as f64 / (extent.next.0 - extent.base.0) as f64)
+        });
+        parts.sum::<f64>() as u64
     }
 
     /// Estimates the total size of the batches after `index`, in bytes. For the segment that contains `index`,

@@ -17,6 +17,8 @@ use crate::time::Uptime;
 /// Deliveries of one partition.
 #[derive(Debug, Clone)]
 pub(super) struct Deliveries {
+    /// Start of the log, as last handled. The records below it are finished or have copies.
+    pub(super) log_start: Offset,
     /// End of the committed records (exclusive), as last reported.
     pub(super) log_end: Offset,
     /// All records below this offset are finished, were returned, or have been delivered by this coordinator.
@@ -47,6 +49,7 @@ pub(super) struct Holder {
 impl Deliveries {
     pub(super) fn take_over(ledger: &Ledger) -> Self {
         Self {
+            log_start: ledger.floor(),
             log_end: ledger.floor(),
             next: ledger.reach(),
             redelivered_below: ledger.reach(),
@@ -58,6 +61,7 @@ impl Deliveries {
     }
 
     pub(super) fn forget_from(&mut self, ledger: &Ledger, first: Offset) {
+        self.log_start = self.log_start.min(first);
         self.log_end = self.log_end.min(first);
         self.next = self.next.min(first);
         self.redelivered_below = self.redelivered_below.min(first);
@@ -135,8 +139,7 @@ impl Deliveries {
             return self.pop_ranked(ledger);
         }
         while let Some(offset) = self.ready.pop_first() {
-            let is_open = offset >= ledger.floor() && ledger.finished().range_of(offset).is_none();
-            if is_open && !self.held.contains_key(&offset) {
+            if !ledger.is_finished(offset) && !self.held.contains_key(&offset) {
                 return Some(offset);
             }
         }
@@ -166,8 +169,7 @@ impl Deliveries {
         }
         loop {
             let offset = self.ranking.pop(ledger, self.held.len())?;
-            let is_open = offset >= ledger.floor() && ledger.finished().range_of(offset).is_none();
-            if is_open && !self.held.contains_key(&offset) {
+            if !ledger.is_finished(offset) && !self.held.contains_key(&offset) {
                 return Some(offset);
             }
         }

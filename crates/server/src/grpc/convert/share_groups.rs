@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::{
-    DeliveredRecords, HeldRecord, Outcome, PartitionLog, ReturnedRecord, ShareConsumer, ShareDelivery,
-    ShareDescription, ShareJoin, ShareSettle, ShareTake,
+    DeliveredRecords, HeldRecord, Outcome, PartitionLog, RecordCopy, ReturnedRecord, ShareConsumer,
+    ShareCopies, ShareDelivery, ShareDescription, ShareJoin, ShareSettle, ShareTake, Unfinished,
 };
 use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_proto::internal::v1;
@@ -235,4 +235,61 @@ pub(crate) fn read_description(described: v1::DescribeResponse) -> Result<ShareD
         returned: returned.collect(),
         newest: newest.into_iter().map(read_range).collect::<Result<_, _>>()?,
     })
+}
+
+pub(crate) fn write_list_unfinished(
+    group: &GroupName,
+    partition: PartitionId,
+    offsets: &Range<Offset>,
+) -> v1::ListUnfinishedRequest {
+    v1::ListUnfinishedRequest {
+        group: group.as_str().to_owned(),
+        topic_id: partition.topic.0.as_bytes().to_vec().into(),
+        partition: partition.index.0,
+        records: Some(write_range(offsets)),
+    }
+}
+
+pub(crate) fn read_list_unfinished(
+    request: &v1::ListUnfinishedRequest,
+) -> Result<(GroupName, PartitionId, Range<Offset>), BrokerError> {
+    let partition = read_partition(&request.topic_id, request.partition)?;
+    Ok((GroupName::new(&request.group)?, partition, read_range(request.records.unwrap_or_default())?))
+}
+
+pub(crate) fn write_unfinished(unfinished: &Unfinished) -> v1::ListUnfinishedResponse {
+    v1::ListUnfinishedResponse {
+        records: unfinished.ranges.iter().map(write_range).collect(),
+        copies: unfinished.copies.iter().map(write_copy).collect(),
+        copies_left: u32::try_from(unfinished.copies_left).unwrap_or(u32::MAX),
+    }
+}
+
+pub(crate) fn read_unfinished(response: v1::ListUnfinishedResponse) -> Result<Unfinished, BrokerError> {
+    Ok(Unfinished {
+        ranges: response.records.into_iter().map(read_range).collect::<Result<_, _>>()?,
+        copies: response.copies.iter().map(read_copy).collect(),
+        copies_left: response.copies_left as usize,
+    })
+}
+
+pub(crate) fn write_copies(request: &ShareCopies) -> v1::StoreCopiesRequest {
+    v1::StoreCopiesRequest {
+        group: request.group.as_str().to_owned(),
+        log: Some(write_log(request.log)),
+        copies: request.copies.iter().map(write_copy).collect(),
+    }
+}
+
+pub(crate) fn read_copies(request: v1::StoreCopiesRequest) -> Result<ShareCopies, BrokerError> {
+    let copies = request.copies.iter().map(read_copy).collect();
+    Ok(ShareCopies { group: GroupName::new(&request.group)?, log: read_log(request.log)?, copies })
+}
+
+fn write_copy(copy: &RecordCopy) -> v1::RecordCopy {
+    v1::RecordCopy { original: copy.original.0, copy: copy.copy.0 }
+}
+
+fn read_copy(copy: &v1::RecordCopy) -> RecordCopy {
+    RecordCopy { original: Offset(copy.original), copy: Offset(copy.copy) }
 }

@@ -19,7 +19,7 @@ use highwater_consumer_groups::share::{
     DeliveredRecords, Outcome, PartitionLog, ShareDelivery, ShareJoin, ShareSettle, ShareTake,
 };
 use highwater_kafka::ErrorCode as Kafka;
-use highwater_records::split_batches;
+use highwater_records::{BatchBuilder, Record, split_batches};
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, Random};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
@@ -28,6 +28,7 @@ use super::ShareContext;
 use super::offset_runs::runs;
 use crate::access::Rights;
 use crate::kafka::rejection::Rejection;
+use crate::queues::{read_straggler, stored};
 
 /// Time after a request to the coordinator in which the session's upkeep, which runs every second, sends no heartbeat. A
 /// new coordinator waits only two seconds until the consumers report which records they hold.
@@ -172,9 +173,13 @@ impl SharedPartition {
                 tracing::debug!(group = %context.group, %error, "a share group delivers no records");
             }
         }
-        self.drop_deleted(context).await;
-        let wanted: Vec<Offset> = self.waiting.keys().copied().take(records_max).collect();
-        let (batches, read) = self.read(context, &wanted, bytes_max).await?;
+        let (mut wanted, mut batches) = self.read_deleted(context, records_max, bytes_max).await;
+        let mut read = wanted.len();
+        if wanted.is_empty() {
+            wanted =
+                self.waiting.range(self.log.start..).map(|(offset, _)| *offset).take(records_max).collect();
+            (batches, read) = self.read(context, &wanted, bytes_max).await?;
+        }
         let locked_until = Instant::now() + context.lock_duration();
         let mut acquired = Vec::with_capacity(read);
         for offset in wanted.into_iter().take(read) {
@@ -268,17 +273,40 @@ impl SharedPartition {
         }
     }
 
-    /// Finishes waiting records that the log no longer contains.
-    async fn drop_deleted(&mut self, context: &ShareContext) {
-        let kept = self.waiting.split_off(&self.log.start);
-        let deleted = std::mem::replace(&mut self.waiting, kept);
-        let deleted = deleted.into_iter().map(|(offset, record)| (offset, (record.epoch, Outcome::Finished)));
-        let deleted = runs(deleted);
-        if !deleted.is_empty()
-            && let Err(error) = self.settle(context, deleted).await
-        {
+    /// Handles the waiting records that the log no longer contains. Returns those that have a copy, each in a batch of its
+    /// own, and finishes the others.
+    async fn read_deleted(
+        &mut self,
+        context: &ShareContext,
+        records_max: usize,
+        bytes_max: usize,
+    ) -> (Vec<Offset>, Vec<Bytes>) {
+        let deleted: Vec<_> =
+            self.waiting.range(..self.log.start).map(|(offset, record)| (*offset, record.epoch)).collect();
+        let (mut offsets, mut batches, mut bytes, mut gone) = (Vec::new(), Vec::new(), 0, Vec::new());
+        for (offset, epoch) in deleted.into_iter().take(records_max) {
+            let straggler = read_straggler(&context.calls, &context.group, self.log.partition, offset).await;
+            match straggler.and_then(|found| found.map(|record| batch_of(&stored(record), epoch)).transpose()) {
+                Ok(Some(batch)) if bytes > 0 && bytes + batch.len() > bytes_max => break,
+                Ok(Some(batch)) => {
+                    bytes += batch.len();
+                    offsets.push(offset);
+                    batches.push(batch);
+                }
+                Ok(None) => {
+                    self.waiting.remove(&offset);
+                    gone.push((offset, (epoch, Outcome::Finished)));
+                }
+                Err(error) => {
+                    tracing::debug!(group = %context.group, %error, "a deleted record has to wait");
+                    break;
+                }
+            }
+        }
+        if let Err(error) = self.settle(context, runs(gone)).await {
             tracing::debug!(group = %context.group, %error, "deleted records are not finished yet");
         }
+        (offsets, batches)
     }
 
     /// Reads the batches that contain the given records. Returns the batches, and the number of records that they
@@ -307,7 +335,12 @@ impl SharedPartition {
             let fetched = context.broker.partitions().fetch(fetch).await?;
             let Some(fetched) = fetched.into_iter().next() else { break };
             let before = read;
-            for batch in fetched.result?.batches.into_iter().flat_map(split_batches) {
+            let fetched = match fetched.result {
+                // The record has just been deleted. The next request looks for its copy.
+                Err(error) if error.code == ErrorCode::OffsetOutOfRange => break,
+                fetched => fetched?,
+            };
+            for batch in fetched.batches.into_iter().flat_map(split_batches) {
                 let Ok(batch) = batch else { break };
                 let rest = &records[read..];
                 let wanted = rest.iter().take_while(|offset| **offset <= batch.last_offset()).count();
@@ -428,6 +461,16 @@ impl SharedPartition {
             sleep(RETRY_INTERVAL).await;
         }
     }
+}
+
+/// Builds a batch with one record, at the record's offset.
+fn batch_of(record: &Record, epoch: Option<LeaderEpoch>) -> Result<Bytes, BrokerError> {
+    let mut builder = BatchBuilder::new();
+    let appended =
+        builder.append(record.key.as_deref(), record.value.as_deref(), &record.headers, record.timestamp);
+    let batch = appended.and_then(|()| builder.build());
+    let batch = batch.map_err(|error| BrokerError::new(ErrorCode::Internal, error.to_string()))?;
+    Ok(batch.stamp(record.offset, epoch.unwrap_or(LeaderEpoch(0))).to_bytes())
 }
 
 /// Returns the outcome for a record that must be delivered again. `returns` is the number of its earlier returns.
