@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"log"
 	"slices"
+	"sync"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -25,6 +26,7 @@ import (
 const (
 	unconfirmedMax = 500
 	prefetch       = 200
+	declarers      = 32
 )
 
 func main() {
@@ -37,13 +39,11 @@ func main() {
 	declare := flag.Int("declare", 0, "number of queues to declare, without sending any message")
 	flag.Parse()
 
-	channel := open(*url)
 	if *declare > 0 {
-		for number := range *declare {
-			declareQueue(channel, fmt.Sprintf("idle-%d", number))
-		}
+		declareIdle(*url, *declare)
 		return
 	}
+	channel := open(*url)
 	queue := fmt.Sprintf("load-%d", time.Now().UnixNano())
 	declareQueue(channel, queue)
 	if *rate > 0 {
@@ -53,6 +53,22 @@ func main() {
 	}
 	_, err := channel.QueueDelete(queue, false, false, false)
 	check(err)
+}
+
+// declareIdle declares queues over several connections.
+func declareIdle(url string, queues int) {
+	var connections sync.WaitGroup
+	began := time.Now()
+	for first := range declarers {
+		connections.Go(func() {
+			channel := open(url)
+			for number := first; number < queues; number += declarers {
+				declareQueue(channel, fmt.Sprintf("idle-%d", number))
+			}
+		})
+	}
+	connections.Wait()
+	fmt.Printf("declared %.0f/s\n", float64(queues)/time.Since(began).Seconds())
 }
 
 // measureRate publishes all messages, and then consumes them.

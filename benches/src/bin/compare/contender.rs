@@ -14,6 +14,10 @@ pub(crate) enum System {
     KafkaClient(Highwater, Kafka),
     /// Highwater, with prebuilt batches that are sent without the Rust client. Shows the client's overhead.
     ReadyBatches(Highwater),
+    /// The same in Kafka's protocol, with the addresses for it.
+    ReadyOverKafka(Highwater, String),
+    /// Another Highwater cluster, usually of an earlier version.
+    Baseline(Highwater),
     Kafka(Kafka),
     Nats(Nats),
 }
@@ -33,6 +37,10 @@ impl Contender {
                 format!("Highwater, {}, Kafka's client", highwater.durability)
             }
             System::ReadyBatches(highwater) => format!("Highwater, {}, ready-made", highwater.durability),
+            System::ReadyOverKafka(highwater, _) => {
+                format!("Highwater, {}, ready-made for Kafka", highwater.durability)
+            }
+            System::Baseline(highwater) => format!("baseline, {}", highwater.durability),
             System::Kafka(kafka) if kafka.flushes => "Kafka, acks=all, flush.messages=1".to_owned(),
             System::Kafka(_) => "Kafka, acks=all".to_owned(),
             System::Nats(_) => "NATS".to_owned(),
@@ -40,10 +48,22 @@ impl Contender {
         format!("{system}: {}", self.workload.name())
     }
 
-    /// Returns true if this contender is Highwater and the table compares it with the other systems.
-    /// `ReadyBatches` is not compared.
+    /// Returns whether this is Highwater with a client library. The table compares it with the limits of the disk.
     pub(crate) fn is_ours(&self) -> bool {
-        matches!(self.system, System::Highwater(_) | System::KafkaClient(..))
+        matches!(self.system, System::Highwater(_) | System::KafkaClient(..) | System::Baseline(_))
+    }
+
+    /// Returns whether the table contains the ratio of this contender to another one.
+    pub(crate) fn is_compared_with(&self, other: &Self) -> bool {
+        let is_rival = match (&self.system, &other.system) {
+            (_, System::Kafka(_) | System::Nats(_)) => self.is_ours(),
+            (System::Highwater(ours), System::ReadyBatches(theirs) | System::Baseline(theirs))
+            | (System::ReadyOverKafka(ours, _), System::ReadyBatches(theirs)) => {
+                ours.durability == theirs.durability
+            }
+            _ => false,
+        };
+        is_rival && self.workload == other.workload
     }
 
     /// Returns the process ids of the server.
@@ -51,7 +71,9 @@ impl Contender {
         match &self.system {
             System::Highwater(highwater)
             | System::KafkaClient(highwater, _)
-            | System::ReadyBatches(highwater) => &highwater.processes,
+            | System::ReadyBatches(highwater)
+            | System::ReadyOverKafka(highwater, _)
+            | System::Baseline(highwater) => &highwater.processes,
             System::Kafka(kafka) => &kafka.processes,
             System::Nats(nats) => &nats.processes,
         }
@@ -60,24 +82,29 @@ impl Contender {
     /// Creates the topic for runs with values of `size` bytes, and fills it if the workload reads records.
     pub(crate) async fn prepare(&self, size: usize) -> Result<(), BenchError> {
         match &self.system {
-            System::Highwater(highwater) | System::KafkaClient(highwater, _) => {
+            System::Highwater(highwater) | System::KafkaClient(highwater, _) | System::Baseline(highwater) => {
                 highwater.prepare(self.workload, size).await
             }
             System::Kafka(kafka) => kafka.prepare(self.workload, size),
-            // Nothing to prepare: `ReadyBatches` writes to the same topic as `System::Highwater`, and each NATS
+            // Nothing to prepare: ready-made batches use the topic of `System::Highwater`, and each NATS
             // run creates its own stream.
-            System::ReadyBatches(_) | System::Nats(_) => Ok(()),
+            System::ReadyBatches(_) | System::ReadyOverKafka(..) | System::Nats(_) => Ok(()),
         }
     }
 
     /// Runs the workload once with values of `size` bytes.
     pub(crate) async fn run(&self, size: usize) -> Result<Run, BenchError> {
         match &self.system {
-            System::Highwater(highwater) => highwater.run(self.workload, size).await,
+            System::Highwater(highwater) | System::Baseline(highwater) => {
+                highwater.run(self.workload, size).await
+            }
             System::KafkaClient(highwater, kafka) => {
                 kafka.run_on(&highwater.topic(self.workload, size), self.workload, size)
             }
-            System::ReadyBatches(highwater) => highwater.produce_ready_batches(size).await,
+            System::ReadyBatches(highwater) => highwater.run_ready_made(self.workload, size, None).await,
+            System::ReadyOverKafka(highwater, kafka) => {
+                highwater.run_ready_made(self.workload, size, Some(kafka)).await
+            }
             System::Kafka(kafka) => kafka.run(self.workload, size),
             System::Nats(nats) => nats.publish(self.workload, size),
         }
@@ -86,11 +113,11 @@ impl Contender {
     /// Deletes the topic.
     pub(crate) async fn clear(&self, size: usize) -> Result<(), BenchError> {
         match &self.system {
-            System::Highwater(highwater) | System::KafkaClient(highwater, _) => {
+            System::Highwater(highwater) | System::KafkaClient(highwater, _) | System::Baseline(highwater) => {
                 highwater.delete_topic(self.workload, size).await
             }
             System::Kafka(kafka) => kafka.delete_topic(self.workload, size),
-            System::ReadyBatches(_) | System::Nats(_) => Ok(()),
+            System::ReadyBatches(_) | System::ReadyOverKafka(..) | System::Nats(_) => Ok(()),
         }
     }
 }

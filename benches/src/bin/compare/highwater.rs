@@ -16,8 +16,8 @@ use highwater_types::PartitionIndex;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::ready_batches;
 use crate::workload::{Run, Workload, WorkloadSize};
+use crate::{ready_batches, ready_over_kafka};
 
 /// Number of bursts per second when producing at a constant rate. Kafka's tool uses the same number.
 const BURSTS_PER_SECOND: usize = 500;
@@ -129,12 +129,23 @@ impl Highwater {
         Ok(Run { records, records_per_second: records as f64 / seconds, latency: None })
     }
 
-    /// Produces batches that were built in advance.
-    pub(crate) async fn produce_ready_batches(&self, size: usize) -> Result<Run, BenchError> {
-        let (topic, records) =
-            (self.topic(Workload::Batches, size), self.load.records(Workload::Batches, size));
+    /// Produces or fetches batches without a client library: over gRPC, or in Kafka's protocol if there is a `kafka` address.
+    pub(crate) async fn run_ready_made(
+        &self,
+        workload: Workload,
+        size: usize,
+        kafka: Option<&str>,
+    ) -> Result<Run, BenchError> {
+        let (topic, records) = (self.topic(workload, size), self.load.records(workload, size));
         let leader = self.leader_address(&topic).await?;
-        let (records, spent) = ready_batches::produce(&leader, &topic, size, records).await?;
+        let (records, spent) = match (workload, kafka) {
+            (Workload::Reading, None) => (records, ready_batches::fetch(&leader, &topic, records).await?),
+            (Workload::Reading, Some(kafka)) => {
+                (records, ready_over_kafka::fetch(kafka, &topic, records).await?)
+            }
+            (_, None) => ready_batches::produce(&leader, &topic, size, records).await?,
+            (_, Some(kafka)) => ready_over_kafka::produce(kafka, &topic, size, records).await?,
+        };
         Ok(Run { records, records_per_second: records as f64 / spent.as_secs_f64(), latency: None })
     }
 

@@ -14,6 +14,7 @@ mod nats;
 mod program;
 mod progress;
 mod ready_batches;
+mod ready_over_kafka;
 mod table;
 mod workload;
 
@@ -49,6 +50,12 @@ struct Arguments {
     /// The Kafka addresses of the Highwater cluster, to measure it with Kafka's tools as well
     #[arg(long, requires = "kafka_tools", value_name = "HOST:PORT,…")]
     highwater_kafka: Option<String>,
+    /// The gRPC addresses of another Highwater cluster without TLS: an earlier version, or the same one if --profile is given
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT,…")]
+    baseline: Vec<String>,
+    /// The process ids of its nodes
+    #[arg(long, value_delimiter = ',', value_name = "PID,…")]
+    baseline_pids: Vec<u32>,
     /// The bootstrap addresses of a Kafka cluster
     #[arg(long, requires = "kafka_tools", value_name = "HOST:PORT,…")]
     kafka: Option<String>,
@@ -146,14 +153,6 @@ fn contenders(arguments: &Arguments) -> Result<Vec<Contender>, BenchError> {
     let mut contenders = Vec::new();
     for &workload in &arguments.workloads {
         let mut join = |system| contenders.push(Contender { system, workload });
-        let kafka = |tools: &PathBuf, bootstrap: &String, flushes, processes: &Vec<u32>| Kafka {
-            tools: Program::new(tools),
-            bootstrap: bootstrap.clone(),
-            config: arguments.kafka_config.clone(),
-            flushes,
-            load: load.clone(),
-            processes: processes.clone(),
-        };
         for durability in Durability::settings(&arguments.durability) {
             let highwater = |topic_prefix| Highwater {
                 client: client.clone(),
@@ -165,38 +164,66 @@ fn contenders(arguments: &Arguments) -> Result<Vec<Contender>, BenchError> {
                 processes: arguments.highwater_pids.clone(),
             };
             join(System::Highwater(highwater("compare")));
-            // Ready-made batches are sent without TLS.
-            if workload == Workload::Batches && arguments.profile.is_none() {
-                join(System::ReadyBatches(highwater("compare")));
+            if let Some(address) = arguments.baseline.first().cloned() {
+                let config = ClientConfig::new(&arguments.baseline);
+                let (client, processes) =
+                    (Client::with_config(config.clone())?, arguments.baseline_pids.clone());
+                join(System::Baseline(Highwater {
+                    client,
+                    config,
+                    address,
+                    processes,
+                    ..highwater("compare")
+                }));
             }
-            if let (false, Some(bootstrap), Some(tools)) =
-                (workload.is_without_kafka(), &arguments.highwater_kafka, &arguments.kafka_tools)
+            // Ready-made batches are sent without TLS.
+            if matches!(workload, Workload::Batches | Workload::Reading) && arguments.profile.is_none() {
+                join(System::ReadyBatches(highwater("compare")));
+                if let Some(kafka) = &arguments.highwater_kafka {
+                    join(System::ReadyOverKafka(highwater("compare"), kafka.clone()));
+                }
+            }
+            if let Some(bootstrap) = arguments.highwater_kafka.as_ref().filter(|_| !workload.is_without_kafka())
+                && let Some(client) = kafka_tools(arguments, bootstrap, false, &arguments.highwater_pids)
             {
-                let client = kafka(tools, bootstrap, false, &arguments.highwater_pids);
                 join(System::KafkaClient(highwater("compare-kafka-client"), client));
             }
         }
-        match (workload, &arguments.kafka, &arguments.kafka_tools, &arguments.nats, &arguments.nats_tools) {
-            (_, _, _, Some(servers), Some(tools)) if workload.is_without_kafka() => join(System::Nats(Nats {
-                tools: Program::new(tools),
-                servers: servers.clone(),
-                load: load.clone(),
-                processes: arguments.nats_pids.clone(),
-            })),
-            _ if workload.is_without_kafka() => {}
-            (_, Some(bootstrap), Some(tools), ..) => {
-                let flushes: &[bool] = match workload {
-                    Workload::Batches | Workload::Partitions => &[false, true],
-                    _ => &[false],
-                };
-                for &flushes in flushes {
-                    join(System::Kafka(kafka(tools, bootstrap, flushes, &arguments.kafka_pids)));
-                }
-            }
-            _ => {}
-        }
+        peers(arguments, workload).into_iter().for_each(join);
     }
     Ok(contenders)
+}
+
+/// Lists the other systems that support a workload.
+fn peers(arguments: &Arguments, workload: Workload) -> Vec<System> {
+    if workload.is_without_kafka() {
+        let nats = arguments.nats.as_ref().zip(arguments.nats_tools.as_ref()).map(|(servers, tools)| Nats {
+            tools: Program::new(tools),
+            servers: servers.clone(),
+            load: arguments.load.clone(),
+            processes: arguments.nats_pids.clone(),
+        });
+        return nats.into_iter().map(System::Nats).collect();
+    }
+    let flushes: &[bool] = match workload {
+        Workload::Batches | Workload::Partitions => &[false, true],
+        _ => &[false],
+    };
+    let kafka =
+        |flushes: &bool| kafka_tools(arguments, arguments.kafka.as_ref()?, *flushes, &arguments.kafka_pids);
+    flushes.iter().filter_map(kafka).map(System::Kafka).collect()
+}
+
+/// Returns Kafka's tools for a cluster, if the arguments name them.
+fn kafka_tools(arguments: &Arguments, bootstrap: &str, flushes: bool, processes: &[u32]) -> Option<Kafka> {
+    Some(Kafka {
+        tools: Program::new(arguments.kafka_tools.as_ref()?),
+        bootstrap: bootstrap.to_owned(),
+        config: arguments.kafka_config.clone(),
+        flushes,
+        load: arguments.load.clone(),
+        processes: processes.to_vec(),
+    })
 }
 
 /// Runs the workload once and measures the server's CPU time.

@@ -8,10 +8,10 @@ use crate::contender::Contender;
 use crate::workload::{Run, Workload};
 
 /// Results for one contender and one value size, across all runs.
-pub(crate) struct Row {
+pub(crate) struct Row<'a> {
+    contender: &'a Contender,
     name: String,
     workload: Workload,
-    is_ours: bool,
     size: usize,
     rates: Samples,
     /// Server CPU time, in microseconds per MiB of values.
@@ -22,12 +22,12 @@ pub(crate) struct Row {
     of_disk: Samples,
 }
 
-impl Row {
-    pub(crate) fn new(contender: &Contender, size: usize) -> Self {
+impl<'a> Row<'a> {
+    pub(crate) fn new(contender: &'a Contender, size: usize) -> Self {
         Self {
+            contender,
             name: contender.name(),
             workload: contender.workload,
-            is_ours: contender.is_ours(),
             size,
             rates: Samples::default(),
             cpu: Samples::default(),
@@ -68,8 +68,8 @@ pub(crate) fn render(rows: &[Row], limits: &MachineLimits) -> String {
         }
     }
     text += "\nmedians of the ratios in each round [least - most]\n";
-    for ours in rows.iter().filter(|row| row.is_ours) {
-        let is_rival = |row: &&Row| !row.is_ours && row.workload == ours.workload && row.size == ours.size;
+    for ours in rows {
+        let is_rival = |row: &&Row| ours.contender.is_compared_with(row.contender) && row.size == ours.size;
         for theirs in rows.iter().filter(is_rival) {
             text += &ratio(ours, theirs);
         }
@@ -79,7 +79,7 @@ pub(crate) fn render(rows: &[Row], limits: &MachineLimits) -> String {
             Workload::Clients => Some(("4 KiB with pauses", "records/s")),
             _ => None,
         };
-        if let Some((commit, unit)) = commit {
+        if let Some((commit, unit)) = commit.filter(|_| ours.contender.is_ours()) {
             let names = format!("{} / {commit}, written and synced in a simple loop", ours.name);
             text += &format!("{:>7}  {names}\n{:>12}{unit} {:.2}\n", ours.size, "", ours.of_disk);
         }
