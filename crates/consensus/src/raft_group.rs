@@ -1,8 +1,8 @@
 //! A handle to a running Raft group, and the group's status.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use highwater_storage::RaftLog;
@@ -96,6 +96,8 @@ pub(crate) struct Shared {
     pub(crate) purges: watch::Sender<u64>,
     pub(crate) identity: ReplicaIdentity,
     pub(crate) rejoin_requests: Arc<RejoinRequests>,
+    /// The voter that campaigns first if the group has never had a leader.
+    pub(crate) first_candidate: OnceLock<NodeId>,
     /// Whether this replica led with majority support at the driver's last check.
     pub(crate) was_supported: AtomicBool,
     /// Closed once the state machine has stopped applying entries. openraft's own shutdown does not wait for
@@ -120,6 +122,12 @@ pub struct RaftGroup {
 }
 
 impl RaftGroup {
+    /// Lets a voter campaign before the others if the group has never had a leader. Pass the preferred leader on all nodes.
+    /// Otherwise, the first leader would hand over a moment later, which interrupts the first clients.
+    pub fn set_first_candidate(&self, node: NodeId) {
+        self.shared.first_candidate.get_or_init(|| node);
+    }
+
     /// Returns the group's id.
     pub fn id(&self) -> RaftGroupId {
         self.shared.log.id()

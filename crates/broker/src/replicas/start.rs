@@ -151,6 +151,9 @@ impl LocalReplicas {
         let origin = origin(self.host.member(), placed);
         let is_new = matches!(origin, InitialState::New(_));
         let group = self.host.start_group(RaftGroupId::Partition(id), options, origin, applier).await?;
+        if let Some(preferred) = placed.replicas.first() {
+            group.set_first_candidate(*preferred);
+        }
         tokio::select! {
             () = wait_until_settled(id, &group, is_new) => {}
             // Stop waiting if the topic has been deleted. After a restart, the local metadata may still contain

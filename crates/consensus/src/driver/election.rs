@@ -1,7 +1,7 @@
 //! Decides when a replica of a partition group starts an election.
 //!
 //! When a leader's process dies, all voters of its groups notice simultaneously. To avoid split votes, they
-//! campaign one at a time, in an order that differs between groups.
+//! campaign one at a time, in an order that differs between groups. In a new group, the preferred leader comes first.
 //!
 //! Invariants:
 //! - A replica campaigns only while its node does not support the group's leader (see `liveness.rs`). After a
@@ -16,7 +16,7 @@
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use highwater_types::NodeId;
+use highwater_types::{NodeId, Term};
 use tokio::time::Instant;
 
 use super::ActiveGroup;
@@ -76,12 +76,14 @@ pub(super) async fn stand(
 /// Returns the number of live replicas ahead of this one in the group's election order.
 fn rank(host: &RaftHost, group: &RaftGroup, status: &RaftGroupStatus) -> u32 {
     let own = group.shared.node;
+    let is_new = *group.shared.applied_term.borrow() == Term::ZERO;
+    let first = group.shared.first_candidate.get().filter(|_| is_new);
     let place = |voter: NodeId| {
         // The order is the same on all nodes but differs between groups. When a node dies, the new leaders of
         // its groups are therefore spread over several nodes.
         let mut hasher = Fnv::default();
         (group.id().to_bytes(), voter.0).hash(&mut hasher);
-        (hasher.finish(), voter)
+        (first != Some(&voter), hasher.finish(), voter)
     };
     let before = status
         .all_voters()

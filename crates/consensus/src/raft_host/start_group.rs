@@ -1,8 +1,8 @@
 //! Starts a Raft group from its log. A group with corrupt data is quarantined and runs without a core.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -234,6 +234,7 @@ impl RaftHost {
             is_transferring: watch::Sender::new(false),
             membership_lock: Arc::default(),
             transport: self.parts.transport.clone(),
+            first_candidate: OnceLock::new(),
             was_supported: AtomicBool::new(false),
             applied_term,
             purges,
