@@ -273,6 +273,12 @@ impl Queues {
         image.routing().queues().filter_map(|queue| with_topic(&image, queue)).collect()
     }
 
+    /// Returns the queue whose messages are in a topic.
+    pub fn queue_of_topic(&self, topic: TopicId) -> Option<QueueOnTopic> {
+        let image = self.cluster.image();
+        with_topic(&image, image.routing().queue_of_topic(topic)?)
+    }
+
     /// Returns the maximum size of a batch in the topic that stores a queue's messages, or 0 if the topic does not exist.
     pub fn batch_bytes_max(&self, topic: TopicId) -> usize {
         let image = self.cluster.image();

@@ -2,6 +2,7 @@
 //! runtime, types and settings.
 
 pub(crate) mod append_request_size;
+pub(crate) mod boxed_channel;
 pub(crate) mod config;
 pub(crate) mod convert;
 pub(crate) mod log_store;

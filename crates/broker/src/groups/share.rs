@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use super::ConsumerGroups;
 use super::coordinator::no_coordinator;
-use super::shard_of_group::shard_of;
+use super::shard_of_group::{shard_of, shards_of};
 use crate::error::BrokerError;
 
 /// All functions return `NOT_LEADER`, with a leader hint, if another node coordinates the group.
@@ -104,10 +104,16 @@ impl ConsumerGroups {
         shard.purge(group, logs).await.map_err(|error| self.explain(error))
     }
 
-    /// Returns whether this node coordinates a group at the moment.
-    pub fn coordinates(&self, group: &GroupName) -> bool {
-        let replica = shard_of(&self.cluster.image(), group).and_then(|shard| self.replicas.group(shard));
-        replica.is_some_and(|replica| replica.status().is_leader)
+    /// Returns the shards whose groups this node coordinates at the moment.
+    pub fn coordinated_shards(&self) -> Vec<PartitionId> {
+        let is_led =
+            |shard: &PartitionId| self.replicas.group(*shard).is_some_and(|replica| replica.status().is_leader);
+        shards_of(&self.cluster.image()).filter(is_led).collect()
+    }
+
+    /// Returns the shard of a group, or `None` if the cluster has no shards yet.
+    pub fn shard_of(&self, group: &GroupName) -> Option<PartitionId> {
+        shard_of(&self.cluster.image(), group)
     }
 
     /// Withdraws records from a queue that this node coordinates, before any consumer receives them.

@@ -54,6 +54,11 @@ impl Partitions {
         self.route(topic, index).ok().map(|route| route.partition.log_start())
     }
 
+    /// Returns the high watermark of a partition according to this node's replica, like [`Partitions::log_start`].
+    pub fn high_watermark(&self, topic: &TopicRef, index: PartitionIndex) -> Option<Offset> {
+        self.route(topic, index).ok().map(|route| route.partition.describe().watermarks.high_watermark())
+    }
+
     /// Estimates the total size of some records in this node's replica, in bytes. Returns 0 if it has no replica.
     pub fn bytes_in(&self, partition: PartitionId, offsets: Range<Offset>) -> u64 {
         let group = self.replicas.group(partition);

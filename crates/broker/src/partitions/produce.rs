@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use futures_util::future::BoxFuture;
 use highwater_partition::{Appended, NewAppend, PartitionError, PendingAppend};
 use highwater_records::{Batch, RecordsError};
-use highwater_types::{ErrorCode};
+use highwater_types::ErrorCode;
 use tokio::time::Instant;
 
 use super::request_metrics::Operation;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use highwater_consensus::{DesiredMembers, Member, RaftGroup, ReconcileOutcome};
-use highwater_controller::{MetadataCommand, MetadataImage, PartitionPhase};
+use highwater_controller::{MetadataCommand, MetadataImage, PartitionPhase, TopicRecord};
 use highwater_types::{NodeId, PartitionId, Term};
 use tokio::time::timeout;
 
@@ -40,16 +40,37 @@ impl Progress {
 
 /// A partition that this node leads and can serve: its id, Raft group and term.
 pub(super) type Led = (PartitionId, RaftGroup, Term);
-/// Result of a step: the partition, the metadata version and term that the step was based on, and the
-/// progress.
-type Stepped = (PartitionId, (u64, Term), Progress);
+/// Result of a step: the partition, what the step was based on, and the progress.
+type Stepped = (PartitionId, Basis, Progress);
+
+/// Everything that decides the next step for a partition. While none of it changes, a settled partition needs no step, however
+/// much the rest of the metadata changes.
+pub(super) struct Basis {
+    topic: Option<Arc<TopicRecord>>,
+    members: Vec<Member>,
+    term: Term,
+}
+
+impl Basis {
+    fn new(image: &MetadataImage, id: PartitionId, term: Term) -> Self {
+        Self { topic: image.topic(id.topic).cloned(), members: members(image, id).collect(), term }
+    }
+
+    /// Returns whether nothing has changed.
+    pub(super) fn holds(&self, image: &MetadataImage, id: PartitionId, term: Term) -> bool {
+        let is_same_topic =
+            self.topic.as_ref().zip(image.topic(id.topic)).is_some_and(|(a, b)| Arc::ptr_eq(a, b));
+        is_same_topic && self.term == term && members(image, id).eq(self.members.iter().copied())
+    }
+}
 
 impl PartitionSupervisor {
     /// For each Raft group in `open`, takes the next step toward the members assigned in the metadata.
     pub(super) async fn take_steps(&self, image: &MetadataImage, open: Vec<Led>) -> Vec<Stepped> {
-        let version = image.version().0;
         stream::iter(open)
-            .map(|(id, group, term)| async move { (id, (version, term), self.step(image, id, &group).await) })
+            .map(|(id, group, term)| async move {
+                (id, Basis::new(image, id, term), self.step(image, id, &group).await)
+            })
             .buffer_unordered(STEPS_AT_ONCE)
             .collect()
             .await
@@ -62,8 +83,7 @@ impl PartitionSupervisor {
         if record.phase == PartitionPhase::Creating {
             return Progress::Unsettled;
         }
-        let voters = record.replicas.iter().filter_map(|node| member(image, *node)).collect();
-        let desired = DesiredMembers { voters, learners: BTreeSet::new() };
+        let desired = DesiredMembers { voters: members(image, id).collect(), learners: BTreeSet::new() };
         if change_members(&self.cluster, group, &desired).await == Progress::Unsettled {
             return Progress::Unsettled;
         }
@@ -105,6 +125,12 @@ pub(super) async fn change_members(cluster: &Cluster, group: &RaftGroup, desired
             Progress::Unsettled
         }
     }
+}
+
+/// Returns the Raft members that the metadata assigns to a partition.
+fn members(image: &MetadataImage, id: PartitionId) -> impl Iterator<Item = Member> {
+    let replicas = image.partition(id).into_iter().flat_map(|record| record.replicas.iter());
+    replicas.filter_map(|node| member(image, *node))
 }
 
 /// Returns the Raft member for a registered node.

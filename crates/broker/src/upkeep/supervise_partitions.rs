@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::SETTLE;
-use super::start_replica_moves::{LOOK_AGAIN, Led, Progress};
+use super::start_replica_moves::{Basis, LOOK_AGAIN, Led, Progress};
 use crate::cluster::Cluster;
 use crate::leaders::Leaders;
 use crate::replicas::LocalReplicas;
@@ -39,8 +39,8 @@ impl PartitionSupervisor {
     pub(super) async fn run(self: Arc<Self>) {
         let mut images = self.cluster.watch();
         let mut changes = self.replicas.host().changes();
-        // Metadata version and term at which each settled partition was last checked.
-        let mut settled = BTreeMap::new();
+        // What each settled partition was like when it was last checked.
+        let mut settled: BTreeMap<PartitionId, Basis> = BTreeMap::new();
         // Contains at most one task, which is aborted when this future is dropped.
         let mut steps = JoinSet::new();
         loop {
@@ -55,9 +55,9 @@ impl PartitionSupervisor {
             self.mark_new_partitions_ready(&image, &led).await;
             let was_stepping = !steps.is_empty();
             if !was_stepping {
-                let version = image.version().0;
                 let is_open = |(id, group, term): &Led| {
-                    settled.get(id) != Some(&(version, *term)) || group.has_rejoin_requests()
+                    let is_settled = settled.get(id).is_some_and(|basis| basis.holds(&image, *id, *term));
+                    !is_settled || group.has_rejoin_requests()
                 };
                 let open = led.into_iter().filter(is_open).collect();
                 let supervisor = Arc::clone(&self);

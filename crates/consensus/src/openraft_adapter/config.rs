@@ -46,6 +46,8 @@ pub(crate) fn core_config(group: RaftGroupId) -> Result<Arc<Config>, ConsensusEr
         max_payload_entries: ENTRIES_PER_REQUEST_MAX,
         api_channel_size: Some(CORE_QUEUE_LEN),
         notification_channel_size: Some(CORE_QUEUE_LEN),
+        // Nothing reads these statistics. Their six buffers would take 24 KiB in each group.
+        log_stage_capacity: Some(1),
         ..Config::default()
     };
     config.validate().map(Arc::new).map_err(|error| ConsensusError::Failed { reason: error.to_string() })

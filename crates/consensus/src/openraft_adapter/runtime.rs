@@ -12,6 +12,8 @@ use highwater_types::{Random, RandomRng};
 use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
 
+use crate::openraft_adapter::boxed_channel::BoxedChannel;
+
 tokio::task_local! {
     static RANDOM: Arc<dyn Random>;
 }
@@ -34,7 +36,7 @@ impl AsyncRuntime for Runtime {
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = RandomRng;
-    type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
+    type Mpsc = BoxedChannel;
     type Watch = <TokioRuntime as AsyncRuntime>::Watch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;

@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_broker::{Broker, BrokerError, QueueOnTopic};
+use highwater_broker::{Broker, BrokerError, QueueOnTopic, TopicRef};
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::upkeep_member;
 use highwater_routing::{Overflow, Queue};
-use highwater_types::{ErrorCode, Offset, TimestampMs, TopicId};
+use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs, TopicId};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -41,6 +41,8 @@ const PAUSE_WITHOUT_RULES: Duration = Duration::from_millis(500);
 const LOOK_AFTER: Duration = Duration::from_secs(5);
 /// Maximum time between two looks at an empty queue, in case the report of a new message was lost with its node.
 const LOOK_AFTER_IF_EMPTY: Duration = Duration::from_secs(60);
+/// The same, if this node has a replica of the queue, and sees there that no message has arrived.
+const LOOK_AFTER_IF_IDLE: Duration = Duration::from_secs(15 * 60);
 /// Delay before messages are withdrawn again if their dead letters could not be stored.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Total size of the dead letters in flight.
@@ -49,34 +51,41 @@ const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 /// Maintains the queues that this node coordinates, until the future is dropped.
 pub(crate) async fn maintain_queues(broker: Arc<Broker>, messaging: Messaging) {
     let mut tasks: BTreeMap<TopicId, (Arc<Queue>, AbortOnDropHandle<()>)> = BTreeMap::new();
-    let mut changes = broker.queues().watch();
+    let (mut changes, mut shards) = (broker.queues().watch(), None);
     loop {
-        changes.borrow_and_update();
-        let queues = broker.queues().queues();
-        if !queues.is_empty()
-            && let Err(error) = broker.groups().ensure_shards().await
-        {
-            tracing::debug!(%error, "queues have no coordinator yet");
-        }
-        let coordinated = |found: QueueOnTopic| {
-            let group = GroupName::new(found.topic_name.as_str()).ok()?;
-            broker.groups().coordinates(&group).then_some((found.queue.topic, (group, found)))
-        };
-        let coordinated: BTreeMap<_, _> = queues.into_iter().filter_map(coordinated).collect();
-        tasks.retain(|topic, (queue, task)| {
-            let found = coordinated.get(topic);
-            !task.is_finished() && found.is_some_and(|(_, found)| Arc::ptr_eq(&found.queue, queue))
-        });
-        for (topic, (group, found)) in coordinated {
-            tasks.entry(topic).or_insert_with(|| {
-                let queue = Arc::clone(&found.queue);
-                let upkeep = QueueUpkeep::new(Arc::clone(&broker), messaging.clone(), group, found);
-                (queue, AbortOnDropHandle::new(tokio::spawn(upkeep.run())))
+        let now_shards = broker.groups().coordinated_shards();
+        // With thousands of queues, it would be expensive to look at all of them each time.
+        let has_ended = || tasks.values().any(|(_, task)| task.is_finished());
+        if shards.as_ref() != Some(&now_shards) || has_ended() {
+            changes.borrow_and_update();
+            let queues = broker.queues().queues();
+            let ensured = if queues.is_empty() { Ok(()) } else { broker.groups().ensure_shards().await };
+            let has_shards =
+                ensured.inspect_err(|error| tracing::debug!(%error, "queues have no coordinator yet")).is_ok();
+            let coordinated = |found: QueueOnTopic| {
+                let group = GroupName::new(found.topic_name.as_str()).ok()?;
+                now_shards
+                    .contains(&broker.groups().shard_of(&group)?)
+                    .then_some((found.queue.topic, (group, found)))
+            };
+            let coordinated: BTreeMap<_, _> = queues.into_iter().filter_map(coordinated).collect();
+            tasks.retain(|topic, (queue, task)| {
+                let found = coordinated.get(topic);
+                !task.is_finished() && found.is_some_and(|(_, found)| Arc::ptr_eq(&found.queue, queue))
             });
+            for (topic, (group, found)) in coordinated {
+                tasks.entry(topic).or_insert_with(|| {
+                    let queue = Arc::clone(&found.queue);
+                    let upkeep = QueueUpkeep::new(Arc::clone(&broker), messaging.clone(), group, found);
+                    (queue, AbortOnDropHandle::new(tokio::spawn(upkeep.run())))
+                });
+            }
+            shards = has_shards.then_some(now_shards);
         }
         sleep(QUEUES_PAUSE).await;
-        // Ignore a timeout, which only means that nothing has changed.
-        let _ = timeout(QUEUES_INTERVAL, changes.changed()).await;
+        if timeout(QUEUES_INTERVAL, changes.changed()).await.is_ok() {
+            shards = None;
+        }
     }
 }
 
@@ -147,11 +156,27 @@ impl QueueUpkeep {
             };
             let next_look = Instant::now() + wait;
             sleep(wait.min(self.pause())).await;
+            let is_due = async {
+                sleep_until(next_look).await;
+                while oldest.is_none()
+                    && self.has_not_grown(log.end)
+                    && next_look.elapsed() < LOOK_AFTER_IF_IDLE
+                {
+                    sleep(LOOK_AFTER_IF_EMPTY).await;
+                }
+            };
             tokio::select! {
                 () = woken.woken() => {}
-                () = sleep_until(next_look) => {}
+                () = is_due => {}
             }
         }
+    }
+
+    /// Returns whether this node's own replica of the queue still ends at an offset. For thousands of idle queues, this is
+    /// much cheaper than asking their leaders.
+    fn has_not_grown(&self, end: Offset) -> bool {
+        let topic = TopicRef { name: self.topic.name.to_string(), id: Some(self.topic.id) };
+        self.broker.partitions().high_watermark(&topic, PartitionIndex(0)) == Some(end)
     }
 
     /// Returns the minimum time until the next look.

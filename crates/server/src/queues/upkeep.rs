@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::{FutureExt as _, StreamExt as _};
 use highwater_broker::{Broker, BrokerError, QueueOnTopic};
 use highwater_consumer_groups::share::PartitionLog;
 use highwater_proto::v1;
-use highwater_types::{Offset, TopicId, mutant};
+use highwater_types::{Offset, PartitionId, TopicId, mutant};
 use tokio::time::{Instant, sleep};
 
 use super::QueueTopic;
@@ -33,6 +34,12 @@ const AUTO_DELETE_AFTER: Duration = Duration::from_secs(5);
 /// A new coordinator does not know whether it had.
 const ABANDONED_AFTER: Duration = Duration::from_secs(60 * 60);
 
+/// A queue whose partition this node leads.
+struct LedQueue {
+    queue: QueueOnTopic,
+    seen: Option<Seen>,
+}
+
 /// Result of the last check of a queue.
 struct Seen {
     next_look: Instant,
@@ -44,22 +51,37 @@ struct Seen {
 
 /// Maintains the queues until the future is dropped.
 pub(super) async fn run(broker: Arc<Broker>, forwarding: Forwarding, calls: CoordinatorCalls) {
-    let mut all_seen: BTreeMap<TopicId, Seen> = BTreeMap::new();
+    let (mut changes, mut led_changes) = (broker.queues().watch(), broker.partitions().watch_led());
+    let (mut led, mut queues): (BTreeSet<PartitionId>, BTreeMap<TopicId, LedQueue>) = Default::default();
+    changes.mark_changed();
     loop {
         sleep(INTERVAL).await;
-        let queues = broker.queues().queues();
-        let topics: BTreeSet<TopicId> = queues.iter().map(|queue| queue.queue.topic).collect();
-        all_seen.retain(|topic, _| topics.contains(topic));
-        for queue in queues {
-            let topic = queue.queue.topic;
-            let is_due = all_seen.get(&topic).is_none_or(|seen| seen.next_look <= Instant::now());
-            if !is_due || Forwarding::target(&broker, Origin::Client, queue.topic_name.as_str(), 0).is_some() {
-                continue;
+        let mut is_outdated = changes.borrow_and_update().has_changed();
+        while let Some(update) = led_changes.next().now_or_never().flatten() {
+            for (partition, _) in &update.left {
+                led.remove(partition);
             }
-            match look(&broker, &forwarding, &calls, &queue, all_seen.remove(&topic)).await {
-                Ok(seen) => drop(all_seen.insert(topic, seen)),
-                // The queue has no leader or coordinator at the moment. The next round tries again.
-                Err(error) => tracing::debug!(queue = %queue.queue.name, %error, "cannot look after the queue"),
+            led.extend(update.led.iter().map(|(partition, _)| *partition));
+            is_outdated = true;
+        }
+        if is_outdated {
+            let found = led.iter().filter_map(|partition| broker.queues().queue_of_topic(partition.topic));
+            let with_seen = found.map(|queue| {
+                let seen = queues.remove(&queue.queue.topic).and_then(|before| before.seen);
+                (queue.queue.topic, LedQueue { queue, seen })
+            });
+            queues = with_seen.collect();
+        }
+        let now = Instant::now();
+        for LedQueue { queue, seen } in queues.values_mut() {
+            if seen.as_ref().is_none_or(|seen| seen.next_look <= now) {
+                match look(&broker, &forwarding, &calls, queue, seen.take()).await {
+                    Ok(next) => *seen = Some(next),
+                    // The queue has no leader or coordinator at the moment. The next round tries again.
+                    Err(error) => {
+                        tracing::debug!(queue = %queue.queue.name, %error, "cannot look after the queue")
+                    }
+                }
             }
         }
     }
