@@ -23,7 +23,6 @@ mod warn_of_power_loss;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::{StreamExt as _, stream};
 use highwater_consensus::{ConsensusError, RaftGroup, RaftHost};
@@ -32,7 +31,7 @@ use highwater_controller::TopicRecord;
 use highwater_group_coordinator::{Shard, Topics};
 use highwater_partition::{Partition, Traffic, TrafficCounts};
 use highwater_types::{
-    Clock, ErrorCode, NodeId, PartitionId, PartitionIndex, RaftGroupId, TopicConfig, TopicId, limits,
+    Clock, ErrorCode, NodeId, Offset, PartitionId, PartitionIndex, RaftGroupId, TopicConfig, TopicId, limits,
 };
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -54,9 +53,6 @@ pub(crate) struct LocalReplicas {
     /// Sorted, so that every simulation run processes topics and partitions in the same order.
     topics: RwLock<BTreeMap<TopicId, LocalTopic>>,
     damage: damage::Damage,
-    /// Whether the log start of any partition has advanced since the last checkpoint began. If so, the next
-    /// checkpoint can free segments.
-    log_start_moved: AtomicBool,
 }
 
 /// Dependencies of the consumer group shards, which are the partitions of an internal topic.
@@ -87,15 +83,7 @@ impl LocalReplicas {
         clock: Arc<dyn Clock>,
         shard_parts: GroupShardParts,
     ) -> Self {
-        Self {
-            node,
-            host,
-            clock,
-            shard_parts,
-            topics: RwLock::default(),
-            damage: damage::Damage::default(),
-            log_start_moved: AtomicBool::new(false),
-        }
+        Self { node, host, clock, shard_parts, topics: RwLock::default(), damage: damage::Damage::default() }
     }
 
     /// Returns a running partition.
@@ -272,14 +260,13 @@ impl LocalReplicas {
         &self.host
     }
 
-    /// Notes that a log start has moved, so that the next checkpoint can free segments.
-    pub(crate) fn note_log_start_moved(&self) {
-        self.log_start_moved.store(true, Ordering::Relaxed);
-    }
-
-    /// Returns true if a log start has moved since the last call.
-    pub(crate) fn take_log_start_moved(&self) -> bool {
-        self.log_start_moved.swap(false, Ordering::Relaxed)
+    /// Returns the log start of each replica that still has a segment with nothing but deleted records.
+    pub(crate) fn with_deleted_segments(&self) -> BTreeMap<PartitionId, Offset> {
+        let found = self.groups().into_iter().filter_map(|(id, group)| {
+            let log_start = group.log().watermarks().log_start();
+            group.log().segments()?.has_segment_before(log_start).then_some((id, log_start))
+        });
+        found.collect()
     }
 
     /// Returns true if removed segments still occupy disk space that the next checkpoint can free.

@@ -178,3 +178,23 @@ async fn data_that_the_metadata_do_not_mention_is_left_alone() {
         assert_eq!(log.bounds().1, Some(last), "{stray}");
     }
 }
+
+#[tokio::test]
+async fn followers_free_the_disk_space_of_deleted_records_without_further_writes() {
+    let (nodes, topic) = support::clusters::with_segments(20).await;
+    let request = v1::DeleteRecordsRequest {
+        topic: "orders".to_owned(),
+        partitions: vec![v1::DeleteRecordsPartition { partition: 0, before_offset: 19 }],
+        ..Default::default()
+    };
+    // Deleting again changes nothing, and is necessary if the leader has just changed.
+    soon("the records are deleted", async {
+        let (mut admin, mut log) = (nodes[0].admin().await, nodes[0].log().await);
+        while bounds(&mut log, "orders", 0).await != Ok((19, 20)) {
+            admin.delete_records(request.clone()).await.expect("in band");
+        }
+    })
+    .await;
+    let has_one_segment = |node: &TestNode| log_files(&node.partition_directory(&topic, 0)).len() == 1;
+    until("every replica has only the last segment", || nodes.iter().all(has_one_segment)).await;
+}

@@ -143,7 +143,6 @@ impl Partitions {
     async fn delete_before(&self, route: &Route, before: DeleteBefore) -> Result<Offset, BrokerError> {
         let deadline = Instant::now() + Duration::from_millis(limits::ADMIN_TIMEOUT_MS);
         let deleted = route.partition.delete_records(before, deadline).await;
-        self.replicas.note_log_start_moved();
         deleted.map_err(|error| self.explain(&error, route))
     }
 }

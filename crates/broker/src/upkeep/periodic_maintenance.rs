@@ -2,11 +2,12 @@
 //! deleted topics and moved replicas. A single task handles all partitions. Not to be confused with a node's
 //! maintenance mode.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_partition::{Partition, PartitionError};
-use highwater_types::{Clock, limits};
+use highwater_types::{Clock, Offset, PartitionId, limits};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::Checkpoints;
@@ -22,6 +23,9 @@ pub(super) struct Maintenance {
     clock: Arc<dyn Clock>,
     checkpoints: Checkpoints,
     removal: ReplicaRemoval,
+    /// The log starts for which a checkpoint was taken. If a segment cannot be freed yet, this avoids another one in each
+    /// round.
+    checkpointed: BTreeMap<PartitionId, Offset>,
 }
 
 impl Maintenance {
@@ -32,11 +36,11 @@ impl Maintenance {
         checkpoints: Checkpoints,
     ) -> Self {
         let removal = ReplicaRemoval::new(Arc::clone(&cluster), Arc::clone(&replicas));
-        Self { cluster, replicas, clock, checkpoints, removal }
+        Self { cluster, replicas, clock, checkpoints, removal, checkpointed: BTreeMap::new() }
     }
 
     /// Runs maintenance rounds at intervals of `every`.
-    pub(super) async fn run(self, every: Duration) {
+    pub(super) async fn run(mut self, every: Duration) {
         let mut ticks = interval(every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -45,16 +49,20 @@ impl Maintenance {
         }
     }
 
-    async fn run_round(&self) {
+    async fn run_round(&mut self) {
         for partition in self.replicas.partitions() {
             self.enforce_retention(&partition).await;
         }
         // Freeing segments takes two checkpoints. The first one persists the new log start, so that older
         // segments can be detached from the log. The second one no longer references the detached segments, so
         // that their files can be deleted.
-        if self.replicas.take_log_start_moved() && !self.checkpoints.take().await {
-            self.replicas.note_log_start_moved();
-        } else if self.replicas.awaits_checkpoint() {
+        let log_starts = self.replicas.with_deleted_segments();
+        let is_new = |(id, log_start)| self.checkpointed.get(id) != Some(log_start);
+        let has_failed = log_starts.iter().any(is_new) && !self.checkpoints.take().await;
+        if !has_failed {
+            self.checkpointed = log_starts;
+        }
+        if !has_failed && self.replicas.awaits_checkpoint() {
             self.checkpoints.take().await;
         }
         remove_deleted_topics(&self.cluster, &self.replicas, self.clock.now()).await;
@@ -67,7 +75,6 @@ impl Maintenance {
             Ok(pass) => {
                 if let Some((log_start, reason)) = pass.moved {
                     tracing::info!(partition = %partition.id(), %log_start, ?reason, "retention moved the log start");
-                    self.replicas.note_log_start_moved();
                 }
             }
             Err(PartitionError::Stopped | PartitionError::NotLeader { .. }) => {}

@@ -49,6 +49,16 @@ impl SegmentedLog {
         published.segments.iter().map(info).collect()
     }
 
+    /// Returns whether a segment has records, and all of them are before `offset`.
+    #[must_use]
+    pub fn has_segment_before(&self, offset: Offset) -> bool {
+        self.published
+            .read()
+            .segments
+            .first()
+            .is_some_and(|first| first.extent.size > 0 && first.extent.next <= offset)
+    }
+
     /// Estimates the total size of the records in a range, in bytes. Assumes that all records of a segment have the same
     /// size.
     #[must_use]
