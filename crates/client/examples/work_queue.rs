@@ -10,11 +10,11 @@
 
 use std::future::Future;
 
-use highwater_client::{Client, ClientError, NewQueue, QueueMessage};
+use highwater_client::{Client, ClientConfig, ClientError, NewQueue, QueueMessage};
 
 #[tokio::main]
 async fn main() -> Result<(), ClientError> {
-    let client = Client::connect(["127.0.0.1:7400"])?;
+    let client = Client::with_config(ClientConfig::from_env()?)?;
     work(&client, async { drop(tokio::signal::ctrl_c().await) }).await
 }
 

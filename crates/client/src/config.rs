@@ -2,6 +2,7 @@
 
 mod retry_delays;
 
+use std::ffi::OsString;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +19,8 @@ use crate::profile::Profile;
 /// connection settings. The channel must connect lazily and reconnect after failures.
 pub type Dial = Arc<dyn Fn(Endpoint) -> Channel + Send + Sync>;
 
+/// Address of a node that `highwater dev` has started.
+const DEV_SERVER: &str = "127.0.0.1:7400";
 /// Placeholder address of an embedded node, ignored by `dial`.
 const IN_PROCESS: &str = "embedded:7400";
 
@@ -110,6 +113,29 @@ impl ClientConfig {
         }
     }
 
+    /// Returns the default configuration for the cluster that the command line would connect to. The variable
+    /// `HIGHWATER_PROFILE` names a profile, and `HIGHWATER_SERVER` overrides its addresses with a list of `host:port`,
+    /// separated by commas. Without both, the address is that of `highwater dev`.
+    ///
+    /// # Errors
+    /// Returns [`ClientError::InvalidProfile`] if the profile cannot be used.
+    pub fn from_env() -> Result<Self, ClientError> {
+        Self::from_variables(|name| std::env::var_os(name))
+    }
+
+    fn from_variables(variable: impl Fn(&str) -> Option<OsString>) -> Result<Self, ClientError> {
+        let variable = |name| variable(name).filter(|value| !value.is_empty());
+        let mut config = match variable("HIGHWATER_PROFILE") {
+            Some(path) => Self::from_profile(&Profile::read(path.as_ref())?),
+            None => Self::new([DEV_SERVER]),
+        };
+        if let Some(servers) = variable("HIGHWATER_SERVER") {
+            config.servers =
+                servers.to_string_lossy().split(',').map(|server| server.trim().to_owned()).collect();
+        }
+        Ok(config)
+    }
+
     /// Returns the default configuration for a client that connects to an embedded node. Such a node runs in
     /// this process and opens no port. `dial` comes from `highwater_server::EmbeddedNode::dial`.
     pub fn in_process(dial: Dial) -> Self {
@@ -147,6 +173,23 @@ impl fmt::Debug for ClientConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_environment_names_a_profile_and_overrides_its_addresses() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let path = directory.path().join("billing.toml");
+        std::fs::write(&path, "servers = ['a:1']").expect("written");
+        let servers = |profile: &std::path::Path, servers: &str| {
+            let variable =
+                |name: &str| Some(if name == "HIGHWATER_PROFILE" { profile.into() } else { servers.into() });
+            ClientConfig::from_variables(variable).map(|config| config.servers.join(" "))
+        };
+        assert_eq!(servers("".as_ref(), "").as_deref(), Ok("127.0.0.1:7400"));
+        assert_eq!(servers(&path, "").as_deref(), Ok("a:1"));
+        assert_eq!(servers(&path, "b:2, c:3").as_deref(), Ok("b:2 c:3"));
+        let missing = servers("/nowhere.toml".as_ref(), "b:2").expect_err("there is no such file");
+        assert!(missing.to_string().contains("/nowhere.toml"), "{missing}");
+    }
 
     #[test]
     fn a_port_out_of_range_is_refused() {
