@@ -243,10 +243,8 @@ impl Messaging {
         let mut give_up_at = None;
         let log = self.log(queue).await?;
         // All attempts wait for the priorities of the same messages. While others publish, there are always newer ones.
-        let ends = match properties.priority_max {
-            Some(_) => self.find_ends(queue).await?,
-            None => log.ends(),
-        };
+        let mut is_current = properties.priority_max.is_some();
+        let mut ends = if is_current { self.find_ends(queue).await? } else { log.ends() };
         loop {
             let mut consumer = self.start_consumer(Arc::clone(&log), ends, options).await?;
             if consumer.has_messages() {
@@ -263,6 +261,13 @@ impl Messaging {
             }
             // Otherwise, the consumer would join its group again.
             drop(consumer);
+            if !std::mem::replace(&mut is_current, true) {
+                // This node learns of new messages a moment after their publishers have got the confirmation.
+                let known = std::mem::replace(&mut ends, self.find_ends(queue).await?);
+                if ends.end > known.end {
+                    continue;
+                }
+            }
             // Not earlier, because a new coordinator first waits until the consumers have reported what they hold.
             let give_up_at = *give_up_at.get_or_insert_with(|| Instant::now() + PRIORITIES_TIMEOUT);
             let may_follow = properties.priority_max.is_some() && Instant::now() < give_up_at;
@@ -406,7 +411,14 @@ impl Messaging {
             let request = ShareRank { group: group.clone(), log, first, priorities };
             let rank = move || groups.rank(request.clone());
             let Some(next) = self.0.calls.with_logs(&group, &[log], rank).await? else { return Ok(()) };
-            let records = self.read_from(queue, next).await?;
+            let records = match self.read_from(queue, next).await {
+                // A straggler whose copy cannot be read gets the lowest priority. It must not hold up all later messages.
+                Err(_) if next < log.start => {
+                    (first, priorities) = (next, vec![0]);
+                    continue;
+                }
+                records => records?,
+            };
             if records.is_empty() {
                 return Ok(());
             }

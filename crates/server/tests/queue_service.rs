@@ -595,3 +595,21 @@ async fn an_event_reaches_the_other_queues_although_one_of_them_is_being_deleted
     }
     until_length(&mut first, "log", 20, 0).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_message_can_be_taken_as_soon_as_it_is_confirmed() {
+    let node = TestNode::start().await;
+    let client = highwater_client::Client::connect([node.node.grpc_address().to_string()]).expect("an address");
+    client.admin().create_queue(highwater_client::NewQueue::new("jobs")).await.expect("created");
+    let (queue, mut held) = (client.queue("jobs"), None);
+    // While a message is held, the node follows the queue's log instead of asking where it ends.
+    for number in 0..200 {
+        soon("the message is stored", queue.put("a job")).await.expect("put");
+        let taken = soon("the node responds", queue.get()).await.expect("taken");
+        let taken = taken.unwrap_or_else(|| panic!("message {number} is not there"));
+        match held {
+            None => held = Some(taken),
+            Some(_) => soon("it is finished", taken.finish()).await.expect("stored"),
+        }
+    }
+}

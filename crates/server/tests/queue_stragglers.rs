@@ -22,7 +22,8 @@ async fn a_message_that_is_held_for_long_frees_the_disk_and_survives_its_leader(
     until_healthy(&nodes[0], 3).await;
     let client =
         Client::connect(nodes.iter().map(|node| node.node.grpc_address().to_string())).expect("addresses");
-    client.admin().create_queue(NewQueue::new("jobs")).await.expect("created");
+    // The queue stays far below its limit, so it must drop nothing.
+    client.admin().create_queue(NewQueue::new("jobs").max_bytes(10_000)).await.expect("created");
     let queue = client.queue("jobs");
     soon("the message is stored", queue.put(NewMessage::new("slow").header("to", "ada"))).await.expect("put");
     let held = soon("the message is delivered", queue.get()).await.expect("taken").expect("it is there");
@@ -65,6 +66,29 @@ async fn a_message_with_a_low_priority_waits_through_a_restart_and_then_expires(
     let mut failed = client.queue("failed").consumer(1);
     let second = soon("the other message expires", failed.next()).await.expect("a message");
     assert_eq!(second.message.text(), "second");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stragglers_count_towards_the_size_limit_of_their_queue_and_finished_messages_do_not() {
+    let node = TestNode::start().await;
+    let client = connect(&node);
+    let limited = NewQueue::new("jobs").max_priority(1).max_bytes(3000).dead_letter_queue("failed");
+    client.admin().create_queue(limited).await.expect("created");
+    let (queue, message) = (client.queue("jobs"), |letter: &str| letter.repeat(900));
+    soon("the messages are stored", queue.put_all(["a", "b"].map(message))).await.expect("put");
+    overtake(&node, &client, "jobs").await;
+    assert_eq!(soon("the queue is counted", queue.len()).await.expect("counted"), 2);
+
+    soon("the messages are stored", queue.put_all(["c", "d"].map(message))).await.expect("put");
+    let mut failed = client.queue("failed").consumer(10);
+    let dropped = soon("the oldest message is dropped", failed.next()).await.expect("a message");
+    assert_eq!(dropped.message.text(), message("a"));
+    let mut consumer = queue.consumer(10);
+    for letter in ["b", "c", "d"] {
+        let next = soon("the others are delivered", consumer.next()).await.expect("a message");
+        assert_eq!(next.message.text(), message(letter));
+        soon("it is finished", next.finish()).await.expect("stored");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -16,7 +16,7 @@ use highwater_proto::internal::v1::share_group_service_client::ShareGroupService
 use highwater_types::limits::GROUP_CALL_TIMEOUT_MS;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, TopicName};
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 use super::queue_log::end_of_epoch;
 use crate::grpc::convert::share_groups as messages;
@@ -207,7 +207,8 @@ impl CoordinatorCalls {
         Ok(self.call(&coordinator, Duration::ZERO, request, call).await?.purged)
     }
 
-    /// Returns the unfinished records of a group within a range, and where their copies are.
+    /// Returns the unfinished records of a group within a range, and where their copies are. If the coordinator runs a version
+    /// that cannot tell, all records count as unfinished. There are no copies then.
     pub(super) async fn unfinished(
         &self,
         group: &GroupName,
@@ -218,7 +219,13 @@ impl CoordinatorCalls {
             return self.broker.groups().unfinished(group.clone(), partition, offsets).await;
         };
         let request = messages::write_list_unfinished(group, partition, &offsets);
-        let call = |mut client: Client, request| async move { client.list_unfinished(request).await };
+        let all = v1::ListUnfinishedResponse { records: Vec::from_iter(request.records), ..Default::default() };
+        let call = |mut client: Client, request| async move {
+            match client.list_unfinished(request).await {
+                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(all)),
+                listed => listed,
+            }
+        };
         messages::read_unfinished(self.call(&coordinator, Duration::ZERO, request, call).await?)
     }
 

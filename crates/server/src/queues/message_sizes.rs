@@ -1,10 +1,12 @@
 //! Sizes of a queue's messages, for queues that limit their total size. A size is four bytes in memory.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use highwater_broker::BrokerError;
-use highwater_consumer_groups::MemberId;
-use highwater_consumer_groups::share::ShareBacklog;
+use highwater_consumer_groups::share::{PartitionLog, ShareBacklog};
+use highwater_consumer_groups::{GroupName, MemberId};
+use highwater_proto::v1;
 use highwater_types::{LeaderEpoch, Offset};
 
 use super::queue_log::end_of_epoch;
@@ -13,9 +15,14 @@ use super::{Messaging, QueueTopic};
 /// Sizes of the messages that are not finished.
 #[derive(Debug, Default)]
 pub(crate) struct MessageSizes {
-    /// Offset of the first message.
+    /// Offset of the first message in `sizes`.
     first: Offset,
+    /// Sizes of consecutive messages in the log, some of which may be finished.
     sizes: VecDeque<u32>,
+    /// The messages among them that are not finished.
+    unfinished: Vec<Range<Offset>>,
+    /// Sizes of the unfinished messages that the log no longer contains.
+    stragglers: BTreeMap<Offset, u32>,
     /// Leader epoch in which the sizes were read.
     epoch: Option<LeaderEpoch>,
 }
@@ -53,27 +60,64 @@ impl MessageSizes {
                 break;
             }
             for record in records {
-                let body = record.value.map_or(0, |body| body.len());
-                self.sizes.push_back(u32::try_from(body).unwrap_or(u32::MAX));
+                self.sizes.push_back(size_of(&record));
             }
         }
+        self.find_unfinished(messaging, queue, log, &backlog).await?;
         Ok(backlog)
+    }
+
+    /// Determines which of the messages are not finished, and measures new stragglers.
+    async fn find_unfinished(
+        &mut self,
+        messaging: &Messaging,
+        queue: &QueueTopic,
+        log: PartitionLog,
+        backlog: &ShareBacklog,
+    ) -> Result<(), BrokerError> {
+        let (floor, calls) = (backlog.floor.unwrap_or(log.start), &messaging.0.calls);
+        // Usually, messages are finished in order, and the coordinator need not be asked.
+        if floor >= log.start && log.end.0.abs_diff(floor.0) <= backlog.waiting + backlog.held {
+            self.unfinished = Vec::from_iter(Some(self.first..self.end()));
+            self.stragglers.clear();
+            return Ok(());
+        }
+        let found =
+            calls.unfinished(&GroupName::new(queue.name.as_str())?, log.partition, floor..self.end()).await?;
+        self.stragglers.retain(|offset, _| found.contains(*offset));
+        for copy in found.copies.iter().take_while(|copy| copy.original < self.first) {
+            if !self.stragglers.contains_key(&copy.original) {
+                let message = queue.read_straggler(calls, copy.original).await?;
+                self.stragglers.insert(copy.original, message.as_ref().map_or(0, size_of));
+            }
+        }
+        self.unfinished = found.ranges;
+        Ok(())
+    }
+
+    /// Returns the sizes of the unfinished messages, beginning with the newest.
+    fn newest_first(&self) -> impl Iterator<Item = u64> {
+        let place =
+            |offset: Offset| usize::try_from(offset.0 - self.first.0).unwrap_or_default().min(self.sizes.len());
+        let ranges = self.unfinished.iter().rev();
+        let in_log = ranges.flat_map(move |range| self.sizes.range(place(range.start)..place(range.end)).rev());
+        in_log.chain(self.stragglers.values().rev()).map(|size| u64::from(*size))
     }
 
     /// Returns the total size of the newest messages.
     pub(crate) fn total_of(&self, newest: u64) -> u64 {
         let newest = usize::try_from(newest).unwrap_or(usize::MAX);
-        self.sizes.iter().rev().take(newest).map(|size| u64::from(*size)).sum()
+        self.newest_first().take(newest).sum()
     }
 
     /// Returns how many of the newest messages have at most this total size.
     pub(crate) fn count_within(&self, bytes_max: u64) -> u64 {
         let mut bytes = 0;
-        let fits = |size: &&u32| {
-            bytes += u64::from(**size);
+        let fits = |size: &u64| {
+            bytes += size;
             bytes <= bytes_max
         };
-        self.sizes.iter().rev().take_while(fits).count() as u64
+        self.newest_first().take_while(fits).count() as u64
     }
 
     /// Returns the offset after the last known message.
@@ -82,13 +126,23 @@ impl MessageSizes {
     }
 }
 
+fn size_of(message: &v1::Record) -> u32 {
+    u32::try_from(message.value.as_ref().map_or(0, |body| body.len())).unwrap_or(u32::MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_messages_are_counted_up_to_a_total_size() {
-        let sizes = MessageSizes { first: Offset(7), sizes: [50, 10, 20, 30].into(), epoch: None };
+    fn the_newest_unfinished_messages_are_counted_up_to_a_total_size() {
+        let sizes = MessageSizes {
+            first: Offset(7),
+            sizes: [10, 999, 20, 30, 999].into(),
+            unfinished: vec![Offset(2)..Offset(3), Offset(7)..Offset(8), Offset(9)..Offset(11)],
+            stragglers: [(Offset(2), 50)].into(),
+            epoch: None,
+        };
         let counts = [0, 29, 30, 59, 60, 109, 110].map(|bytes_max| sizes.count_within(bytes_max));
         assert_eq!(counts, [0, 0, 1, 2, 3, 3, 4]);
         assert_eq!([0, 2, 9].map(|newest| sizes.total_of(newest)), [0, 50, 110]);

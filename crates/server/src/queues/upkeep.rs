@@ -140,7 +140,11 @@ async fn delete_finished(
     log: PartitionLog,
     floor: Offset,
 ) -> Result<bool, BrokerError> {
-    let end = if mutant!(UnfinishedDeleted) { log.end } else { evacuate(calls, topic, log, floor).await? };
+    let end = evacuate(calls, topic, log, floor).await.unwrap_or_else(|error| {
+        tracing::debug!(queue = %topic.name, %error, "stragglers are not copied yet");
+        floor
+    });
+    let end = if mutant!(UnfinishedDeleted) { log.end } else { end };
     if end <= log.start {
         return Ok(false);
     }

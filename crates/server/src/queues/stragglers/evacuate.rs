@@ -26,7 +26,7 @@ const COPIED_BYTES_MAX: usize = 64 << 20;
 /// first. This node must lead the queue. `floor` is its first unfinished message.
 ///
 /// # Errors
-/// Returns an error if the queue has no coordinator, or if stragglers could not be copied.
+/// Returns an error if the queue has no coordinator, or if the topic for the copies cannot be created.
 pub(in crate::queues) async fn evacuate(
     calls: &CoordinatorCalls,
     queue: &QueueTopic,
@@ -50,8 +50,15 @@ pub(in crate::queues) async fn evacuate(
         Err(error) if error.code == ErrorCode::Unsupported => return Ok(first),
         ensured => ensured?,
     }
-    let (copies, end) = copy_before(calls, queue, &unfinished, end).await?;
-    if !mutant!(CopiesUnlogged) {
+    let ranges = unfinished.ranges.iter().take_while(|range| range.start < end);
+    let wanted: Vec<Offset> = ranges.flat_map(|range| (range.start.0..range.end.0).map(Offset)).collect();
+    let mut copies = Vec::new();
+    // After an error, keep the copies made so far. Otherwise, each attempt would leave further ones that nothing refers to.
+    if let Err(error) = copy(calls, queue, &wanted, &mut copies).await {
+        tracing::debug!(queue = %queue.name, %error, "a straggler is not copied, so its queue keeps all later messages");
+    }
+    let end = wanted.get(copies.len()).copied().unwrap_or(end);
+    if !copies.is_empty() && !mutant!(CopiesUnlogged) {
         calls.store_copies(&ShareCopies { group, log, copies }).await?;
     }
     Ok(end)
@@ -80,18 +87,14 @@ fn end_of_stragglers(unfinished: &Unfinished, log_end: Offset) -> Offset {
     best
 }
 
-/// Copies the unfinished messages before `end`, or as many of them as [`COPIED_BYTES_MAX`] allows. Returns the copies, and
-/// the offset before which all unfinished messages are among them.
-async fn copy_before(
+/// Copies the `wanted` messages in order, or as many as [`COPIED_BYTES_MAX`] allows, and adds them to `copies`.
+async fn copy(
     calls: &CoordinatorCalls,
     queue: &QueueTopic,
-    unfinished: &Unfinished,
-    end: Offset,
-) -> Result<(Vec<RecordCopy>, Offset), BrokerError> {
-    let CoordinatorCalls { broker, forwarding } = calls;
-    let ranges = unfinished.ranges.iter().take_while(|range| range.start < end);
-    let wanted: Vec<Offset> = ranges.flat_map(|range| (range.start.0..range.end.0).map(Offset)).collect();
-    let (mut copies, mut copied_bytes) = (Vec::new(), 0);
+    wanted: &[Offset],
+    copies: &mut Vec<RecordCopy>,
+) -> Result<(), BrokerError> {
+    let (CoordinatorCalls { broker, forwarding }, mut copied_bytes) = (calls, 0);
     let (mut batch, mut batch_bytes): (Vec<v1::Record>, usize) = (Vec::new(), 0);
     while let Some(next) = wanted.get(copies.len() + batch.len()).filter(|_| copied_bytes < COPIED_BYTES_MAX) {
         let records = read_records(broker, forwarding, queue, *next, READ_BYTES).await?;
@@ -106,16 +109,14 @@ async fn copy_before(
             let bytes = copy.encoded_len();
             // A message can be almost as large as a batch, so a large one gets its own.
             if batch_bytes + bytes > READ_BYTES as usize {
-                store(calls, std::mem::take(&mut batch), &wanted, &mut copies).await?;
+                store(calls, std::mem::take(&mut batch), wanted, copies).await?;
                 batch_bytes = 0;
             }
             (batch_bytes, copied_bytes) = (batch_bytes + bytes, copied_bytes + bytes);
             batch.push(copy);
         }
     }
-    store(calls, batch, &wanted, &mut copies).await?;
-    let end = wanted.get(copies.len()).copied().unwrap_or(end);
-    Ok((copies, end))
+    store(calls, batch, wanted, copies).await
 }
 
 /// Appends the copies of the next `wanted` messages, and adds them to `copies`.
