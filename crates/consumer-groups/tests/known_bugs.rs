@@ -44,6 +44,8 @@ fn each_known_bug_is_found() {
     for (bug, scenario) in [
         (Mutant::StickinessForgotten, include_str!("scenarios/25-sticky-across-a-failover.txt")),
         (Mutant::OffsetsExpireInUse, include_str!("scenarios/58-offsets-in-use-do-not-expire.txt")),
+        (Mutant::SyncDuringRebalance, include_str!("scenarios/31-members-between-join-and-sync.txt")),
+        (Mutant::InstanceUnfenced, include_str!("scenarios/33-classic-static-members.txt")),
     ] {
         activate(bug);
         assert_ne!(play(scenario), scenario, "{bug:?} is not noticed");

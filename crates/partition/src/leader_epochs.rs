@@ -1,7 +1,7 @@
 //! Leader epochs of the partition's records (KIP-320). Consumers use them to detect the loss of records that
 //! they have already read.
 
-use highwater_types::{LeaderEpoch, Offset, Term};
+use highwater_types::{LeaderEpoch, Offset, Term, mutant};
 
 use crate::error::PartitionError;
 use crate::partition::Partition;
@@ -34,7 +34,7 @@ impl<R: Replica> Partition<R> {
             return Ok(None);
         };
         let watermarks = self.inner.replica.watermarks();
-        if term == current {
+        if term == current || mutant!(EpochNeverEnds) {
             return Ok(Some((epoch, watermarks.high_watermark())));
         }
         let found = self.inner.replica.end_offset_for_term(term);

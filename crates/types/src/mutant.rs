@@ -81,11 +81,25 @@ pub enum Mutant {
     UnfinishedDeleted,
     /// A queue deletes the originals of stragglers, although its ledger does not contain their copies.
     CopiesUnlogged,
+    /// A classic group hands out the assignments of a generation although its members have changed since.
+    SyncDuringRebalance,
+    /// A static member of a classic group keeps its partitions although a newer process has its instance id.
+    InstanceUnfenced,
+    /// A partition accepts any sequence from a producer that it does not know, and thus the second of two batches first.
+    FirstSequenceUnchecked,
+    /// A Kafka producer is told that a batch was not written, although the outcome is unknown.
+    TimeoutAsRejected,
+    /// The connection of a Kafka producer with `acks=0` stays open when a batch is not written, so it never looks for the new leader.
+    FailureUnnoticed,
+    /// A partition serves a client that knows another leader epoch.
+    EpochUnchecked,
+    /// An earlier leader epoch is reported to end where the log ends, so a consumer does not notice that it has read lost records.
+    EpochNeverEnds,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 40] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::LeaderRestore,
@@ -119,6 +133,13 @@ impl Mutant {
         Self::ClaimsUncounted,
         Self::UnfinishedDeleted,
         Self::CopiesUnlogged,
+        Self::SyncDuringRebalance,
+        Self::InstanceUnfenced,
+        Self::FirstSequenceUnchecked,
+        Self::TimeoutAsRejected,
+        Self::FailureUnnoticed,
+        Self::EpochUnchecked,
+        Self::EpochNeverEnds,
     ];
 }
 
@@ -143,11 +164,17 @@ pub use switch::{activate, is_active};
 
 #[cfg(feature = "mutants")]
 mod switch {
+    use std::sync::LazyLock;
     use std::sync::atomic::{AtomicU8, Ordering};
 
     use super::Mutant;
 
-    static ACTIVE: AtomicU8 = AtomicU8::new(0);
+    /// At first, the bug that the variable `HIGHWATER_MUTANT` names. Any test can therefore be run with a bug.
+    static ACTIVE: LazyLock<AtomicU8> = LazyLock::new(|| {
+        let name = std::env::var("HIGHWATER_MUTANT").ok();
+        let named = Mutant::ALL.into_iter().find(|mutant| name == Some(format!("{mutant:?}")));
+        AtomicU8::new(named.map_or(0, |mutant| mutant as u8))
+    });
 
     /// Switches on `mutant` for the whole process, and switches off any other deliberate bug.
     pub fn activate(mutant: Mutant) {

@@ -65,7 +65,7 @@ fn concerns_queues(mutant: Mutant) -> bool {
     )
 }
 
-/// Returns the faults that expose a bug, or an empty list if only the consumer group tests can find it.
+/// Returns the faults that expose a bug, or an empty list if only other tests can find it.
 fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
     match mutant {
         Mutant::AckBeforeFsync | Mutant::FlushReordered => vec![FaultKind::Blackout, FaultKind::SlowDisk],
@@ -94,7 +94,15 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         | Mutant::StickinessForgotten
         | Mutant::RejoinUnawaited
         | Mutant::GenerationRepeated
+        | Mutant::SyncDuringRebalance
+        | Mutant::InstanceUnfenced
         | Mutant::OffsetsExpireInUse => Vec::new(),
+        // Found by the tests of the Kafka listener: see `tests/kafka/known-bugs`.
+        Mutant::FirstSequenceUnchecked
+        | Mutant::TimeoutAsRejected
+        | Mutant::FailureUnnoticed
+        | Mutant::EpochUnchecked
+        | Mutant::EpochNeverEnds => Vec::new(),
         // The load on a queue includes changes of its coordinator. A fault that cuts connections would hide these bugs,
         // because workers can then lose their messages.
         Mutant::ClaimsIgnored

@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering::{Equal, Greater, Less};
 
-use highwater_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionId, PartitionIndex};
+use highwater_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionId, PartitionIndex, mutant};
 
 use super::{Partitions, Route};
 use crate::error::BrokerError;
@@ -45,7 +45,7 @@ impl Partitions {
         route: &Route,
         known: Option<LeaderEpoch>,
     ) -> Result<(), BrokerError> {
-        let Some(known) = known else { return Ok(()) };
+        let Some(known) = known.filter(|_| !mutant!(EpochUnchecked)) else { return Ok(()) };
         let current = LeaderEpoch::from(route.partition.term());
         let (code, message) = match known.cmp(&current) {
             Less => {

@@ -231,6 +231,9 @@ impl DecisionBuilder<'_> {
         let unknown = || GroupsError::UnknownMember { group: group.clone(), member: member.clone() };
         if let Some(instance) = instance {
             let current = self.classic_instance(group, instance).ok_or_else(unknown)?;
+            if current != member && mutant!(InstanceUnfenced) {
+                return Ok(());
+            }
             if current != member {
                 return Err(GroupsError::InstanceReplaced {
                     instance: instance.clone(),

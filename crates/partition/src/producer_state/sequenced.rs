@@ -1,7 +1,7 @@
 //! [`Sequenced`]: the producer, epoch and sequences of a batch.
 
 use highwater_records::BatchHeader;
-use highwater_types::{ProducerEpoch, ProducerId, Sequence};
+use highwater_types::{ProducerEpoch, ProducerId, Sequence, mutant};
 
 use super::error::SequenceError;
 
@@ -42,7 +42,7 @@ impl Sequenced {
     /// producer.
     pub(super) fn follow(&self, position: Option<Position>) -> Result<(), SequenceError> {
         let Some(position) = position else {
-            if self.first == Sequence(0) {
+            if self.first == Sequence(0) || mutant!(FirstSequenceUnchecked) {
                 return Ok(());
             }
             return Err(SequenceError::Unknown {

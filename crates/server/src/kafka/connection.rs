@@ -25,6 +25,7 @@ use highwater_broker::BrokerError;
 use highwater_kafka::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use highwater_kafka::{Api, DecodeError, ErrorCode, Frame, Reader, Request, RequestHeader};
 use highwater_types::limits::KAFKA_PIPELINED_REQUESTS_MAX;
+use highwater_types::mutant;
 use tokio::io::{AsyncRead, AsyncWrite, split};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
@@ -359,7 +360,9 @@ async fn start_produce(
         response.throttle_time_ms = throttle_time_ms(pause);
         match is_answered {
             true => Ok(Some(call.respond(&response))),
-            false if produce::has_error(&response) => Err(ConnectionError::UnansweredProduceFailed),
+            false if produce::has_error(&response) && !mutant!(FailureUnnoticed) => {
+                Err(ConnectionError::UnansweredProduceFailed)
+            }
             false => Ok(None),
         }
     }

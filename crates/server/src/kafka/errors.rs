@@ -3,7 +3,7 @@
 
 use highwater_broker::BrokerError;
 use highwater_kafka::ErrorCode as Kafka;
-use highwater_types::ErrorCode;
+use highwater_types::{ErrorCode, mutant};
 
 /// Returns the Kafka error code to use in most APIs.
 pub(super) fn code(error: &BrokerError) -> Kafka {
@@ -65,6 +65,7 @@ pub(super) fn admin_code(error: &BrokerError) -> Kafka {
 pub(super) fn produce_code(error: &BrokerError) -> Kafka {
     match error.code {
         ErrorCode::Throttled => Kafka::NotEnoughReplicas,
+        ErrorCode::Timeout if mutant!(TimeoutAsRejected) => Kafka::NotEnoughReplicas,
         // On `OFFSET_NOT_AVAILABLE`, librdkafka gives up.
         ErrorCode::OffsetNotAvailable => Kafka::LeaderNotAvailable,
         _ => code(error),
@@ -115,5 +116,35 @@ pub(super) fn commit_code(error: &BrokerError) -> Kafka {
         // The group has members, and the client that committed the offsets is not one of them.
         ErrorCode::GroupNotEmpty => Kafka::UnknownMemberId,
         _ => group_code(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn codes<const N: usize>(map: fn(&BrokerError) -> Kafka, errors: [ErrorCode; N]) -> [Kafka; N] {
+        errors.map(|code| map(&BrokerError::new(code, "")))
+    }
+
+    /// librdkafka reuses the sequence of a batch that was certainly not written, and reports it as not persisted.
+    #[test]
+    fn a_producer_learns_whether_its_batch_may_have_been_written() {
+        let unwritten = [ErrorCode::Throttled, ErrorCode::NotLeader, ErrorCode::OffsetNotAvailable];
+        let expected = [Kafka::NotEnoughReplicas, Kafka::NotLeaderOrFollower, Kafka::LeaderNotAvailable];
+        assert_eq!(codes(produce_code, unwritten), expected);
+        assert_eq!(codes(produce_code, [ErrorCode::Timeout]), [Kafka::RequestTimedOut]);
+    }
+
+    #[test]
+    fn a_failover_gives_no_code_on_which_the_java_consumer_throws() {
+        let failover = [ErrorCode::NotLeader, ErrorCode::LeaderNotAvailable, ErrorCode::Unavailable];
+        assert_eq!(codes(read_code, failover), [Kafka::NotLeaderOrFollower; 3]);
+        assert_eq!(codes(share_code, failover), [Kafka::NotLeaderOrFollower; 3]);
+        let expected = [Kafka::NotCoordinator, Kafka::CoordinatorNotAvailable, Kafka::CoordinatorNotAvailable];
+        assert_eq!(codes(group_code, failover), expected);
+        assert_eq!(codes(commit_code, failover), expected);
+        let others = [ErrorCode::Timeout, ErrorCode::FencedMember];
+        assert_eq!(codes(commit_code, others), [Kafka::CoordinatorNotAvailable, Kafka::StaleMemberEpoch]);
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use highwater_types::limits::CLASSIC_GROUP_BYTES_MAX;
+use highwater_types::mutant;
 
 use super::super::decision_builder::DecisionBuilder;
 use crate::classic::{ClassicHeartbeat, ClassicSync, SyncAnswer, SyncedGeneration};
@@ -80,7 +81,9 @@ impl DecisionBuilder<'_> {
             return Err(GroupsError::NoCommonProtocol { group: name.clone(), protocol_type });
         }
         self.tell_to_rejoin(name, id);
-        self.check_not_joining(name)?;
+        if !mutant!(SyncDuringRebalance) {
+            self.check_not_joining(name)?;
+        }
         if generation.leader == *id && !self.is_assigned(name) {
             self.assign_classic(name, &request.assignments)?;
         }

@@ -69,3 +69,20 @@ fn source_name(source: v1::ConfigSource) -> &'static str {
         v1::ConfigSource::Unspecified => "unknown",
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_compacted_topic_says_that_it_is_not_compacted_yet() {
+        let note = |policy: &str| {
+            let mut topic = v1::TopicDescription { configs: vec![Default::default()], ..Default::default() };
+            (topic.configs[0].name, topic.configs[0].value) = ("cleanup.policy".to_owned(), policy.to_owned());
+            compaction_note(&topic).trim()
+        };
+        assert_eq!(note("compact"), "compaction does not run yet: the topic keeps all records");
+        assert_eq!(note("compact,delete"), "compaction does not run yet: only retention removes records");
+        assert_eq!(note("delete"), "");
+    }
+}
