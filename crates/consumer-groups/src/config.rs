@@ -24,8 +24,8 @@ pub struct GroupsConfig {
     /// Maximum session timeout of members that use the classic protocol (`group.max.session.timeout.ms`).
     pub classic_session_timeout_max: Duration,
     /// How long the first rebalance of an empty classic group waits for more members
-    /// (`group.initial.rebalance.delay.ms`). Unlike in Kafka, the default is 0, so that a single consumer
-    /// starts immediately. The drawback is that each member that joins later causes another rebalance.
+    /// (`group.initial.rebalance.delay.ms`). The default is long enough for the consumers that one program
+    /// starts together. Kafka's default of 3 s would delay the first record of every single consumer.
     pub initial_rebalance_delay: Duration,
     /// Maximum number of members per group (`group.consumer.max.size`), at most
     /// [`highwater_types::limits::GROUP_MEMBERS_MAX`].
@@ -68,7 +68,7 @@ impl Default for GroupsConfig {
             offsets_check_interval: Duration::from_secs(10 * 60),
             classic_session_timeout_min: Duration::from_secs(6),
             classic_session_timeout_max: Duration::from_secs(30 * 60),
-            initial_rebalance_delay: Duration::ZERO,
+            initial_rebalance_delay: Duration::from_millis(100),
             members_max: highwater_types::limits::GROUP_MEMBERS_MAX,
         }
     }

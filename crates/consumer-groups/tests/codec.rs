@@ -106,9 +106,14 @@ fn group_of(mut topics: Topics) -> (GroupsState, Vec<GroupRecord>) {
     (coordinator.state().clone(), records)
 }
 
+/// Returns a cluster in which the first member of a classic group does not wait for others.
+fn undelayed() -> Cluster {
+    Cluster::new(GroupsConfig { initial_rebalance_delay: Duration::ZERO, ..GroupsConfig::default() })
+}
+
 /// A group of two classic members, with its records.
 fn classic_group() -> (GroupsState, Vec<GroupRecord>) {
-    let (mut cluster, mut topics) = (Cluster::new(GroupsConfig::default()), Topics::default());
+    let (mut cluster, mut topics) = (undelayed(), Topics::default());
     topics.put("orders", 5);
     let (now, group) = (cluster.now(), GroupName::new("c").unwrap());
     let orders = [TopicName::new("orders").unwrap()];
@@ -243,7 +248,7 @@ fn group_with_session_timeout() -> (GroupsState, Vec<GroupRecord>) {
 
 #[test]
 fn an_empty_classic_group_keeps_its_protocol_type_after_a_failover() {
-    let (mut cluster, topics) = (Cluster::new(GroupsConfig::default()), Topics::default());
+    let (mut cluster, topics) = (undelayed(), Topics::default());
     let (now, group, member) = (cluster.now(), GroupName::new("c").unwrap(), MemberId::new("a").unwrap());
     let join = ClassicJoin {
         group: group.clone(),

@@ -451,6 +451,7 @@ fn config() -> GroupsConfig {
         classic_session_timeout_min: Duration::from_secs(1),
         assignment_interval: Duration::ZERO,
         offsets_check_interval: Duration::from_secs(1 << 40),
+        initial_rebalance_delay: Duration::ZERO,
         ..GroupsConfig::default()
     }
 }

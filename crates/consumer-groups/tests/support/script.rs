@@ -89,6 +89,7 @@ impl Default for Script {
             session_timeout: Duration::from_secs(45),
             heartbeat_interval: Duration::from_secs(5),
             members_max: 3,
+            initial_rebalance_delay: Duration::ZERO,
             ..GroupsConfig::default()
         };
         Self {

@@ -291,6 +291,17 @@ pub(crate) const SETTINGS: &[Setting] = &[
         store: |config, value| config.node.groups.classic_session_timeout_min = value.duration(),
     },
     Setting {
+        name: "groups.initial_rebalance_delay",
+        kind: Kind::Duration { min: Duration::ZERO, max: Duration::from_secs(60) },
+        default: Is("100ms"),
+        example: "3s",
+        documentation: "How long an empty group with Kafka's classic protocol waits for more members before it \
+                        assigns partitions, like Kafka's group.initial.rebalance.delay.ms. Each member that \
+                        joins later causes another rebalance, so raise this if many consumers start within a \
+                        few seconds.",
+        store: |config, value| config.node.groups.initial_rebalance_delay = value.duration(),
+    },
+    Setting {
         name: "groups.offsets_retention",
         kind: Kind::Duration {
             min: Duration::from_secs(60),
