@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crate::ADMIN;
-use crate::rule::{AccessRule, Operation, Pattern, Permission, Resource, RuleUser};
+use crate::rule::{AccessRule, Operation, Pattern, Permission, Resource, ResourceKind, RuleUser};
+use crate::{ADMIN, ANONYMOUS};
 
 /// Access rules, indexed by user. An access check reads only the rules for that user and the rules for
 /// everyone.
@@ -45,17 +45,12 @@ impl AccessList {
         if user == ADMIN {
             return true;
         }
-        let own = self.rules.get(&RuleUser::Named(user.to_owned()));
-        let rules = own.into_iter().chain(self.rules.get(&RuleUser::Everyone)).flatten();
         let mut is_allowed = false;
-        for rule in rules {
-            let is_about = rule.kind == resource.kind
-                && rule.pattern.matches(resource.name)
-                && rule.host.is_none_or(|address| Some(address) == host);
-            if !is_about {
+        for rule in self.rules_for(user, host) {
+            if rule.kind != resource.kind || !rule.pattern.matches(resource.name) {
                 continue;
             }
-            let is_meant = rule.operation == operation || rule.operation == Operation::All;
+            let is_meant = rule.is_about(operation, resource);
             match rule.permission {
                 Permission::Deny if is_meant => return false,
                 Permission::Allow if is_meant || rule.operation.implies(operation) => is_allowed = true,
@@ -83,6 +78,32 @@ impl AccessList {
             || (has(Permission::Allow, |pattern| *pattern == Pattern::Any) && !has(Permission::Deny, |_| true))
     }
 
+    /// Returns whether a client of a node without logins is allowed to perform an operation.
+    pub fn allows_anonymous(&self, host: Option<IpAddr>, operation: Operation, resource: Resource<'_>) -> bool {
+        let mut denials = self.anonymous_denials(host);
+        !denials.any(|rule| rule.is_about(operation, resource) && rule.pattern.matches(resource.name))
+    }
+
+    /// Like [`Self::allows_all`], for a client of a node without logins.
+    pub fn allows_anonymous_all(&self, host: Option<IpAddr>, operation: Operation, of: Resource<'_>) -> bool {
+        !self.anonymous_denials(host).any(|rule| rule.is_about(operation, of))
+    }
+
+    /// Returns whether any rule applies to a client of a node without logins.
+    pub fn restricts_anonymous(&self, host: Option<IpAddr>) -> bool {
+        self.anonymous_denials(host).next().is_some()
+    }
+
+    /// Returns the rules that apply to a client of a node without logins: those that deny [`ANONYMOUS`] or everyone
+    /// an operation on topics or groups.
+    ///
+    /// Allow rules do not apply, so that clients keep working while an administrator prepares their logins. Rules for
+    /// the cluster itself do not apply, because they could lock out the administrator, who is anonymous too.
+    fn anonymous_denials(&self, host: Option<IpAddr>) -> impl Iterator<Item = &AccessRule> {
+        self.rules_for(ANONYMOUS, host)
+            .filter(|rule| rule.permission == Permission::Deny && rule.kind != ResourceKind::Cluster)
+    }
+
     /// Returns the rules for an operation on any resource of the same kind as `of`.
     fn rules_about(
         &self,
@@ -91,20 +112,20 @@ impl AccessList {
         operation: Operation,
         of: Resource<'_>,
     ) -> impl Iterator<Item = &AccessRule> {
+        self.rules_for(user, host).filter(move |rule| rule.is_about(operation, of))
+    }
+
+    /// Returns the rules for a user who connects from `host`.
+    fn rules_for(&self, user: &str, host: Option<IpAddr>) -> impl Iterator<Item = &AccessRule> {
         let own = self.rules.get(&RuleUser::Named(user.to_owned()));
         let rules = own.into_iter().chain(self.rules.get(&RuleUser::Everyone)).flatten();
-        rules.filter(move |rule| {
-            rule.kind == of.kind
-                && (rule.operation == operation || rule.operation == Operation::All)
-                && rule.host.is_none_or(|address| Some(address) == host)
-        })
+        rules.filter(move |rule| rule.host.is_none_or(|address| Some(address) == host))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rule::ResourceKind;
 
     fn rule(user: &str, operation: Operation, permission: Permission, pattern: Pattern) -> AccessRule {
         let user = if user == "*" { RuleUser::Everyone } else { RuleUser::Named(user.to_owned()) };
@@ -173,6 +194,30 @@ mod tests {
         assert!(list.allows("ada", Some(address), Operation::Read, Resource::topic("t")));
         assert!(!list.allows("ada", Some([10, 0, 0, 2].into()), Operation::Read, Resource::topic("t")));
         assert!(!list.allows("ada", None, Operation::Read, Resource::topic("t")));
+    }
+
+    #[test]
+    fn without_logins_only_denials_for_topics_and_groups_apply() {
+        let orders = || Pattern::Literal("orders".into());
+        let mut list = list([
+            rule("ada", Operation::Read, Permission::Allow, orders()),
+            rule("ada", Operation::Write, Permission::Deny, orders()),
+            AccessRule {
+                kind: ResourceKind::Cluster,
+                ..rule("*", Operation::All, Permission::Deny, Pattern::Any)
+            },
+        ]);
+        assert!(!list.restricts_anonymous(None));
+        assert!(list.allows_anonymous(None, Operation::Alter, Resource::CLUSTER));
+
+        let address = Some([10, 0, 0, 1].into());
+        list.add(rule("*", Operation::Delete, Permission::Deny, orders()));
+        list.add(AccessRule { host: address, ..rule(ANONYMOUS, Operation::Read, Permission::Deny, orders()) });
+        let allows = |host, operation, name| list.allows_anonymous(host, operation, Resource::topic(name));
+        assert!(!allows(None, Operation::Delete, "orders") && allows(None, Operation::Delete, "clicks"));
+        assert!(!allows(address, Operation::Read, "orders") && allows(None, Operation::Read, "orders"));
+        let allows_all = |operation| list.allows_anonymous_all(None, operation, Resource::topic(""));
+        assert!(allows_all(Operation::Write) && !allows_all(Operation::Delete));
     }
 
     #[test]

@@ -7,7 +7,8 @@
 //! Invariants:
 //! - Passwords are stored only as salted hashes.
 //! - Debug output contains neither passwords nor values derived from them.
-//! - An operation is denied unless a rule allows it. Only the user [`ADMIN`] needs no rules.
+//! - An operation is denied unless a rule allows it. Only the user [`ADMIN`] needs no rules, and so do the
+//!   clients of a node without logins, to which only deny rules apply.
 
 mod access_list;
 mod quota;
@@ -23,3 +24,6 @@ pub use token::{TokenError, TokenKeys, TokenRules, TokenUser, is_token};
 
 /// User with full access. No rule can restrict this user, so administrators cannot lock themselves out.
 pub const ADMIN: &str = "admin";
+
+/// User name for all clients of a node without logins, as in Kafka.
+pub const ANONYMOUS: &str = "ANONYMOUS";

@@ -20,6 +20,13 @@ pub struct AccessRule {
     pub pattern: Pattern,
 }
 
+impl AccessRule {
+    /// Returns whether the rule names this operation, or all operations, on resources of the same kind as `of`.
+    pub(crate) fn is_about(&self, operation: Operation, of: Resource<'_>) -> bool {
+        self.kind == of.kind && (self.operation == operation || self.operation == Operation::All)
+    }
+}
+
 /// User to whom a rule applies.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RuleUser {

@@ -5,8 +5,8 @@
 //! connection ─▶ certificate, password or token ─▶ Rights ─▶ Rights::check(operation, resource) ─▶ broker
 //! ```
 //!
-//! If the node has certificates, clients must log in. If it has none, every client has full access, so the node
-//! listens only on loopback addresses. The `insecure` setting lifts both restrictions.
+//! If the node has certificates, clients must log in. If it has none, every client may do everything that no rule
+//! denies, so the node listens only on loopback addresses. The `insecure` setting lifts both restrictions.
 
 mod https_get;
 mod identity_provider;
@@ -22,7 +22,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use highwater_access::{
-    ADMIN, Mechanism, Operation, Resource, ScramCredential, ScramError, ScramExchange, TokenError,
+    ADMIN, ANONYMOUS, Mechanism, Operation, Resource, ScramCredential, ScramError, ScramExchange, TokenError,
 };
 use highwater_broker::{AccessRecords, Broker, BrokerError};
 use highwater_tls::{CertificateOwner, PeerOwner};
@@ -87,7 +87,7 @@ pub(crate) struct Access {
 /// The rights of one client. Clones are cheap.
 #[derive(Clone, Default)]
 pub(crate) struct Rights(
-    /// `None` if the client has full access.
+    /// `None` for the calls of nodes, which have full access.
     Option<Arc<Limited>>,
 );
 
@@ -168,13 +168,12 @@ impl Access {
     }
 
     fn limited(&self, principal: Principal, host: Option<IpAddr>, is_forwarded: bool) -> Rights {
-        match self.login {
-            Login::NotRequired => Rights(None),
-            Login::Required => {
-                let (access, renewed) = (self.clone(), RwLock::default());
-                Rights(Some(Arc::new(Limited { access, principal, renewed, host, is_forwarded })))
-            }
-        }
+        let principal = match self.login {
+            Login::NotRequired => Principal::Anonymous,
+            Login::Required => principal,
+        };
+        let (access, renewed) = (self.clone(), RwLock::default());
+        Rights(Some(Arc::new(Limited { access, principal, renewed, host, is_forwarded })))
     }
 
     /// Checks a password. This takes several milliseconds, or at least [`FAILED_LOGIN_PAUSE`] if the login
@@ -358,7 +357,7 @@ impl Access {
 }
 
 impl Rights {
-    /// Returns the user's name, or `None` if the client has full access or has not logged in.
+    /// Returns the user's name, or `None` if the client is a node or has not logged in.
     pub(crate) fn user(&self) -> Option<&str> {
         self.0.as_ref()?.principal.user()
     }
@@ -377,7 +376,7 @@ impl Rights {
     /// certificate was revoked.
     pub(crate) fn check_login(&self) -> Result<(), BrokerError> {
         let Some(limited) = &self.0 else { return Ok(()) };
-        if limited.is_valid(&limited.access.broker.cluster().access()) {
+        if limited.is_valid(&limited.records()) {
             return Ok(());
         }
         let renewed = limited.renewed.read();
@@ -391,7 +390,7 @@ impl Rights {
             Principal::CertifiedUser(_) => {
                 (ErrorCode::Unauthenticated, "the certificate was revoked: log in with a new one")
             }
-            Principal::Nobody | Principal::LocalAdministrator => (
+            Principal::Nobody | Principal::Anonymous | Principal::LocalAdministrator => (
                 ErrorCode::Unauthenticated,
                 "this cluster serves only clients that log in, with a certificate, a password or a token",
             ),
@@ -405,7 +404,7 @@ impl Rights {
     /// # Errors
     /// Returns an error if the login belongs to another user.
     pub(crate) fn renew(&self, login: Principal) -> Result<(), BrokerError> {
-        let Some(limited) = &self.0 else { return Ok(()) };
+        let Some(limited) = self.0.as_ref().filter(|limited| !limited.is_anonymous()) else { return Ok(()) };
         if login.user() != self.user() {
             let message = "a connection cannot change its user";
             return Err(BrokerError::new(ErrorCode::Unauthenticated, message));
@@ -424,9 +423,13 @@ impl Rights {
     /// Returns whether the client is allowed to perform an operation.
     pub(crate) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let Some(limited) = &self.0 else { return true };
-        let Some(user) = self.user() else { return false };
-        let records = limited.access.broker.cluster().access();
-        limited.is_valid(&records) && records.rules.allows(user, limited.host, operation, resource)
+        let records = limited.records();
+        match self.user() {
+            Some(user) => {
+                limited.is_valid(&records) && records.rules.allows(user, limited.host, operation, resource)
+            }
+            None => limited.is_anonymous() && records.rules.allows_anonymous(limited.host, operation, resource),
+        }
     }
 
     /// Returns whether the client sees this topic when it lists topics. Does not log a denial, because the
@@ -446,8 +449,10 @@ impl Rights {
     /// kind.
     pub(crate) fn allows_any(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let Some(limited) = &self.0 else { return true };
-        let records = limited.access.broker.cluster().access();
-        self.user().is_some_and(|user| records.rules.allows_any(user, limited.host, operation, resource))
+        match self.user() {
+            Some(user) => limited.records().rules.allows_any(user, limited.host, operation, resource),
+            None => limited.is_anonymous(),
+        }
     }
 
     /// Checks that the client is allowed to perform an operation.
@@ -487,9 +492,12 @@ impl Rights {
     /// Checks that the client is allowed to perform an operation on all topics, without an exception.
     pub(crate) fn check_all_topics(&self, operation: Operation) -> Result<(), BrokerError> {
         let Some(limited) = &self.0 else { return Ok(()) };
-        let records = limited.access.broker.cluster().access();
-        let may = |user| records.rules.allows_all(user, limited.host, operation, Resource::topic(""));
-        match limited.is_valid(&records) && self.user().is_some_and(may) {
+        let (records, host, topics) = (limited.records(), limited.host, Resource::topic(""));
+        let is_allowed = match self.user() {
+            Some(user) => limited.is_valid(&records) && records.rules.allows_all(user, host, operation, topics),
+            None => limited.is_anonymous() && records.rules.allows_anonymous_all(host, operation, topics),
+        };
+        match is_allowed {
             true => Ok(()),
             false => Err(self.denied(&format_args!("{operation} all topics"))),
         }
@@ -500,7 +508,7 @@ impl Rights {
         if let Err(error) = self.check_login() {
             return error;
         }
-        let user = self.user().unwrap_or_default();
+        let user = self.user().unwrap_or(ANONYMOUS);
         tracing::info!(target: AUDIT, user, host = ?self.host(), to = %what, "access denied");
         denial(self.user(), what)
     }
@@ -508,24 +516,37 @@ impl Rights {
     /// Logs a change that the client is about to make. Without logins there is no user to hold responsible, and
     /// nothing is logged.
     pub(crate) fn log_change(&self, change: &dyn fmt::Display) {
-        let Some(limited) = self.0.as_ref().filter(|limited| !limited.is_forwarded) else { return };
+        let Some(limited) = &self.0 else { return };
+        if limited.is_forwarded || limited.is_anonymous() {
+            return;
+        }
         let (user, host) = (self.user().unwrap_or_default(), self.host());
         let is_local = limited.principal == Principal::LocalAdministrator;
         tracing::info!(target: AUDIT, user, ?host, is_local, %change, "administrative request");
     }
 
-    /// Returns whether the cluster has no logins, which gives every client full access.
+    /// Returns whether the client's requests need neither checks nor entries in the audit log: it is a node, or the
+    /// cluster has no logins and no rule restricts the client.
     pub(crate) fn is_unrestricted(&self) -> bool {
-        self.0.is_none()
+        let Some(limited) = &self.0 else { return true };
+        limited.is_anonymous() && !limited.records().rules.restricts_anonymous(limited.host)
     }
 
     /// Returns whether the client has full access.
     pub(crate) fn is_admin(&self) -> bool {
-        self.0.is_none() || self.user() == Some(ADMIN)
+        self.user() == Some(ADMIN) || self.is_unrestricted()
     }
 }
 
 impl Limited {
+    fn records(&self) -> Arc<AccessRecords> {
+        self.access.broker.cluster().access()
+    }
+
+    fn is_anonymous(&self) -> bool {
+        self.principal == Principal::Anonymous
+    }
+
     fn is_valid(&self, records: &AccessRecords) -> bool {
         let renewed = self.renewed.read();
         let login = renewed.as_ref().unwrap_or(&self.principal);
@@ -534,7 +555,7 @@ impl Limited {
 }
 
 fn denial(user: Option<&str>, what: &dyn fmt::Display) -> BrokerError {
-    let user = user.unwrap_or_default();
+    let user = user.unwrap_or(ANONYMOUS);
     BrokerError::new(ErrorCode::AccessDenied, format!("user {user} has no right to {what}"))
 }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use highwater_access::{Quota, QuotaEntity, QuotaKind, Transfer};
+use highwater_access::{ANONYMOUS, Quota, QuotaEntity, QuotaKind, Transfer};
 use highwater_broker::Broker;
 use highwater_types::limits::{ACCESS_NAME_BYTES_MAX, QUOTA_USES_MAX};
 use parking_lot::Mutex;
@@ -22,9 +22,6 @@ use tokio_util::sync::CancellationToken;
 
 use self::token_bucket::TokenBucket;
 use crate::access::Rights;
-
-/// User name for clients that have not logged in, as in Kafka.
-const ANONYMOUS: &str = "ANONYMOUS";
 
 /// The quotas that a node enforces on its clients. Clones share their state.
 #[derive(Clone)]

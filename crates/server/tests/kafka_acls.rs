@@ -1,23 +1,30 @@
 //! Tests that the access rules that Kafka's tools add apply, and that these tools and Highwater's own administer the
 //! same rules.
 
+#[path = "support/amqp_client.rs"]
+mod amqp_client;
 mod support;
 
+use amqp_client::{AmqpClient, with_amqp};
 use highwater_kafka::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
 use highwater_kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse};
 use highwater_kafka::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 use highwater_kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use highwater_kafka::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
+use highwater_proto::v1::access_service_client::AccessServiceClient;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use support::kafka_client::KafkaClient;
 use support::secure_node::{ADMIN, Client, SecureNode};
+use support::{TestNode, batch, code, once_led, produce, with_kafka};
 
 /// Kafka's codes for resource types, pattern types, operations and permissions.
 const ANY: i8 = 1;
 const TOPIC: i8 = 2;
 const MATCH: i8 = 2;
+const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
+const ALL: i8 = 2;
 const DESCRIBE: i8 = 8;
 const DENY: i8 = 2;
 const ALLOW: i8 = 3;
@@ -89,4 +96,46 @@ async fn kafkas_tools_and_highwaters_own_administer_the_same_access_rules() {
     let deleted: DeleteAclsResponse = admin.call(Api::DeleteAcls, &request).await;
     assert_eq!(deleted.filter_results[0].matching_acls.len(), 1, "{deleted:?}");
     assert_eq!(metadata(&mut clerk, "orders-eu").await, 0);
+}
+
+#[tokio::test]
+async fn without_logins_a_denial_applies_to_every_protocol_until_it_is_removed() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let node = TestNode::start_in(directory, |config| with_amqp(with_kafka(config))).await;
+    node.create("orders", 1, &[]).await;
+    node.create("orders-elsewhere", 1, &[]).await;
+    let mut worker = AmqpClient::connect(&node).await;
+    worker.declare("jobs", highwater_amqp::Table::default()).await;
+    let (mut kafka, log) = (KafkaClient::connect(&node).await, node.log().await);
+
+    let deny = |topic: &str, host: &str| AclCreation {
+        resource_type: TOPIC,
+        resource_name: topic.to_owned(),
+        resource_pattern_type: LITERAL,
+        principal: "User:*".to_owned(),
+        host: host.to_owned(),
+        operation: ALL,
+        permission_type: DENY,
+    };
+    let creations = vec![deny("orders", "127.0.0.1"), deny("jobs", "*"), deny("orders-elsewhere", "127.0.0.2")];
+    let created: CreateAclsResponse = kafka.call(Api::CreateAcls, &CreateAclsRequest { creations }).await;
+    assert!(created.results.iter().all(|result| result.error_code == 0), "{created:?}");
+
+    assert_eq!(metadata(&mut kafka, "orders").await, Kafka::TopicAuthorizationFailed.code());
+    assert_eq!(metadata(&mut kafka, "orders-elsewhere").await, 0);
+    assert_eq!(worker.consume("jobs", 0).await, Err(403));
+    let request = produce("orders", 0, batch(1, 10).into_bytes());
+    let denied = log.clone().produce(request.clone()).await.expect_err("denied");
+    assert_eq!(code(&denied), "ACCESS_DENIED");
+    assert_eq!(denied.message(), "user ANONYMOUS has no right to write topic orders");
+
+    let mut access = AccessServiceClient::new(node.connect().await);
+    let remove =
+        access.list_access_rules(v1::ListAccessRulesRequest {}).await.expect("listed").into_inner().rules;
+    access
+        .change_access_rules(v1::ChangeAccessRulesRequest { add: Vec::new(), remove })
+        .await
+        .expect("removed");
+    assert_eq!(metadata(&mut kafka, "orders").await, 0);
+    once_led(async || log.clone().produce(request.clone()).await).await;
 }

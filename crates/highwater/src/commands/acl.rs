@@ -27,7 +27,8 @@ pub(crate) enum AclCommand {
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("resource").required(true)))]
 pub(crate) struct RuleArgs {
-    /// Name of the user, or * for everyone who has logged in
+    /// Name of the user, or * for everyone. In a cluster without logins, all clients are the user ANONYMOUS, and only
+    /// deny rules for topics and groups apply
     user: String,
     /// Operation to allow or deny
     operation: Operation,

@@ -2896,10 +2896,11 @@ pub struct ListUsersResponse {
     pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Allows a user to perform an operation, or denies it. Operations that no rule allows are denied. The user
-/// "admin" has full access.
+/// "admin" has full access. On a node without logins, all clients count as the user "ANONYMOUS", and only deny
+/// rules for topics and groups apply.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccessRule {
-    /// Name of the user, or "*" for all authenticated users.
+    /// Name of the user, or "*" for all users.
     #[prost(string, tag = "1")]
     pub user: ::prost::alloc::string::String,
     /// IP address of the clients to which the rule applies. Empty means all addresses.

@@ -7,8 +7,10 @@ use highwater_types::TimestampMs;
 /// Identity of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Principal {
-    /// The client has not logged in.
+    /// The client has not logged in, although it has to.
     Nobody,
+    /// Any client of a node that requires no login.
+    Anonymous,
     /// The administrator of this machine, who uses the socket in the data directory.
     LocalAdministrator,
     /// A user with a certificate.
@@ -42,7 +44,7 @@ impl Principal {
             | Self::PasswordUser(PasswordLogin { user, .. })
             | Self::TokenUser(TokenUser { user, .. }) => Some(user),
             Self::LocalAdministrator => Some(ADMIN),
-            Self::Nobody => None,
+            Self::Nobody | Self::Anonymous => None,
         }
     }
 
@@ -54,11 +56,11 @@ impl Principal {
         }
     }
 
-    /// Returns whether the client has logged in and the login is still valid.
+    /// Returns whether the client needs no login, or has one that is still valid.
     pub(super) fn is_valid(&self, records: &AccessRecords, now: impl FnOnce() -> TimestampMs) -> bool {
         match self {
             Self::Nobody => false,
-            Self::LocalAdministrator => true,
+            Self::Anonymous | Self::LocalAdministrator => true,
             Self::CertifiedUser(CertificateLogin { user, issued_at }) => {
                 let revoked = records.revocations.get(user);
                 issued_at.zip(revoked).is_none_or(|(issued_at, revoked_before)| issued_at >= *revoked_before)

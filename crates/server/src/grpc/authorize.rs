@@ -41,9 +41,8 @@ pub(crate) fn check_topic(
     name: &str,
     id: &str,
 ) -> Result<(), BrokerError> {
-    if rights.user().is_none() {
-        // A client without a user name has either full access or none, so the topic does not matter.
-        return rights.check(operation, Resource::topic(name));
+    if rights.is_unrestricted() {
+        return Ok(());
     }
     let by_id = convert::topic_id(id).ok().and_then(|id| broker.cluster().topic_name(id));
     // The id takes precedence over the name. If the id is unknown, the request fails later anyway.

@@ -130,9 +130,9 @@ where
 }
 
 impl LoginLayer {
-    /// Checks a call in a cluster without logins. On the client port, rejects calls between nodes unless they bootstrap
-    /// a cluster or come from a starting node. While the cluster might contain nodes that run an earlier version,
-    /// accepts all calls, because those nodes call each other on the client port.
+    /// Stores the sender's rights in a request to a cluster without logins. On the client port, rejects calls between
+    /// nodes unless they bootstrap a cluster or come from a starting node. While the cluster might contain nodes that
+    /// run an earlier version, accepts all calls, because those nodes call each other on the client port.
     fn admit_without_login<Body>(&self, request: &mut http::Request<Body>) -> Result<(), BrokerError> {
         let (is_for_nodes, is_marked) =
             (request.uri().path().starts_with(NODES_SERVICE), request.headers().contains_key(FORWARDED));
@@ -141,6 +141,14 @@ impl LoginLayer {
             connection.logins.set_known();
         }
         let is_of_node = connection.is_some_and(|connection| connection.entrance == Entrance::Nodes);
+        let rights = match (&self.access, connection) {
+            (Some(access), Some(connection)) if connection.entrance == Entrance::Clients => {
+                access.rights_of(&connection.owner, connection.peer)
+            }
+            // If the call was forwarded, the first node has checked it. The Unix socket gives full access.
+            _ => Rights::default(),
+        };
+        request.extensions_mut().insert(rights);
         let may_be_of_node = || is_of_node || self.access.as_ref().is_none_or(Access::may_have_released_nodes);
         if !(is_for_nodes || is_marked) || may_be_of_node() {
             return Ok(());

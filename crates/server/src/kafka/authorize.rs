@@ -1,9 +1,9 @@
 //! The rights that each Kafka API requires, and the errors for clients that lack them.
 //!
-//! In a cluster without logins, requests bypass this module. All other requests are filtered before the
-//! handler runs. Topics, groups and settings to which the client has no access are removed from the request,
-//! and the response contains an error for each of them. The match over all requests is deliberately exhaustive,
-//! so that a new API cannot bypass these checks.
+//! Requests bypass this module if the cluster has no logins and no rule restricts the client. All other
+//! requests are filtered before the handler runs. Topics, groups and settings to which the client has no access
+//! are removed from the request, and the response contains an error for each of them. The match over all requests
+//! is deliberately exhaustive, so that a new API cannot bypass these checks.
 
 mod cluster;
 mod configs;
