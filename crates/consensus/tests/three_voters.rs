@@ -27,6 +27,18 @@ async fn acked_records_are_on_every_replica_in_the_same_order() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_first_candidate_of_a_new_group_becomes_its_first_leader() {
+    for preferred in NODES {
+        let cluster = Cluster::new(11);
+        cluster.start_all(&NODES).await;
+        for node in NODES {
+            cluster.group(node).set_first_candidate(preferred);
+        }
+        assert_eq!(cluster.leader().await, preferred);
+    }
+}
+
 #[tokio::test]
 async fn a_dead_leader_is_replaced_and_no_acked_record_is_lost() {
     let cluster = Cluster::new(12);
