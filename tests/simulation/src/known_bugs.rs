@@ -61,7 +61,6 @@ fn concerns_queues(mutant: Mutant) -> bool {
             | Mutant::FinishUnlogged
             | Mutant::ClaimsUncounted
             | Mutant::UnfinishedDeleted
-            | Mutant::CopiesUnlogged
     )
 }
 
@@ -109,8 +108,9 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         | Mutant::DelayForgotten
         | Mutant::FinishUnlogged
         | Mutant::ClaimsUncounted
-        | Mutant::UnfinishedDeleted
-        | Mutant::CopiesUnlogged => vec![FaultKind::Kill],
+        | Mutant::UnfinishedDeleted => vec![FaultKind::Kill],
+        // A seed has too few messages for stragglers. The server's test `queue_stragglers` finds this bug.
+        Mutant::CopiesUnlogged => Vec::new(),
         Mutant::AnsweredBeforeReplicated => vec![FaultKind::Isolate, FaultKind::Kill, FaultKind::Minority],
         Mutant::InitializeTwice => vec![FaultKind::EmptyDisk, FaultKind::Kill, FaultKind::Isolate],
     }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_client::v1::{AlterTopicConfigsRequest, OffsetPlace, TransferLeaderRequest};
+use highwater_client::v1::{OffsetPlace, TransferLeaderRequest};
 use highwater_client::{Client, ClientError, NewQueue, QueueMessage, QueueWorkerConfig};
 use highwater_promises::RecordId;
 use highwater_types::topic_name::GROUPS_TOPIC;
@@ -37,17 +37,7 @@ const LAST_CONCURRENCY: u32 = 16;
 pub(super) async fn prepare(shared: &Shared, client: &Client) {
     loop {
         let queue = NewQueue::new(QUEUE).dead_letter_queue(DEAD_LETTERS);
-        // With the smallest segments, a few dozen finished messages are enough for stragglers to be copied.
-        let small_segments = AlterTopicConfigsRequest {
-            topic: QUEUE.to_owned(),
-            set: [("segment.bytes".to_owned(), "4096".to_owned())].into(),
-            ..AlterTopicConfigsRequest::default()
-        };
-        let create = async {
-            client.admin().create_queue(queue).await?;
-            client.admin().alter_topic_configs(small_segments).await
-        };
-        match timeout(CALL_TIMEOUT, create).await {
+        match timeout(CALL_TIMEOUT, client.admin().create_queue(queue)).await {
             Ok(Ok(_)) => break,
             Ok(Err(error)) => shared.trace.note(format_args!("the queue cannot be made yet: {error}")),
             Err(_) => shared.trace.note("the queue cannot be made in time"),
