@@ -1,5 +1,6 @@
 //! Sizes of a queue's messages, for queues that limit their total size. A size is four bytes in memory.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
@@ -86,9 +87,9 @@ impl MessageSizes {
             calls.unfinished(&GroupName::new(queue.name.as_str())?, log.partition, floor..self.end()).await?;
         self.stragglers.retain(|offset, _| found.contains(*offset));
         for copy in found.copies.iter().take_while(|copy| copy.original < self.first) {
-            if !self.stragglers.contains_key(&copy.original) {
+            if let Entry::Vacant(size) = self.stragglers.entry(copy.original) {
                 let message = queue.read_straggler(calls, copy.original).await?;
-                self.stragglers.insert(copy.original, message.as_ref().map_or(0, size_of));
+                size.insert(message.as_ref().map_or(0, size_of));
             }
         }
         self.unfinished = found.ranges;
