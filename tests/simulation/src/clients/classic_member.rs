@@ -21,7 +21,7 @@ use highwater_kafka::messages::offset_commit::{
 use highwater_kafka::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
 use highwater_kafka::{Api, ErrorCode, Message};
 use highwater_types::Offset;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::kafka_connection::KafkaConnection;
 use super::{CALL_TIMEOUT, CheckedGroup, Phase, Shared, committed_offsets, group_member};
@@ -203,7 +203,9 @@ impl Member<'_> {
                 }
             }
             if readers.is_empty() {
-                readers = self.open(&generation.partitions).await;
+                let opened = timeout_at(generation.session_end, self.open(&generation.partitions)).await;
+                let Ok(opened) = opened else { return Stop::Rejoin };
+                readers = opened;
             }
             for (partition, consumer, next) in &mut readers {
                 for _ in 0..BATCHES_AT_ONCE {
@@ -342,7 +344,7 @@ impl Member<'_> {
                 Ok(Err(error)) => self.shared.trace.note(format_args!("{}: {error}", self.name)),
                 Err(_) => {}
             }
-            sleep(RETRY_DELAY).await;
+            sleep_until(deadline.min(Instant::now() + RETRY_DELAY)).await;
         }
         None
     }
