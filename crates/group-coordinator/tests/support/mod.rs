@@ -267,7 +267,8 @@ pub(crate) fn start(
         applied,
         topics: Arc::new(topics.clone()),
         clock: Arc::new(SystemClock),
-        config: GroupsConfig::default().with_session_timeout(Duration::from_secs(45)),
+        config: GroupsConfig { initial_rebalance_delay: Duration::ZERO, ..GroupsConfig::default() }
+            .with_session_timeout(Duration::from_secs(45)),
         stopping: stopping.clone(),
     });
     (shard, stopping)
