@@ -201,9 +201,13 @@ impl Queue {
 
     /// Returns the first message of a stream.
     fn start(&self, capacity: u32, takes_one: bool) -> TakeMessagesStart {
-        let client_id = format!("{}-{}", program(), std::process::id());
-        TakeMessagesStart { queue: self.name.to_string(), capacity, takes_one, client_id }
+        TakeMessagesStart { queue: self.name.to_string(), capacity, takes_one, client_id: client_id() }
     }
+}
+
+/// Returns the name under which the cluster shows the consumers of this process.
+fn client_id() -> String {
+    format!("{}-{}", program(), std::process::id())
 }
 
 /// Returns the name of this program.

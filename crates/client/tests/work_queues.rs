@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use highwater_client::v1::QueuePolicy;
 use highwater_client::{
     Client, ClientError, ErrorCode, Header, MessageHandler, NewMessage, NewQueue, QueueMessage,
@@ -74,6 +75,25 @@ async fn a_message_is_finished_returned_or_rejected() {
     assert_eq!(missing.code(), Some(ErrorCode::UnknownQueue));
     let mut worker = emails.work(async |_: QueueMessage| Ok::<(), String>(()));
     assert_eq!(soon(worker.wait()).await.expect_err("no queue").code(), Some(ErrorCode::UnknownQueue));
+}
+
+#[tokio::test]
+async fn a_consumer_connects_although_every_wait_for_a_message_is_cancelled() {
+    let (_node, client) = node().await;
+    let emails = client.queue("emails");
+    soon(emails.put_all(["ada", "bob"])).await.expect("put");
+    let mut consumer = emails.consumer(1);
+    let first = soon(async {
+        loop {
+            match consumer.next().now_or_never() {
+                Some(first) => break first.expect("a message"),
+                None => tokio::task::yield_now().await,
+            }
+        }
+    })
+    .await;
+    // No abandoned connection has taken the message before.
+    assert_eq!((&*first.message.text(), first.message.is_redelivered), ("ada", false));
 }
 
 /// Handles messages as their text says, and reports each attempt.

@@ -2,6 +2,8 @@
 
 #[path = "support/node.rs"]
 mod node;
+#[path = "support/slow_link.rs"]
+mod slow_link;
 #[path = "support/waiting.rs"]
 mod waiting;
 
@@ -53,6 +55,19 @@ fn messages_are_put_taken_purged_and_deleted() {
     assert_eq!(json(&node, &["queue", "list"])[0]["waiting"], 0);
     assert_eq!(node.stdout(&["queue", "delete", "jobs"]), "deleted queue jobs\n");
     assert_eq!(json(&node, &["queue", "list"]), Value::Array(Vec::new()));
+}
+
+#[test]
+fn all_messages_are_taken_in_order_from_a_distant_cluster() {
+    let (_folder, node) = started();
+    node.stdout(&["queue", "create", "jobs"]);
+    // Large enough that the messages are still on their way when the queue has no waiting ones any more.
+    let messages: String = (1..=8).map(|number| format!("{number}{}\n", " ".repeat(50_000))).collect();
+    assert!(node.feed(&["queue", "put", "jobs"], messages.as_bytes()).status.success());
+
+    let distant = slow_link::to(&node.address, Duration::from_millis(150));
+    let taken = node.stdout(&["queue", "take", "jobs", "--until-empty", "--server", &distant]);
+    assert_eq!(Vec::from_iter(taken.split_whitespace()), ["1", "2", "3", "4", "5", "6", "7", "8"]);
 }
 
 #[test]

@@ -1,12 +1,15 @@
 //! A consumer of a queue that reconnects after failures.
 
 use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_types::Backoff;
+use tokio::task::JoinSet;
 
-use super::Queue;
 use super::held_message::HeldMessage;
 use super::take_stream::TakeStream;
+use super::{Queue, client_id};
 use crate::error::ClientError;
 
 /// Receives the messages of a queue, created by [`Queue::consumer`]. Several messages can be held at the same time.
@@ -17,31 +20,38 @@ pub struct QueueConsumer {
     capacity: u32,
     /// `None` until the consumer is connected.
     stream: Option<TakeStream>,
+    /// The attempt to connect, if there is one. It is a task, so that it continues if the caller stops waiting.
+    connecting: JoinSet<Result<TakeStream, ClientError>>,
     backoff: Backoff,
 }
 
 impl QueueConsumer {
     pub(super) fn new(queue: Queue, capacity: u32) -> Self {
         let backoff = queue.cluster.config.backoff();
-        Self { queue, capacity: capacity.max(1), stream: None, backoff }
+        Self { queue, capacity: capacity.max(1), stream: None, connecting: JoinSet::new(), backoff }
     }
 
-    /// Waits for the next message. Reconnects for as long as it takes. Cancel-safe.
+    /// Waits for the next message. Reconnects for as long as it takes.
+    ///
+    /// Cancel-safe: if the future is dropped, no message is lost, and an attempt to connect continues.
     ///
     /// # Errors
     /// Returns an error if the queue does not exist or the cluster rejects the consumer.
     pub async fn next(&mut self) -> Result<HeldMessage, ClientError> {
         loop {
-            let failure = match &mut self.stream {
-                None => {
-                    match TakeStream::open(&self.queue.cluster, self.queue.start(self.capacity, false)).await {
-                        Ok(stream) => {
-                            self.stream = Some(stream);
-                            continue;
-                        }
-                        Err(error) => Err(error),
+            let ended = match &mut self.stream {
+                None => match self.connecting.join_next().await {
+                    None => {
+                        self.connect_after(Duration::ZERO);
+                        continue;
                     }
-                }
+                    Some(Ok(Ok(stream))) => {
+                        self.stream = Some(stream);
+                        continue;
+                    }
+                    Some(Ok(Err(error))) => Err(error),
+                    Some(Err(_)) => Err(ClientError::Closed),
+                },
                 Some(stream) => match stream.next().await {
                     Some(message) => {
                         self.backoff.reset();
@@ -54,14 +64,21 @@ impl QueueConsumer {
                     }
                 },
             };
-            if let Err(error) = failure {
+            if let Err(error) = ended {
                 if !error.is_retriable() {
                     return Err(error);
                 }
                 tracing::debug!(%error, queue = %self.queue.name(), "lost the connection to a queue; reconnecting");
             }
-            tokio::time::sleep(self.backoff.next_wait()).await;
+            let delay = self.backoff.next_wait();
+            self.connect_after(delay);
         }
+    }
+
+    /// Returns the name of the consumer's process. [`crate::Admin::describe_queue`] shows it as the consumer's client,
+    /// followed by `@` and the client's address.
+    pub fn client_id(&self) -> String {
+        client_id()
     }
 
     /// Takes no more messages. Waits until each message that the consumer has returned has an outcome and the outcome is
@@ -69,11 +86,20 @@ impl QueueConsumer {
     ///
     /// # Errors
     /// Returns an error if the connection breaks. Messages may then be delivered again.
-    pub async fn close(self) -> Result<(), ClientError> {
-        match self.stream {
+    pub async fn close(mut self) -> Result<(), ClientError> {
+        let just_connected = self.connecting.try_join_next().and_then(|attempt| attempt.ok()?.ok());
+        match self.stream.or(just_connected) {
             Some(stream) => stream.close().await,
             None => Ok(()),
         }
+    }
+
+    fn connect_after(&mut self, delay: Duration) {
+        let (cluster, start) = (Arc::clone(&self.queue.cluster), self.queue.start(self.capacity, false));
+        self.connecting.spawn(async move {
+            tokio::time::sleep(delay).await;
+            TakeStream::open(&cluster, start).await
+        });
     }
 }
 

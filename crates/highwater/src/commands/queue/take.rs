@@ -59,7 +59,7 @@ pub(super) async fn run(args: TakeArgs, client: &Client, format: OutputFormat) -
                 if let Ok(message) = timeout(IDLE_TIME, consumer.next()).await {
                     return message.map(Some);
                 }
-                if until_empty && is_empty(client, &queue).await? {
+                if until_empty && is_empty(client, &queue, &consumer).await? {
                     return Ok(None);
                 }
             }
@@ -96,10 +96,12 @@ async fn finish_last(consumer: QueueConsumer, held: HeldMessage) -> Result<(), C
     Ok(finished.and(closed)?)
 }
 
-/// Returns whether no messages are waiting in a queue.
-async fn is_empty(client: &Client, queue: &str) -> Result<bool, ClientError> {
-    let described = client.admin().describe_queue(queue).await?.queue.unwrap_or_default();
-    Ok(described.error.is_none() && described.waiting == 0)
+/// Returns whether no messages are waiting in a queue, and none are on their way to the consumer.
+async fn is_empty(client: &Client, queue: &str, consumer: &QueueConsumer) -> Result<bool, ClientError> {
+    let described = client.admin().describe_queue(queue).await?;
+    let (queue, own) = (described.queue.unwrap_or_default(), format!("{}@", consumer.client_id()));
+    let holds_messages = described.consumers.iter().any(|it| it.held > 0 && it.client.starts_with(&own));
+    Ok(queue.error.is_none() && queue.waiting == 0 && !holds_messages)
 }
 
 fn print(message: &QueueMessage, format: OutputFormat) -> Result<(), CliError> {
