@@ -308,3 +308,28 @@ fn invalid_expressions_are_refused() {
         assert!(promql::selected(slip).is_err(), "{slip}");
     }
 }
+
+#[tokio::test]
+async fn a_call_that_is_cancelled_before_its_message_arrives_is_no_failure_of_the_node() {
+    let node = TestNode::start().await;
+    let address = node.node.grpc_address();
+    let stream = tokio::net::TcpStream::connect(address).await.expect("accepted");
+    let (client, connection) = h2::client::handshake(stream).await.expect("HTTP/2");
+    tokio::spawn(connection);
+    let head = http::Request::post(format!("http://{address}/highwater.v1.LogService/Produce"))
+        .header("content-type", "application/grpc")
+        .body(())
+        .expect("a request");
+    let (_response, mut request) = client.ready().await.expect("open").send_request(head, false).expect("open");
+    let until_one = async |name| {
+        while Page::of(&node).await.sum(name, &[("method", "Produce")]) < 1.0 {
+            tokio::task::yield_now().await;
+        }
+    };
+    soon("the call to begin", until_one("highwater_requests_in_progress")).await;
+
+    request.send_reset(h2::Reason::CANCEL);
+    soon("the call to end", until_one("highwater_requests_total")).await;
+    let cancelled = [("method", "Produce"), ("code", "CANCELLED")];
+    assert_eq!(Page::of(&node).await.sum("highwater_requests_total", &cancelled), 1.0);
+}

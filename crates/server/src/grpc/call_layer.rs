@@ -101,7 +101,7 @@ where
         request.extensions_mut().insert(aborted.clone());
         let request = request.map(|inner| {
             let body = InboundBody::new(inner, inbound.clone());
-            Body::new(body.of_request(Arc::downgrade(&unary_permit), aborted, request_stop))
+            Body::new(body.of_request(Arc::downgrade(&unary_permit), aborted.clone(), request_stop))
         });
         let response = call.within(|| self.inner.call(request));
         Box::pin(async move {
@@ -111,7 +111,7 @@ where
             // streaming call has only started to read, so let the request body release the memory of each
             // message.
             drop(unary_permit);
-            Ok(track_response(call, response?, response_stop))
+            Ok(track_response(call, response?, &aborted, response_stop))
         })
     }
 }
@@ -121,10 +121,16 @@ where
 fn track_response(
     call: TrackedCall,
     mut response: http::Response<Body>,
+    aborted: &RequestAborted,
     stopped: Option<StopFuture>,
 ) -> http::Response<Body> {
     // A response without messages carries its status in the headers.
     if let Some(status) = Status::from_header_map(response.headers()) {
+        // The gRPC library reports a missing message as an internal error, even if the client has cancelled the call.
+        if status.code() == Code::Internal && aborted.is_set() {
+            call.end(&Status::cancelled("the client cancelled the call"));
+            return response;
+        }
         if status.code() != Code::Ok
             && let Some(id) = call.request_id_header()
         {
