@@ -7,8 +7,8 @@
 //! Invariants:
 //! - Passwords are stored only as salted hashes.
 //! - Debug output contains neither passwords nor values derived from them.
-//! - An operation is denied unless a rule allows it. Only the user [`ADMIN`] needs no rules, and so do the
-//!   clients of a node without logins, to which only deny rules apply.
+//! - An operation is denied unless a rule allows it. There are two exceptions: no rule applies to the user
+//!   [`ADMIN`], and only deny rules apply to the clients of a node without logins.
 
 mod access_list;
 mod quota;

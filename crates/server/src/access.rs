@@ -87,7 +87,7 @@ pub(crate) struct Access {
 /// The rights of one client. Clones are cheap.
 #[derive(Clone, Default)]
 pub(crate) struct Rights(
-    /// `None` for the calls of nodes, which have full access.
+    /// `None` for the calls of nodes and through the Unix socket, which have full access.
     Option<Arc<Limited>>,
 );
 
@@ -441,8 +441,14 @@ impl Rights {
     /// Returns whether the client sees this consumer group when it lists groups. Clients that are allowed to
     /// describe the cluster see all groups.
     pub(crate) fn lists_group(&self, name: &str) -> bool {
-        self.allows(Operation::Describe, Resource::group(name))
-            || self.allows(Operation::Describe, Resource::CLUSTER)
+        self.allows(Operation::Describe, Resource::group(name)) || self.has_cluster_right(Operation::Describe)
+    }
+
+    /// Returns whether the client has a right for the cluster that replaces the same right for each topic or group.
+    /// Without logins, no client has one, because it would override all rules.
+    pub(crate) fn has_cluster_right(&self, operation: Operation) -> bool {
+        !self.0.as_ref().is_some_and(|limited| limited.is_anonymous())
+            && self.allows(operation, Resource::CLUSTER)
     }
 
     /// Returns whether the client is allowed to perform an operation on at least one resource of the given

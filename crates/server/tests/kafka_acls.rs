@@ -117,7 +117,12 @@ async fn without_logins_a_denial_applies_to_every_protocol_until_it_is_removed()
         operation: ALL,
         permission_type: DENY,
     };
-    let creations = vec![deny("orders", "127.0.0.1"), deny("jobs", "*"), deny("orders-elsewhere", "127.0.0.2")];
+    let creations = vec![
+        deny("orders", "127.0.0.1"),
+        deny("jobs", "*"),
+        deny("retired", "*"),
+        deny("orders-elsewhere", "127.0.0.2"),
+    ];
     let created: CreateAclsResponse = kafka.call(Api::CreateAcls, &CreateAclsRequest { creations }).await;
     assert!(created.results.iter().all(|result| result.error_code == 0), "{created:?}");
 
@@ -128,6 +133,8 @@ async fn without_logins_a_denial_applies_to_every_protocol_until_it_is_removed()
     let denied = log.clone().produce(request.clone()).await.expect_err("denied");
     assert_eq!(code(&denied), "ACCESS_DENIED");
     assert_eq!(denied.message(), "user ANONYMOUS has no right to write topic orders");
+    let topic = v1::CreateTopicRequest { name: "retired".to_owned(), partitions: 1, ..Default::default() };
+    assert_eq!(code(&node.admin().await.create_topic(topic).await.expect_err("denied")), "ACCESS_DENIED");
 
     let mut access = AccessServiceClient::new(node.connect().await);
     let remove =

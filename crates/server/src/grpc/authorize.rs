@@ -226,7 +226,7 @@ fn topic_of_queue(broker: &Broker, queue: &str) -> String {
 /// cluster.
 pub(crate) fn may_create_topic(rights: &Rights, name: &str) -> Result<(), BrokerError> {
     let topic = Resource::topic(name);
-    if rights.allows(Operation::Create, Resource::CLUSTER) {
+    if rights.has_cluster_right(Operation::Create) {
         rights.log_change(&format_args!("{} {topic}", Operation::Create));
         return Ok(());
     }
@@ -235,7 +235,7 @@ pub(crate) fn may_create_topic(rights: &Rights, name: &str) -> Result<(), Broker
 
 /// Checks that a client is allowed to create a queue, and with it a topic.
 pub(crate) fn may_create_queue(rights: &Rights, broker: &Broker, queue: &str) -> Result<(), BrokerError> {
-    match rights.allows(Operation::Create, Resource::CLUSTER) {
+    match rights.has_cluster_right(Operation::Create) {
         true => may_create_topic(rights, &topic_of_queue(broker, queue)),
         false => check_queue(rights, broker, Operation::Create, queue),
     }

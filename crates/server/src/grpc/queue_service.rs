@@ -14,7 +14,7 @@ mod take_session;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_access::{Operation, Resource, Transfer};
+use highwater_access::{Operation, Transfer};
 use highwater_broker::{Broker, BrokerError, ByteBudget, QueueError, QueueOnTopic, REPLY_ADDRESS_PREFIX};
 use highwater_proto::v1;
 use highwater_proto::v1::queue_service_server::QueueService;
@@ -91,7 +91,7 @@ impl QueueCalls {
         let settings = settings::of_new(&request)?;
         self.prepare_dead_letter_queue(rights, &request.name, &request.dead_letter_queue).await?;
         let (created, is_new) = self.declare(&request.name, settings).await?;
-        if !is_new && !rights.allows(Operation::Create, Resource::CLUSTER) {
+        if !is_new && !rights.has_cluster_right(Operation::Create) {
             check_found_queue(rights, Operation::Create, &created)?;
         }
         Ok(v1::CreateQueueResponse { is_new, topic: created.topic_name.to_string() })
