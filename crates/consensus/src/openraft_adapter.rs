@@ -10,3 +10,4 @@ pub(crate) mod network;
 pub(crate) mod runtime;
 pub(crate) mod state_machine;
 pub(crate) mod type_config;
+pub(crate) mod watch_channel;

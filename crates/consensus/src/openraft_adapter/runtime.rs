@@ -13,6 +13,7 @@ use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
 
 use crate::openraft_adapter::boxed_channel::BoxedChannel;
+use crate::openraft_adapter::watch_channel::WatchChannel;
 
 tokio::task_local! {
     static RANDOM: Arc<dyn Random>;
@@ -37,7 +38,7 @@ impl AsyncRuntime for Runtime {
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = RandomRng;
     type Mpsc = BoxedChannel;
-    type Watch = <TokioRuntime as AsyncRuntime>::Watch;
+    type Watch = WatchChannel;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 
