@@ -31,6 +31,9 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time in which the outcomes of a fast client are collected for the next report. In the meantime, the client works on the
 /// messages that the node has requested in advance.
 const COLLECTING_TIME: Duration = Duration::from_millis(1);
+/// Maximum time in which outcomes are collected while nothing depends on them. Each report is a replicated write, which
+/// competes with those of new messages.
+const COLLECTING_TIME_MAX: Duration = Duration::from_millis(20);
 /// Maximum number of messages that a consumer requests in addition to those that its client can hold.
 const READ_AHEAD_MAX: u32 = 1000;
 
@@ -193,10 +196,7 @@ impl Settler {
                 break;
             }
             if is_fast && ahead > 0 && !settled.iter().any(Settled::is_awaited) {
-                sleep(COLLECTING_TIME).await;
-                while let Ok(next) = self.outcomes.try_recv() {
-                    settled.push(next);
-                }
+                self.collect(&mut settled).await;
             }
             ahead = if is_fast && self.reads_ahead { read_ahead(&settled, ahead) } else { 0 };
             let is_stored = self.report(&mut settled, ahead).await;
@@ -215,6 +215,21 @@ impl Settler {
             && Instant::now() < deadline
         {
             sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Adds further outcomes to `settled`, until their report is due.
+    async fn collect(&mut self, settled: &mut Vec<Settled>) {
+        let deadline = Instant::now() + COLLECTING_TIME_MAX;
+        loop {
+            sleep(COLLECTING_TIME).await;
+            while let Ok(next) = self.outcomes.try_recv() {
+                settled.push(next);
+            }
+            let (held, capacity) = (self.held.lock().len(), self.known_capacity.load(Relaxed));
+            if Instant::now() >= deadline || self.taken.is_closed() || is_urgent(settled, held, capacity) {
+                return;
+            }
         }
     }
 
@@ -296,6 +311,13 @@ impl Settler {
     }
 }
 
+/// Returns whether something depends on a report: the client waits for it, a message has to return to its queue, or the
+/// coordinator will soon deliver no more. `held` is the number of messages that count towards the consumer's `capacity`.
+fn is_urgent(settled: &[Settled], held: usize, capacity: u32) -> bool {
+    2 * held >= capacity as usize
+        || settled.iter().any(|settled| settled.is_awaited() || settled.outcome != Outcome::Finished)
+}
+
 /// Returns the number of messages to request before the client has places for them: twice as many as it has finished during
 /// the last report. It then always has the next messages, even if a report takes longer, and other consumers hardly ever have
 /// to wait for them. `settled` are the messages that the client has settled during the last report, and `before` is the result
@@ -322,9 +344,8 @@ fn merge(partition: PartitionId, settled: &[Settled]) -> Vec<(DeliveredRecords, 
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_client_gets_messages_in_advance_only_if_it_finishes_some_during_a_report() {
-        let settled = |outcome| Settled {
+    fn settled(count: usize, outcome: Outcome) -> Vec<Settled> {
+        let one = || Settled {
             offset: Offset(0),
             number: 1,
             epoch: None,
@@ -332,7 +353,21 @@ mod tests {
             unreported: None,
             confirmation: None,
         };
-        let settled = |count: usize, outcome| (0..count).map(|_| settled(outcome)).collect::<Vec<_>>();
+        std::iter::repeat_with(one).take(count).collect()
+    }
+
+    #[test]
+    fn a_report_waits_only_while_nothing_depends_on_it() {
+        let mut finished = settled(10, Outcome::Finished);
+        assert!(!is_urgent(&finished, 99, 200));
+        assert!(is_urgent(&finished, 100, 200), "the consumer would run out of messages");
+        assert!(is_urgent(&settled(1, Outcome::Returned { delay: Duration::ZERO }), 1, 200));
+        finished[9].confirmation = Some(Confirmation { id: 1, results: mpsc::unbounded_channel().0 });
+        assert!(is_urgent(&finished, 10, 200));
+    }
+
+    #[test]
+    fn a_client_gets_messages_in_advance_only_if_it_finishes_some_during_a_report() {
         assert_eq!(read_ahead(&settled(100, Outcome::Finished), 0), 200);
         assert_eq!(read_ahead(&settled(10, Outcome::Finished), 200), 100, "it may have been held up");
         assert_eq!(read_ahead(&settled(10, Outcome::Unseen), 0), 0);
