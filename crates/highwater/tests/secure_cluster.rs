@@ -3,11 +3,14 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::time::Duration;
 
 #[path = "support/node.rs"]
 mod node;
 #[path = "support/secure_cluster.rs"]
 mod secure_cluster;
+#[path = "support/slow_link.rs"]
+mod slow_link;
 #[path = "support/waiting.rs"]
 mod waiting;
 
@@ -180,6 +183,21 @@ fn root_on_a_node_needs_no_login_and_appears_in_its_log() {
             log.lines().find(|line| line.contains("highwater::audit")).unwrap_or_else(|| panic!("{log}"));
         assert!(line.contains("admin") && line.contains(&format!("create topic {topic}")), "{line}");
     }
+}
+
+#[test]
+fn all_messages_are_taken_through_the_unix_socket_of_a_slow_node() {
+    let cluster = SecureCluster::start(1);
+    cluster.admin(&["cluster", "status", "--wait", "healthy", "--timeout", "90s"]);
+    cluster.admin(&["queue", "create", "jobs"]);
+    // Large enough that the messages are still on their way when the queue has no waiting ones any more.
+    for number in 1..=8 {
+        cluster.admin(&["queue", "put", "jobs", &format!("{number}{}", " ".repeat(50_000))]);
+    }
+    let socket = format!("unix:{}", cluster.folder.path().join("data-1/admin.sock").display());
+    let slow = slow_link::to(&socket, Duration::from_millis(150));
+    let taken = cluster.done(None, &["queue", "take", "jobs", "--until-empty", "--server", &slow]);
+    assert_eq!(Vec::from_iter(taken.split_whitespace()), ["1", "2", "3", "4", "5", "6", "7", "8"]);
 }
 
 #[test]

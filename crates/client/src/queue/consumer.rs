@@ -76,7 +76,7 @@ impl QueueConsumer {
     }
 
     /// Returns the name of the consumer's process. [`crate::Admin::describe_queue`] shows it as the consumer's client,
-    /// followed by `@` and the client's address.
+    /// followed by `@` and the client's address, unless the client uses a Unix socket.
     pub fn client_id(&self) -> String {
         client_id()
     }

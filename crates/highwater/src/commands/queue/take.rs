@@ -99,8 +99,9 @@ async fn finish_last(consumer: QueueConsumer, held: HeldMessage) -> Result<(), C
 /// Returns whether no messages are waiting in a queue, and none are on their way to the consumer.
 async fn is_empty(client: &Client, queue: &str, consumer: &QueueConsumer) -> Result<bool, ClientError> {
     let described = client.admin().describe_queue(queue).await?;
-    let (queue, own) = (described.queue.unwrap_or_default(), format!("{}@", consumer.client_id()));
-    let holds_messages = described.consumers.iter().any(|it| it.held > 0 && it.client.starts_with(&own));
+    let (queue, own) = (described.queue.unwrap_or_default(), consumer.client_id());
+    let is_own = |client: &str| client.rsplit_once('@').map_or(client, |(name, _)| name) == own;
+    let holds_messages = described.consumers.iter().any(|it| it.held > 0 && is_own(&it.client));
     Ok(queue.error.is_none() && queue.waiting == 0 && !holds_messages)
 }
 
