@@ -14,6 +14,7 @@ use highwater_kafka::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
 use highwater_proto::v1::access_service_client::AccessServiceClient;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
+use highwater_proto::v1::group_service_client::GroupServiceClient;
 use support::kafka_client::KafkaClient;
 use support::secure_node::{ADMIN, Client, SecureNode};
 use support::{TestNode, batch, code, once_led, produce, with_kafka};
@@ -21,6 +22,7 @@ use support::{TestNode, batch, code, once_led, produce, with_kafka};
 /// Kafka's codes for resource types, pattern types, operations and permissions.
 const ANY: i8 = 1;
 const TOPIC: i8 = 2;
+const GROUP: i8 = 3;
 const MATCH: i8 = 2;
 const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
@@ -107,6 +109,12 @@ async fn without_logins_a_denial_applies_to_every_protocol_until_it_is_removed()
     let mut worker = AmqpClient::connect(&node).await;
     worker.declare("jobs", highwater_amqp::Table::default()).await;
     let (mut kafka, log) = (KafkaClient::connect(&node).await, node.log().await);
+    let groups = GroupServiceClient::new(node.connect().await);
+    for group in ["billing", "payroll"] {
+        let offsets = vec![v1::OffsetCommit { topic: "orders-elsewhere".to_owned(), ..Default::default() }];
+        let commit = v1::CommitOffsetsRequest { group: group.to_owned(), offsets, ..Default::default() };
+        once_led(async || groups.clone().commit_offsets(commit.clone()).await).await;
+    }
 
     let deny = |topic: &str, host: &str| AclCreation {
         resource_type: TOPIC,
@@ -122,6 +130,7 @@ async fn without_logins_a_denial_applies_to_every_protocol_until_it_is_removed()
         deny("jobs", "*"),
         deny("retired", "*"),
         deny("orders-elsewhere", "127.0.0.2"),
+        AclCreation { resource_type: GROUP, ..deny("payroll", "*") },
     ];
     let created: CreateAclsResponse = kafka.call(Api::CreateAcls, &CreateAclsRequest { creations }).await;
     assert!(created.results.iter().all(|result| result.error_code == 0), "{created:?}");
@@ -135,6 +144,9 @@ async fn without_logins_a_denial_applies_to_every_protocol_until_it_is_removed()
     assert_eq!(denied.message(), "user ANONYMOUS has no right to write topic orders");
     let topic = v1::CreateTopicRequest { name: "retired".to_owned(), partitions: 1, ..Default::default() };
     assert_eq!(code(&node.admin().await.create_topic(topic).await.expect_err("denied")), "ACCESS_DENIED");
+    let listed =
+        groups.clone().list_groups(v1::ListGroupsRequest::default()).await.expect("listed").into_inner();
+    assert_eq!(Vec::from_iter(listed.groups.iter().map(|group| &*group.group)), ["billing"]);
 
     let mut access = AccessServiceClient::new(node.connect().await);
     let remove =
