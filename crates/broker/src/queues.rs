@@ -18,7 +18,7 @@ use bytes::Bytes;
 use highwater_controller::{MetadataCommand, MetadataImage};
 use highwater_routing::{
     Argument, Arguments, Binding, ConnectionId, Destination, Exchange, ExchangeProperties, Policy, Queue,
-    QueueOptions, QueueProperties, Routing, RoutingChange, RoutingError,
+    QueueOptions, QueueProperties, Routing, RoutingChange, RoutingError, RoutingKeys,
 };
 use highwater_types::{Clock, NodeId, Random, TopicId, TopicName};
 use tokio::sync::watch;
@@ -365,12 +365,12 @@ impl Queues {
     pub fn route(
         &self,
         exchange: &str,
-        routing_key: &str,
+        routing_keys: impl RoutingKeys,
         header: &dyn Fn(&str) -> Option<Argument>,
     ) -> Result<Routes, RoutingError> {
         let image = self.cluster.image();
         let highwater_routing::Routes { queues, delayed } =
-            image.routing().route(exchange, routing_key, header)?;
+            image.routing().route(exchange, routing_keys, header)?;
         Ok(Routes { queues: queues.iter().filter_map(|queue| with_topic(&image, queue)).collect(), delayed })
     }
 
@@ -378,11 +378,11 @@ impl Queues {
     pub fn route_after_delay(
         &self,
         exchange: &str,
-        routing_key: &str,
+        routing_keys: impl RoutingKeys,
         header: &dyn Fn(&str) -> Option<Argument>,
     ) -> Vec<QueueOnTopic> {
         let image = self.cluster.image();
-        let queues = image.routing().route_after_delay(exchange, routing_key, header);
+        let queues = image.routing().route_after_delay(exchange, routing_keys, header);
         queues.iter().filter_map(|queue| with_topic(&image, queue)).collect()
     }
 

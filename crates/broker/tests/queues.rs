@@ -70,7 +70,7 @@ fn exclusive_to(connection: ConnectionId) -> QueueProperties {
 }
 
 fn routed(broker: &Broker, routing_key: &str) -> Vec<String> {
-    let routes = broker.queues().route("events", routing_key, &|_| None).expect("a known exchange");
+    let routes = broker.queues().route("events", [routing_key], &|_| None).expect("a known exchange");
     routes.queues.iter().map(|found| found.queue.name.to_string()).collect()
 }
 

@@ -253,7 +253,8 @@ pub struct ShareBacklog {
     pub waiting: u64,
     /// Number of records that consumers hold.
     pub held: u64,
-    /// Number of consumers in the group, without those with [`ShareJoin::keeps_queue`].
+    /// Number of consumers in the group, without those with [`ShareJoin::keeps_queue`] and those that want no more
+    /// records.
     pub consumers: usize,
     /// Offset of the first unfinished record. Set only if the group reads a single partition and has started
     /// reading it.
@@ -269,10 +270,9 @@ pub struct ShareBacklog {
 }
 
 impl ShareBacklog {
-    /// Returns whether the last consumer has left, and no client holds a record any more. An auto-delete queue is then
-    /// deleted.
+    /// Returns whether the last consumer has ended. An auto-delete queue is then deleted.
     pub fn has_lost_consumers(&self) -> bool {
-        self.had_consumers && !self.is_used()
+        self.had_consumers && self.consumers == 0 && !self.awaits_consumers
     }
 
     /// Returns whether the group has consumers, or may have some. A group with records that a client holds counts too.

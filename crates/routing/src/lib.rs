@@ -37,7 +37,7 @@ pub use error::{RoutingError, RoutingErrorKind};
 pub use exchange::{Exchange, ExchangeKind, ExchangeProperties};
 pub use policy::{AppliedPolicy, Policy, PolicySettings};
 pub use queue::{ConnectionId, NodeProcess, Overflow, Queue, QueueOptions, QueueProperties};
-pub use route::Routes;
+pub use route::{Routes, RoutingKeys};
 pub use routing::Routing;
 pub use topic_names::topic_names_of_queue;
 

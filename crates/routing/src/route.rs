@@ -22,8 +22,15 @@ pub struct Routes {
     pub delayed: Vec<Arc<str>>,
 }
 
+/// The routing keys of a message, such as `["orders.paid"]`. A message has several if it has carbon copies.
+pub trait RoutingKeys: IntoIterator<Item: AsRef<str>> + Clone {}
+
+impl<T: IntoIterator<Item: AsRef<str>> + Clone> RoutingKeys for T {}
+
 impl Routing {
-    /// Returns where a client's message goes. `header` looks up one of the message's headers by name. It is called only
+    /// Returns where a client's message goes. A binding matches if it matches any of the message's routing keys.
+    ///
+    /// `header` looks up one of the message's headers by name. It is called only
     /// for delayed exchanges and exchanges of kind `headers`, so that the headers of other messages need not be decoded.
     ///
     /// # Errors
@@ -31,11 +38,14 @@ impl Routing {
     pub fn route(
         &self,
         exchange: &str,
-        routing_key: &str,
+        routing_keys: impl RoutingKeys,
         header: &dyn Fn(&str) -> Option<Argument>,
     ) -> Result<Routes, RoutingError> {
         if exchange == DEFAULT_EXCHANGE {
-            let queues = self.queue(routing_key).cloned().into_iter().collect();
+            let named = routing_keys.into_iter().filter_map(|key| self.queue(key.as_ref()));
+            let mut queues: Vec<_> = named.cloned().collect();
+            queues.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+            queues.dedup_by(|a, b| a.name == b.name);
             return Ok(Routes { queues, delayed: Vec::new() });
         }
         let missing = || RoutingError::NotFound(Destination::Exchange(exchange.into()));
@@ -44,7 +54,7 @@ impl Routing {
             return Err(RoutingError::Internal { name: first.name.clone() });
         }
         // A message with an invalid delay counts as delayed, so that the caller notices.
-        Ok(self.follow(first, routing_key, header, &|| message_delay(header) != Ok(None)))
+        Ok(self.follow(first, routing_keys, header, &|| message_delay(header) != Ok(None)))
     }
 
     /// Returns the queues that a message reaches from an exchange that has delayed it. No other exchange delays it again.
@@ -52,18 +62,18 @@ impl Routing {
     pub fn route_after_delay(
         &self,
         exchange: &str,
-        routing_key: &str,
+        routing_keys: impl RoutingKeys,
         header: &dyn Fn(&str) -> Option<Argument>,
     ) -> Vec<Arc<Queue>> {
         let Some(first) = self.exchange(exchange) else { return Vec::new() };
-        self.follow(first, routing_key, header, &|| false).queues
+        self.follow(first, routing_keys, header, &|| false).queues
     }
 
     /// Follows the bindings from an exchange. `has_delay` returns whether delayed exchanges delay the message.
     fn follow(
         &self,
         first: &Exchange,
-        routing_key: &str,
+        routing_keys: impl RoutingKeys,
         header: &dyn Fn(&str) -> Option<Argument>,
         has_delay: &dyn Fn() -> bool,
     ) -> Routes {
@@ -72,7 +82,8 @@ impl Routing {
         let (mut seen, mut next) = (BTreeSet::from([&*first.name]), vec![first]);
         while let Some(exchange) = next.pop() {
             if *exchange.name == *DEFAULT_EXCHANGE {
-                queues.extend(self.queue(routing_key).map(|queue| &*queue.name));
+                let named = routing_keys.clone().into_iter().filter_map(|key| self.queue(key.as_ref()));
+                queues.extend(named.map(|queue| &*queue.name));
                 continue;
             }
             if exchange.properties.is_delayed && has_delay() {
@@ -81,7 +92,7 @@ impl Routing {
             }
             let mut exchanges = Vec::new();
             let mut is_matched = false;
-            exchange.matching(routing_key, header, &mut |binding| {
+            exchange.matching(routing_keys.clone(), header, &mut |binding| {
                 is_matched = true;
                 match &binding.destination {
                     Destination::Queue(name) => drop(queues.insert(&**name)),
@@ -100,18 +111,19 @@ impl Routing {
 }
 
 impl Exchange {
-    /// Calls `found` with each binding that matches a message.
+    /// Calls `found` with each binding that matches a message, once for each routing key that it matches.
     fn matching<'a>(
         &'a self,
-        routing_key: &str,
+        routing_keys: impl RoutingKeys,
         header: &dyn Fn(&str) -> Option<Argument>,
         found: &mut dyn FnMut(&'a Binding),
     ) {
         let mut found = |binding: &'a Arc<Binding>| found(binding);
+        let keys = routing_keys.into_iter();
         match self.properties.kind {
-            ExchangeKind::Direct => self.bindings.equal(routing_key, &mut found),
+            ExchangeKind::Direct => keys.for_each(|key| self.bindings.equal(key.as_ref(), &mut found)),
             ExchangeKind::Fanout => self.bindings.all(&mut found),
-            ExchangeKind::Topic => self.bindings.matching(routing_key, &mut found),
+            ExchangeKind::Topic => keys.for_each(|key| self.bindings.matching(key.as_ref(), &mut found)),
             ExchangeKind::Headers => self.bindings.all(&mut |binding| {
                 if binding.matches_headers(header) {
                     found(binding);

@@ -49,7 +49,7 @@ fn routing(changes: impl IntoIterator<Item = RoutingChange>) -> Routing {
 }
 
 fn route(routing: &Routing, exchange: &str, routing_key: &str) -> Vec<String> {
-    let routes = routing.route(exchange, routing_key, &|_| None).expect("a known exchange");
+    let routes = routing.route(exchange, [routing_key], &|_| None).expect("a known exchange");
     routes.queues.iter().map(|queue| queue.name.to_string()).collect()
 }
 
@@ -116,7 +116,7 @@ fn headers_are_compared_as_x_match_says() {
         let routing = routing([queue("q"), RoutingChange::Bind(binding.clone())]);
         let header =
             |name: &str| message.iter().find(|(known, _)| *known == name).map(|(_, value)| value.clone());
-        let routes = routing.route("amq.headers", "", &header).expect("a known exchange");
+        let routes = routing.route("amq.headers", [""], &header).expect("a known exchange");
         assert_eq!(!routes.queues.is_empty(), is_match, "{:?}", binding.arguments);
     }
 }
@@ -149,7 +149,7 @@ fn an_internal_exchange_gets_messages_only_from_other_exchanges() {
         bind("amq.fanout", "", to_exchange("inner")),
     ]);
     assert_eq!(route(&routing, "amq.fanout", ""), ["q"]);
-    let error = routing.route("inner", "", &|_| None).expect_err("an internal exchange");
+    let error = routing.route("inner", [""], &|_| None).expect_err("an internal exchange");
     assert_eq!(error.kind(), RoutingErrorKind::AccessRefused);
 }
 
@@ -167,7 +167,7 @@ fn a_delayed_exchange_holds_up_messages_with_a_delay_wherever_they_come_from() {
     let names = |queues: Vec<Arc<Queue>>| queues.iter().map(|queue| queue.name.to_string()).collect::<Vec<_>>();
     let routes = |exchange: &str, delay: i64| {
         let header = move |name: &str| (name == "x-delay").then_some(Argument::Integer(delay));
-        let routes = routing.route(exchange, "a", &header).expect("a known exchange");
+        let routes = routing.route(exchange, ["a"], &header).expect("a known exchange");
         (names(routes.queues), routes.delayed.len())
     };
     let (now, jobs) = ("now".to_owned(), "jobs".to_owned());
@@ -175,8 +175,8 @@ fn a_delayed_exchange_holds_up_messages_with_a_delay_wherever_they_come_from() {
     assert_eq!(routes("amq.fanout", -5), (vec![jobs.clone(), now], 0), "its delay is over");
     assert_eq!(routes("later", 5), (Vec::new(), 1));
     assert_eq!(routes("later", 0), (vec![jobs.clone()], 0));
-    assert_eq!(names(routing.route_after_delay("later", "a", &|_| None)), [jobs]);
-    assert!(routing.route_after_delay("gone", "a", &|_| None).is_empty());
+    assert_eq!(names(routing.route_after_delay("later", ["a"], &|_| None)), [jobs]);
+    assert!(routing.route_after_delay("gone", ["a"], &|_| None).is_empty());
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn the_default_exchange_leads_to_each_queue_by_name() {
     let routing = routing([queue("jobs")]);
     assert_eq!(route(&routing, "", "jobs"), ["jobs"]);
     assert!(route(&routing, "", "other").is_empty());
-    let error = routing.route("other", "jobs", &|_| None).expect_err("an unknown exchange");
+    let error = routing.route("other", ["jobs"], &|_| None).expect_err("an unknown exchange");
     assert_eq!(error.kind(), RoutingErrorKind::NotFound);
     assert_eq!(error.to_string(), "there is no exchange 'other'; declare it first");
 }

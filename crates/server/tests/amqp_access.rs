@@ -310,3 +310,9 @@ async fn a_wrong_password_is_refused_with_403() {
     assert_eq!(stranger.log_in("PLAIN", b"\0clerk\0wrong").await, Err(ReplyCode::AccessRefused.code()));
     stranger.ended().await;
 }
+
+#[tokio::test]
+async fn a_client_cannot_log_in_anonymously_if_the_cluster_requires_logins() {
+    let node = start_secure(&[]).await;
+    assert_eq!(AmqpClient::connect_as(&node, ADMIN).await.log_in("ANONYMOUS", b"").await, Err(403));
+}

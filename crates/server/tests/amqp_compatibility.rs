@@ -10,16 +10,24 @@ use std::time::Duration;
 use amqp_client::{AmqpClient, with_amqp};
 use highwater_amqp::methods::{
     BasicCancel, BasicConsume, BasicPublish, BasicQos, ChannelClose, ConnectionClose, ConnectionUpdateSecret,
-    ExchangeDeclare, QueueDeclare, QueueDelete,
+    ExchangeBind, ExchangeDeclare, QueueBind, QueueDeclare, QueueDelete,
 };
 use highwater_amqp::{Array, Method, Properties, Secret, Table, Value};
 use highwater_storage::disk::SimDisk;
 use support::TestNode;
 use support::simulated::{Simulated, live, seeded};
+use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 async fn start() -> TestNode {
     TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_amqp).await
+}
+
+async fn connect_simulated(simulated: &Simulated) -> AmqpClient {
+    let mut client = AmqpClient::start(simulated.connect_to_amqp()).await;
+    client.log_in("PLAIN", b"\0guest\0guest").await.expect("no login is required");
+    client.open_channel(1).await;
+    client
 }
 
 fn text(text: &str) -> Value<'_> {
@@ -116,6 +124,70 @@ async fn copies_of_a_message_reach_the_queues_in_its_headers_once() {
 }
 
 #[tokio::test]
+async fn each_exchange_on_the_way_of_a_message_uses_all_of_its_routing_keys() {
+    let node = start().await;
+    let mut client = AmqpClient::connect(&node).await;
+    let arguments = [("alternate-exchange", text("amq.fanout"))].into_iter().collect();
+    let (exchange, r#type) = ("orders".to_owned(), "direct".to_owned());
+    client.call(ExchangeDeclare { exchange, r#type, arguments, ..Default::default() }).await.expect("new");
+    let (source, destination, routing_key) = ("orders".to_owned(), "amq.topic".to_owned(), "paid".to_owned());
+    client.call(ExchangeBind { source, destination, routing_key, ..Default::default() }).await.expect("bound");
+    for (queue, exchange) in [("eu", "amq.topic"), ("unrouted", "amq.fanout")] {
+        let queue = client.declare(queue, Table::default()).await;
+        let (exchange, routing_key) = (exchange.to_owned(), "eu".to_owned());
+        client.call(QueueBind { queue, exchange, routing_key, ..Default::default() }).await.expect("bound");
+    }
+
+    let copies = keys(&["eu"]);
+    let headers: Table = [("CC", Value::Array(copies.items()))].into_iter().collect();
+    let publish = BasicPublish { exchange: "orders".to_owned(), ..to("paid") };
+    client.publish_with(publish, Properties { headers: Some(headers), ..Default::default() }, "order").await;
+    assert_eq!(client.count("eu").await, Ok((1, 0)), "one key leads to the exchange, the other to the queue");
+    assert_eq!(client.count("unrouted").await, Ok((0, 0)), "one of the keys has matched");
+}
+
+#[test]
+fn a_cancelled_consumer_does_not_count_while_its_client_holds_a_message() {
+    live(async {
+        let simulated = Simulated::start(&SimDisk::new(1), seeded(1)).await;
+        let mut client = connect_simulated(&simulated).await;
+        let mut held = Vec::new();
+        for (queue, auto_delete) in [("jobs", false), ("events", true)] {
+            let declare = QueueDeclare { queue: queue.to_owned(), auto_delete, ..Default::default() };
+            client.call(declare).await.expect("a new queue");
+            client.publish(queue, queue).await;
+            let (queue, consumer_tag) = (queue.to_owned(), "only".to_owned());
+            let consume = BasicConsume { queue, consumer_tag, exclusive: true, ..Default::default() };
+            client.call(consume).await.expect("a consumer");
+            held.push(client.delivery().await);
+            client
+                .call(BasicCancel { consumer_tag: "only".to_owned(), nowait: false })
+                .await
+                .expect("cancelled");
+        }
+        let mut other = connect_simulated(&simulated).await;
+        assert_eq!(other.count("jobs").await, Ok((0, 0)));
+        other.consume("jobs", 0).await.expect("the exclusive consumer has ended");
+        assert_eq!(other.count("events").await, Err(404), "the last consumer has ended");
+
+        // The client can still settle both messages.
+        client.acknowledge(&held[1]).await;
+        client.reject(&held[0], true).await;
+        client.until_count("jobs", 1, 0).await;
+    });
+}
+
+#[tokio::test]
+async fn a_client_needs_no_password_if_the_cluster_requires_no_login() {
+    let node = start().await;
+    let address = node.node.amqp_address().expect("the node has an AMQP listener");
+    let mut client = AmqpClient::start(TcpStream::connect(address).await.expect("the node listens")).await;
+    client.log_in("ANONYMOUS", b"").await.expect("no login is required");
+    client.open_channel(1).await;
+    client.declare("jobs", Table::default()).await;
+}
+
+#[tokio::test]
 async fn an_auto_delete_queue_is_gone_when_its_last_consumer_is_cancelled() {
     let node = start().await;
     let mut client = AmqpClient::connect(&node).await;
@@ -144,9 +216,7 @@ fn a_client_that_reconnects_can_consume_its_auto_delete_queue_again() {
     live(async {
         let simulated = Simulated::start(&SimDisk::new(1), seeded(1)).await;
         for _ in 0..5 {
-            let mut client = AmqpClient::start(simulated.connect_to_amqp()).await;
-            client.log_in("PLAIN", b"\0guest\0guest").await.expect("no login is required");
-            client.open_channel(1).await;
+            let mut client = connect_simulated(&simulated).await;
             let declare = QueueDeclare { queue: "events".to_owned(), auto_delete: true, ..Default::default() };
             client.call(declare).await.expect("the queue is new, or still exists");
             // In this time, the node looks for unused queues.

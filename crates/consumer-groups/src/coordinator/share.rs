@@ -213,7 +213,7 @@ impl DecisionBuilder<'_> {
             }
         }
         if let Some(dispatcher) = self.coordinator.shares.get_mut(group) {
-            dispatcher.note_waiting(false);
+            dispatcher.note_oldest(None);
         }
         Ok(purged)
     }
@@ -383,7 +383,7 @@ impl DecisionBuilder<'_> {
         let oldest: Vec<_> = logs.iter().filter_map(first).collect();
         let dispatcher = self.coordinator.shares.get_mut(group);
         let dead_letters = dispatcher.map(|dispatcher| {
-            dispatcher.note_waiting(!oldest.is_empty());
+            dispatcher.note_oldest(oldest.first().map(|(_, offset)| *offset));
             dispatcher.withdrawn()
         });
         Ok(Withdrawn { dead_letters: dead_letters.unwrap_or_default(), oldest })

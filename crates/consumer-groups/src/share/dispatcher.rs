@@ -41,6 +41,8 @@ pub(crate) struct Dispatcher {
     withdrawn: usize,
     /// Whether records were waiting for a consumer when this was last checked.
     has_waiting: bool,
+    /// The oldest waiting record that the queue's upkeep knows. The upkeep sleeps until this record expires.
+    watched: Option<Offset>,
     /// Time at which a consumer last joined, took records or left.
     used_at: Option<Uptime>,
     /// Whether there was a consumer without which an auto-delete queue is deleted.
@@ -84,7 +86,7 @@ pub(crate) struct HandedOut {
     pub(crate) consumers: BTreeSet<MemberId>,
     /// Time at which the next delayed record can be delivered.
     pub(crate) next_ready: Option<Uptime>,
-    /// Whether records began to wait for a consumer.
+    /// Whether records began to wait for a consumer, or an older record has joined those that are waiting.
     pub(crate) is_backlog_new: bool,
     /// Whether the priorities of new records are needed.
     pub(crate) has_unranked: bool,
@@ -122,7 +124,7 @@ impl Dispatcher {
     /// Returns a consumer that prevents the given one from joining, if any. This is a consumer with exclusive
     /// access, or any other consumer if `is_exclusive` is true.
     pub(crate) fn obstacle(&self, consumer: &MemberId, is_exclusive: bool) -> Option<&MemberId> {
-        let others = self.consumers.iter().filter(|(id, other)| *id != consumer && !other.keeps_queue);
+        let others = self.consumers.iter().filter(|(id, other)| *id != consumer && other.is_consuming());
         others.filter(|(_, other)| is_exclusive || other.is_exclusive).map(|(id, _)| id).next()
     }
 
@@ -149,9 +151,10 @@ impl Dispatcher {
         self.consumers.len()
     }
 
-    /// Returns the number of consumers. A client that only takes single records is none.
+    /// Returns the number of consumers. A client that only takes single records is none, nor is a cancelled consumer that
+    /// still holds records.
     pub(crate) fn consumers(&self) -> usize {
-        self.consumers.values().filter(|consumer| !consumer.keeps_queue).count()
+        self.consumers.values().filter(|consumer| consumer.is_consuming()).count()
     }
 
     /// Returns the ids of all consumers.
@@ -448,8 +451,8 @@ impl Dispatcher {
     fn choose_active(&mut self, partition: PartitionId) {
         let can_receive = |consumer: &Consumer| {
             let is_working = consumer.is_paused && consumer.held > 0;
-            let is_consuming = (consumer.capacity > 0 || is_working) && !consumer.takes_one;
-            is_consuming && consumer.partitions.contains(&partition)
+            let wants_more = (consumer.capacity > 0 || is_working) && !consumer.takes_one;
+            wants_more && consumer.partitions.contains(&partition)
         };
         let active = self.active.as_ref().and_then(|id| self.consumers.get(id));
         if !active.is_some_and(can_receive) {
@@ -472,6 +475,11 @@ impl Dispatcher {
 }
 
 impl Consumer {
+    /// Returns whether the consumer wants further records, now or after a pause.
+    fn is_consuming(&self) -> bool {
+        !self.keeps_queue && (self.capacity > 0 || self.is_paused)
+    }
+
     fn turn(&self, id: &MemberId) -> Turn {
         let Self { held, last_turn, takes_one, .. } = *self;
         Turn { priority: Reverse(self.priority), held, last_turn, consumer: id.clone(), takes_one }

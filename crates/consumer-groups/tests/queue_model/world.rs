@@ -355,7 +355,8 @@ impl World {
         let backlog = counted.answer.unwrap();
         assert_eq!((backlog.waiting, backlog.held), (waiting, held), "the length of the queue");
         let joined = self.model.sessions.iter().flatten().count();
-        assert_eq!((backlog.consumers, described.consumers.len()), (joined, joined));
+        let consuming = self.model.sessions.iter().flatten().filter(|session| session.capacity > 0).count();
+        assert_eq!((backlog.consumers, described.consumers.len()), (consuming, joined));
         let first = self.model.records.iter().position(|record| record.place != Place::Finished);
         let floor = first.unwrap_or(self.model.records.len());
         assert_eq!(backlog.floor, Some(Offset(floor as i64)), "the first unfinished record");

@@ -1,14 +1,8 @@
-//! Carbon copies: further routing keys of a message, in its headers `CC` and `BCC`. The message is routed with each of
-//! them, but each queue gets it only once. Consumers see `CC`, but not `BCC`.
-
-use std::collections::BTreeSet;
+//! Carbon copies: further routing keys of a message, in its headers `CC` and `BCC`. Each exchange uses all
+//! keys, but each queue gets the message only once. Consumers see `CC`, but not `BCC`.
 
 use highwater_amqp::{Properties, ReplyCode, Table, Value};
-use highwater_broker::{Queues, Routes};
-use highwater_routing::RoutingError;
-use highwater_types::TopicId;
 
-use super::arguments::header;
 use super::exception::Exception;
 
 const CC: &str = "CC";
@@ -44,30 +38,4 @@ fn keys_in(headers: &Table, name: &str) -> Result<Vec<String>, Exception> {
             Err(Exception::new(ReplyCode::PreconditionFailed, reason))
         }
     }
-}
-
-/// Adds the routes that a message takes with further routing keys.
-///
-/// # Errors
-/// Returns an error if the exchange does not exist or is internal.
-pub(super) fn add_copies(
-    queues: &Queues,
-    routes: &mut Routes,
-    exchange: &str,
-    copy_keys: &[String],
-    properties: &Properties,
-) -> Result<(), RoutingError> {
-    if copy_keys.is_empty() {
-        return Ok(());
-    }
-    let mut found: BTreeSet<TopicId> = routes.queues.iter().map(|target| target.queue.topic).collect();
-    for key in copy_keys {
-        let copies = queues.route(exchange, key, &|name| header(properties, name))?;
-        routes.queues.extend(copies.queues.into_iter().filter(|copy| found.insert(copy.queue.topic)));
-        routes.delayed.extend(copies.delayed);
-    }
-    // A delayed exchange uses all routing keys when the delay is over.
-    routes.delayed.sort_unstable();
-    routes.delayed.dedup();
-    Ok(())
 }

@@ -11,7 +11,7 @@ use highwater_broker::{Broker, BrokerError};
 use highwater_routing::Queue;
 
 use super::arguments::header;
-use super::carbon_copies::{add_copies, visible_copy_keys};
+use super::carbon_copies::visible_copy_keys;
 use super::copies::{MessageCopy, copies};
 use super::death_header::{Death, add_death, is_cycle};
 use super::message::PublishedMessage;
@@ -63,14 +63,11 @@ pub(super) fn dead_letters(
     let properties = &mut message.content.properties;
     let now = broker.clock().now();
     add_death(properties, &queue.name, &message.exchange, &message.routing_key, death, now);
-    let found = broker.queues().route(exchange, &routing_keys[0], &|name| header(properties, name));
-    let mut routes = found.unwrap_or_default();
     if let (None, Some(headers)) = (new_key, &properties.headers) {
-        let copy_keys = visible_copy_keys(headers);
-        // Ignore the error, because the exchange does not exist for any routing key.
-        let _ = add_copies(broker.queues(), &mut routes, exchange, &copy_keys, properties);
-        routing_keys.extend(copy_keys);
+        routing_keys.extend(visible_copy_keys(headers));
     }
+    let found = broker.queues().route(exchange, &routing_keys, &|name| header(properties, name));
+    let mut routes = found.unwrap_or_default();
     routes.queues.retain(|target| !is_cycle(properties, &target.queue.name));
     copies(broker, routes, exchange, &routing_keys, &message.content)
 }

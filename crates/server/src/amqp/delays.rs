@@ -198,20 +198,17 @@ impl Level {
         let properties = &message.content.properties;
         // Read this before the queues, because the metadata can change in between.
         let known_version = self.broker.cluster().version();
-        let mut found = BTreeSet::new();
-        for key in &delay.routing_keys {
-            let header = |name: &str| header(properties, name);
-            for target in self.broker.queues().route_after_delay(&delay.exchange, key, &header) {
-                if found.insert(target.queue.topic) {
-                    let queue = Arc::clone(&target.queue);
-                    let batch = batches.entry(QueueTopic::from(target)).or_default();
-                    batch.needs_upkeep |= needs_upkeep(&queue, properties);
-                    batch.queue = Some(queue);
-                    batch.records.push(record.clone());
-                }
-            }
+        let header = |name: &str| header(properties, name);
+        let targets = self.broker.queues().route_after_delay(&delay.exchange, &delay.routing_keys, &header);
+        let is_routed = !targets.is_empty();
+        for target in targets {
+            let queue = Arc::clone(&target.queue);
+            let batch = batches.entry(QueueTopic::from(target)).or_default();
+            batch.needs_upkeep |= needs_upkeep(&queue, properties);
+            batch.queue = Some(queue);
+            batch.records.push(record.clone());
         }
-        if found.is_empty() && delay.metadata_version > known_version {
+        if !is_routed && delay.metadata_version > known_version {
             let (level, record) = self.delay_again(record, delay, now);
             batches.entry(level).or_default().records.push(record);
         }

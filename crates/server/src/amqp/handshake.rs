@@ -47,6 +47,7 @@ const CAPABILITIES: [&str; 9] = [
 const PLAIN: &str = "PLAIN";
 const AMQPLAIN: &str = "AMQPLAIN";
 const EXTERNAL: &str = "EXTERNAL";
+const ANONYMOUS: &str = "ANONYMOUS";
 /// The only virtual host.
 const VIRTUAL_HOST: &str = "/";
 const CHANNEL_MAX: u16 = 2047;
@@ -87,7 +88,7 @@ pub(super) async fn shake_hands<R: AsyncRead + Unpin>(
     services: &Services,
     info: &ConnectionInfo,
 ) -> Result<Agreement, HandshakeError> {
-    outbox.method(ChannelNumber::CONNECTION, start(info));
+    outbox.method(ChannelNumber::CONNECTION, start(info, services.access.login()));
     let Method::ConnectionStartOk(login) = next_method(frames).await? else { return Err(out_of_order()) };
     let host = info.peer.map(|peer| peer.ip().to_canonical());
     let (rights, password_user) = log_in(&login, services, info, host).await?;
@@ -122,7 +123,7 @@ fn out_of_order() -> HandshakeError {
     Exception::new(ReplyCode::CommandInvalid, reason).into()
 }
 
-fn start(info: &ConnectionInfo) -> ConnectionStart {
+fn start(info: &ConnectionInfo, login: Login) -> ConnectionStart {
     let capabilities: Table = CAPABILITIES.iter().map(|name| (*name, Value::Bool(true))).collect();
     let platform = concat!("Highwater ", env!("CARGO_PKG_VERSION"));
     let text = |text: &'static str| Value::LongString(text.as_bytes());
@@ -135,6 +136,9 @@ fn start(info: &ConnectionInfo) -> ConnectionStart {
     let mut mechanisms = vec![PLAIN, AMQPLAIN];
     if info.owner.certified().is_some() {
         mechanisms.push(EXTERNAL);
+    }
+    if login == Login::NotRequired {
+        mechanisms.push(ANONYMOUS);
     }
     ConnectionStart {
         version_major: 0,
@@ -162,6 +166,9 @@ async fn log_in(
             // The certificate may have been revoked, or belong to a node.
             rights.check_login().map_err(refused)?;
             return Ok((rights, None));
+        }
+        ANONYMOUS if access.login() == Login::NotRequired => {
+            return Ok((access.rights(Principal::Nobody, host), None));
         }
         other => {
             let reason = format!("the login mechanism {other} is not supported; use {PLAIN}");

@@ -5,7 +5,8 @@
 //! deliver them.
 //!
 //! Each queue has a task on the node that coordinates it. The task sleeps until the oldest message expires, or until the
-//! coordinator wakes it: because messages exceed the maximum length, or because the first message is waiting. Only the
+//! coordinator wakes it: because messages exceed the maximum length, because the first message is waiting, or
+//! because an older message has returned. Only the
 //! oldest message is watched, so a message can expire later if it is behind one that lives longer, as in RabbitMQ.
 
 use std::collections::BTreeMap;
@@ -16,7 +17,7 @@ use highwater_broker::{Broker, BrokerError, QueueOnTopic, TopicRef};
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::upkeep_member;
 use highwater_routing::{Overflow, Queue};
-use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs, TopicId};
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -102,6 +103,20 @@ struct QueueUpkeep {
     oldest: Option<(Offset, Option<TimestampMs>)>,
     /// The timestamp of this message, for the metrics.
     timestamp: OldestMessage,
+    /// End of the expired messages that the last look has found.
+    expired: Option<Offset>,
+    /// Leader epoch of the log at the last look.
+    epoch: Option<LeaderEpoch>,
+}
+
+/// When the upkeep looks at its queue again, unless the coordinator wakes it earlier.
+enum NextLook {
+    AtOnce,
+    After(Duration),
+    /// No message is waiting, and the log ends at `end`.
+    IfGrown {
+        end: Offset,
+    },
 }
 
 impl QueueUpkeep {
@@ -109,7 +124,18 @@ impl QueueUpkeep {
         let (queue, topic) = (Arc::clone(&found.queue), QueueTopic::from(found));
         let timestamp = messaging.oldest_messages().entry(topic.id);
         let sizes = MessageSizes::default();
-        Self { broker, messaging, group, queue, topic, sizes, oldest: None, timestamp }
+        Self {
+            broker,
+            messaging,
+            group,
+            queue,
+            topic,
+            sizes,
+            oldest: None,
+            timestamp,
+            expired: None,
+            epoch: None,
+        }
     }
 
     /// Maintains the queue until it is deleted or another node coordinates it.
@@ -121,45 +147,19 @@ impl QueueUpkeep {
 
     async fn watch(&mut self) -> Result<(), BrokerError> {
         let mut dead_letters = DeadLetters::new(Arc::clone(&self.broker), self.messaging.clone());
-        let (mut expired, mut epoch) = (None, None);
         loop {
-            let woken = self.broker.groups().wait_for_upkeep(&self.group).await?;
-            self.rank().await?;
-            let log = self.messaging.find_ends(&self.topic).await?;
-            if log.epoch != epoch {
-                // The log may have lost its end, and contain other messages there.
-                (epoch, expired, self.oldest) = (log.epoch, None, None);
-            }
-            let waiting_max = self.waiting_max().await?;
-            let (withdrawal, oldest) =
-                self.messaging.withdraw(&self.topic, log, expired.take(), waiting_max).await?;
-            if !withdrawal.is_empty() {
-                tokio::select! {
-                    stored = self.dead_letter(&mut dead_letters, withdrawal) => stored?,
-                    // This can take long. In the meantime, consumers need the priorities of new messages.
-                    () = self.keep_ranking() => {}
-                }
-                continue;
-            }
-            let wait = match oldest {
-                None => {
-                    self.timestamp.set(None);
-                    LOOK_AFTER_IF_EMPTY
-                }
-                Some(offset) => {
-                    expired = self.expired_from(offset).await?;
-                    if expired.is_some() {
-                        continue;
-                    }
-                    self.time_to_expiry().map_or(LOOK_AFTER, |time| time.min(LOOK_AFTER))
-                }
+            let woken = Box::pin(self.broker.groups().wait_for_upkeep(&self.group)).await?;
+            // Boxed, because the future is large, and thousands of idle queues would each keep room for it.
+            let (wait, empty_at) = match Box::pin(self.look(&mut dead_letters)).await? {
+                NextLook::AtOnce => continue,
+                NextLook::After(wait) => (wait, None),
+                NextLook::IfGrown { end } => (LOOK_AFTER_IF_EMPTY, Some(end)),
             };
             let next_look = Instant::now() + wait;
             sleep(wait.min(self.pause())).await;
             let is_due = async {
                 sleep_until(next_look).await;
-                while oldest.is_none()
-                    && self.has_not_grown(log.end)
+                while empty_at.is_some_and(|end| self.has_not_grown(end))
                     && next_look.elapsed() < LOOK_AFTER_IF_IDLE
                 {
                     sleep(LOOK_AFTER_IF_EMPTY).await;
@@ -170,6 +170,36 @@ impl QueueUpkeep {
                 () = is_due => {}
             }
         }
+    }
+
+    /// Removes the messages that have to leave the queue, or else finds out when the oldest one expires.
+    async fn look(&mut self, dead_letters: &mut DeadLetters) -> Result<NextLook, BrokerError> {
+        self.rank().await?;
+        let log = self.messaging.find_ends(&self.topic).await?;
+        if log.epoch != self.epoch {
+            // The log may have lost its end, and contain other messages there.
+            (self.epoch, self.expired, self.oldest) = (log.epoch, None, None);
+        }
+        let waiting_max = self.waiting_max().await?;
+        let (withdrawal, oldest) =
+            self.messaging.withdraw(&self.topic, log, self.expired.take(), waiting_max).await?;
+        if !withdrawal.is_empty() {
+            tokio::select! {
+                stored = self.dead_letter(dead_letters, withdrawal) => stored?,
+                // This can take long. In the meantime, consumers need the priorities of new messages.
+                () = self.keep_ranking() => {}
+            }
+            return Ok(NextLook::AtOnce);
+        }
+        let Some(oldest) = oldest else {
+            self.timestamp.set(None);
+            return Ok(NextLook::IfGrown { end: log.end });
+        };
+        self.expired = self.expired_from(oldest).await?;
+        Ok(match self.expired {
+            Some(_) => NextLook::AtOnce,
+            None => NextLook::After(self.time_to_expiry().map_or(LOOK_AFTER, |time| time.min(LOOK_AFTER))),
+        })
     }
 
     /// Returns whether this node's own replica of the queue still ends at an offset. For thousands of idle queues, this is

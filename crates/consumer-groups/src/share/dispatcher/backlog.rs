@@ -12,14 +12,18 @@ use crate::share::{PartitionLog, ShareBacklog, upkeep_member};
 use crate::time::Uptime;
 
 impl Dispatcher {
-    /// Returns whether records of the queue have begun to wait for a consumer since the last call.
+    /// Returns whether the queue's upkeep must look at the oldest waiting record, because records have begun to wait since the
+    /// last call, or because a record has returned that is older than the one that it watches.
     pub(super) fn notice_backlog(&mut self, partition: PartitionId, ledger: &Ledger) -> bool {
+        let deliveries = self.partitions.get(&partition);
+        let returned = deliveries.and_then(|deliveries| deliveries.ready.first());
+        let has_older = self.watched.take_if(|watched| returned.is_some_and(|first| first < watched)).is_some();
         // Counting is expensive, so it is done only if records may have begun to wait.
-        let may_have_waiting = self.partitions.get(&partition).is_some_and(Deliveries::may_have_waiting);
+        let may_have_waiting = deliveries.is_some_and(Deliveries::may_have_waiting);
         let has_waiting = may_have_waiting && (self.has_waiting || self.waiting(partition, ledger) > 0);
         let is_new = has_waiting && !self.has_waiting;
         self.has_waiting = has_waiting;
-        is_new
+        is_new || has_older
     }
 
     /// Counts the records of a partition that wait for a consumer. Returns 0 while consumers may still claim records,
@@ -85,9 +89,9 @@ impl Dispatcher {
         withdrawn
     }
 
-    /// Sets whether records wait for a consumer, as the queue's upkeep has just been told.
-    pub(crate) fn note_waiting(&mut self, has_waiting: bool) {
-        self.has_waiting = has_waiting;
+    /// Sets the oldest record that waits for a consumer, as the queue's upkeep has just been told.
+    pub(crate) fn note_oldest(&mut self, oldest: Option<Offset>) {
+        (self.has_waiting, self.watched) = (oldest.is_some(), oldest);
     }
 
     /// Counts the unfinished records of these partitions, and the group's consumers.

@@ -35,7 +35,8 @@ use crate::queues::{Consumer, ConsumerOptions, Held, Message, QueueTopic};
 const UNACKNOWLEDGED_CAPACITY: u32 = 1000;
 /// Maximum number of messages that a channel delivers before it looks for other events.
 const MESSAGES_AT_ONCE_MAX: usize = 64;
-/// Maximum time that a client waits for the end of its consumer before the queue's upkeep deletes an auto-delete queue.
+/// Maximum time that a client waits until its cancelled consumer has left the group. A consumer that still holds messages stays
+/// a member, but within this time it tells the coordinator that it wants no more.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(200);
 /// Prefix of the consumer tags that the node generates.
 const GENERATED_TAG: &str = "amq.ctag-";
@@ -61,6 +62,7 @@ struct ChannelConsumer {
     topic: TopicName,
     /// Whether the client acknowledges the messages.
     is_acknowledging: bool,
+    is_exclusive: bool,
     prefetch: u16,
 }
 
@@ -158,7 +160,14 @@ impl Channel {
         let messaging = messaging.tracked_by(&self.members);
         let consumer = messaging.consume(&QueueTopic::from(queue), options).await?;
         self.reply(consume.nowait, BasicConsumeOk { consumer_tag: tag.clone() });
-        let consumer = ChannelConsumer { consumer, queue: definition, topic, is_acknowledging, prefetch };
+        let consumer = ChannelConsumer {
+            consumer,
+            queue: definition,
+            topic,
+            is_acknowledging,
+            is_exclusive: consume.exclusive,
+            prefetch,
+        };
         self.consumers.by_tag.insert(tag, consumer);
         self.consumers.share_capacity();
         Ok(())
@@ -187,11 +196,15 @@ impl Channel {
         self.context.services.messaging.wait_until_left(&self.members).await;
     }
 
-    /// Ends a consumer. If it was the last one of an auto-delete queue, deletes the queue. If the client still holds
-    /// messages of the consumer, the queue's upkeep does this later.
+    /// Ends a consumer. If it was the last one of an auto-delete queue, deletes the queue. If the coordinator responds late,
+    /// the queue's upkeep does this instead.
     async fn leave_queue(&self, consumer: ChannelConsumer) {
-        let ChannelConsumer { consumer, queue, topic: topic_name, .. } = consumer;
-        if !queue.properties.is_auto_delete || timeout(LEAVE_TIMEOUT, consumer.leave()).await.is_err() {
+        let ChannelConsumer { consumer, queue, topic: topic_name, is_exclusive, .. } = consumer;
+        // The successor of an exclusive consumer is refused until the coordinator knows.
+        if queue.properties.is_auto_delete || is_exclusive {
+            let _ = timeout(LEAVE_TIMEOUT, consumer.leave()).await;
+        }
+        if !queue.properties.is_auto_delete {
             return;
         }
         let services = &self.context.services;

@@ -11,7 +11,7 @@ use highwater_routing::{Overflow, Queue, message_delay};
 
 use super::{Channel, ChannelContext};
 use crate::amqp::arguments::header;
-use crate::amqp::carbon_copies::{add_copies, take_copy_keys};
+use crate::amqp::carbon_copies::take_copy_keys;
 use crate::amqp::copies::{MessageCopy, delayed_copies};
 use crate::amqp::death_header::Death;
 use crate::amqp::exception::Exception;
@@ -70,9 +70,8 @@ impl Channel {
         }
         let broker = &self.context.services.broker;
         let properties = &content.properties;
-        let mut routes = broker.queues().route(&exchange, &routing_key, &|name| header(properties, name))?;
-        add_copies(broker.queues(), &mut routes, &exchange, &copy_keys, properties)?;
         let keys = std::iter::once(&routing_key).chain(&copy_keys);
+        let routes = broker.queues().route(&exchange, keys.clone(), &|name| header(properties, name))?;
         self.check_queues(&exchange, keys.clone(), &routes.queues)?;
         let delay = match routes.delayed.is_empty() {
             true => Duration::ZERO,
@@ -126,10 +125,9 @@ impl Channel {
         let header = |name: &str| header(properties, name);
         for exchange in exchanges {
             self.context.rights.check(Operation::Write, Resource::topic(exchange))?;
-            for key in routing_keys.clone() {
-                let queues = self.context.services.broker.queues().route_after_delay(exchange, key, &header);
-                self.check_queues(exchange, std::iter::once(key), &queues)?;
-            }
+            let queues = self.context.services.broker.queues();
+            let reached = queues.route_after_delay(exchange, routing_keys.clone(), &header);
+            self.check_queues(exchange, routing_keys.clone(), &reached)?;
         }
         Ok(message_delay(&header)?.unwrap_or_default())
     }

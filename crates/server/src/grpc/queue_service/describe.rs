@@ -136,7 +136,8 @@ impl QueueCalls {
     fn dead_letter_queues(&self, found: &QueueOnTopic) -> impl Iterator<Item = QueueOnTopic> {
         let options = &found.queue.properties.options;
         let routing_key = options.dead_letter_routing_key.as_ref().unwrap_or(&found.queue.name);
-        let route = |exchange| Some(self.broker.queues().route(exchange, routing_key, &|_| None).ok()?.queues);
+        let route =
+            |exchange| Some(self.broker.queues().route(exchange, [routing_key], &|_| None).ok()?.queues);
         options.dead_letter_exchange.as_deref().and_then(route).into_iter().flatten()
     }
 

@@ -65,7 +65,7 @@ impl QueueCalls {
     ) -> Result<(), BrokerError> {
         let (queues, content) = (self.broker.queues(), new_content(message)?);
         let header = |name: &str| header_of(&content, name);
-        let routes = match queues.route(exchange, routing_key, &header) {
+        let routes = match queues.route(exchange, [routing_key], &header) {
             // Nobody has subscribed to anything yet.
             Err(RoutingError::NotFound(_)) => return Ok(()),
             routes => routes.map_err(|error| broker_error(error.into()))?,
@@ -75,7 +75,7 @@ impl QueueCalls {
             // The message is stored outside of the queues until its delay is over.
             message_delay(&header).map_err(|error| broker_error(error.into()))?;
             rights.check(Operation::Write, Resource::topic(delaying))?;
-            targets.extend(queues.route_after_delay(delaying, routing_key, &header));
+            targets.extend(queues.route_after_delay(delaying, [routing_key], &header));
         }
         for target in &targets {
             // The client must not learn which queues are subscribed.
