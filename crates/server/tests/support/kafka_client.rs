@@ -10,8 +10,8 @@ use highwater_kafka::{Api, Frame, Message, RequestHeader, Version};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio::net::TcpStream;
 
-use super::TestNode;
 use super::secure_node::{Client, SecureNode};
+use super::{TestNode, soon};
 
 /// Correlation id of every request.
 const CORRELATION_ID: i32 = 7;
@@ -109,7 +109,7 @@ impl KafkaClient {
 
     /// Receives a response without decoding it. Returns `None` if the node closed the connection instead.
     pub(crate) async fn receive_encoded(&mut self) -> Option<Vec<u8>> {
-        let length = self.0.read_i32().await.ok()?;
+        let length = soon("the node responds or closes the connection", self.0.read_i32()).await.ok()?;
         let mut frame = vec![0; usize::try_from(length).expect("a length")];
         self.0.read_exact(&mut frame).await.expect("a complete response");
         Some(frame)
@@ -117,9 +117,7 @@ impl KafkaClient {
 
     /// Receives the response to the oldest outstanding request.
     pub(crate) async fn receive<A: Message>(&mut self, api: Api, version: i16) -> A {
-        let length = self.0.read_i32().await.expect("a response");
-        let mut frame = vec![0; usize::try_from(length).expect("a length")];
-        self.0.read_exact(&mut frame).await.expect("a complete response");
+        let frame = self.receive_encoded().await.expect("a response");
         let version = api.version(version).expect("supported");
         let (correlation_id, response) =
             Frame::read_response(api, version, frame.into()).expect("a valid response");
