@@ -30,8 +30,8 @@ impl<T: IntoIterator<Item: AsRef<str>> + Clone> RoutingKeys for T {}
 impl Routing {
     /// Returns where a client's message goes. A binding matches if it matches any of the message's routing keys.
     ///
-    /// `header` looks up one of the message's headers by name. It is called only
-    /// for delayed exchanges and exchanges of kind `headers`, so that the headers of other messages need not be decoded.
+    /// `header` looks up one of the message's headers by name. It is called only for delayed exchanges and exchanges of kind
+    /// `headers`, so that the headers of other messages need not be decoded.
     ///
     /// # Errors
     /// Returns an error if the exchange does not exist or is internal.

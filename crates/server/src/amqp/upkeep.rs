@@ -6,8 +6,8 @@
 //!
 //! Each queue has a task on the node that coordinates it. The task sleeps until the oldest message expires, or until the
 //! coordinator wakes it: because messages exceed the maximum length, because the first message is waiting, or
-//! because an older message has returned. Only the
-//! oldest message is watched, so a message can expire later if it is behind one that lives longer, as in RabbitMQ.
+//! because an older message has returned. Only the oldest message is watched, so a message can expire later if it is behind
+//! one that lives longer, as in RabbitMQ.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -200,7 +200,7 @@ impl Channel {
     /// the queue's upkeep does this instead.
     async fn leave_queue(&self, consumer: ChannelConsumer) {
         let ChannelConsumer { consumer, queue, topic: topic_name, is_exclusive, .. } = consumer;
-        // The successor of an exclusive consumer is refused until the coordinator knows.
+        // Until the coordinator knows that an exclusive consumer has ended, it refuses others.
         if queue.properties.is_auto_delete || is_exclusive {
             let _ = timeout(LEAVE_TIMEOUT, consumer.leave()).await;
         }
