@@ -170,7 +170,7 @@ fn a_cancelled_consumer_does_not_count_while_its_client_holds_a_message() {
         other.consume("jobs", 0).await.expect("the exclusive consumer has ended");
         assert_eq!(other.count("events").await, Err(404), "the last consumer has ended");
 
-        // The client can still settle both messages.
+        // The client can still settle both messages. The error has closed the other channel, so nobody gets the returned one.
         client.acknowledge(&held[1]).await;
         client.reject(&held[0], true).await;
         client.until_count("jobs", 1, 0).await;

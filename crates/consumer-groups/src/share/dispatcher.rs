@@ -151,8 +151,8 @@ impl Dispatcher {
         self.consumers.len()
     }
 
-    /// Returns the number of consumers. A client that only takes single records is none, nor is a cancelled consumer that
-    /// still holds records.
+    /// Returns the number of consumers. Does not count clients that only take single records, or cancelled consumers
+    /// that still hold records.
     pub(crate) fn consumers(&self) -> usize {
         self.consumers.values().filter(|consumer| consumer.is_consuming()).count()
     }

@@ -148,8 +148,8 @@ impl QueueUpkeep {
     async fn watch(&mut self) -> Result<(), BrokerError> {
         let mut dead_letters = DeadLetters::new(Arc::clone(&self.broker), self.messaging.clone());
         loop {
+            // Both futures are boxed, so that the task of an idle queue does not reserve memory for them.
             let woken = Box::pin(self.broker.groups().wait_for_upkeep(&self.group)).await?;
-            // Boxed, because the future is large, and thousands of idle queues would each keep room for it.
             let (wait, empty_at) = match Box::pin(self.look(&mut dead_letters)).await? {
                 NextLook::AtOnce => continue,
                 NextLook::After(wait) => (wait, None),
