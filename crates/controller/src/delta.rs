@@ -1,6 +1,9 @@
 //! The differences between two metadata images. Nodes use them to start and stop partitions without checking
 //! every partition.
 
+use std::iter;
+use std::sync::Arc;
+
 use highwater_types::{NodeId, PartitionId, PartitionIndex, TopicId};
 
 use crate::cluster::MetadataVersion;
@@ -148,14 +151,23 @@ fn node_changes(old: &MetadataImage, new: &MetadataImage, changes: &mut Vec<Meta
     changes.extend(removed.map(|node| MetadataChange::NodeRemoved(node.id)));
 }
 
+/// Walks through both lists of topics in the order of their ids. Most records are shared, and are skipped unread.
 fn topic_changes(old: &MetadataImage, new: &MetadataImage, changes: &mut Vec<MetadataChange>) {
+    let (mut old_topics, mut removed) = (old.topics().peekable(), Vec::new());
     for topic in new.topics() {
-        match old.topic(topic.id) {
-            None => changes.push(MetadataChange::TopicCreated(topic.id)),
-            Some(before) if std::sync::Arc::ptr_eq(before, topic) => {}
+        if old_topics.next_if(|before| Arc::ptr_eq(before, topic)).is_some() {
+            continue;
+        }
+        removed.extend(iter::from_fn(|| old_topics.next_if(|before| before.id < topic.id)));
+        match old_topics.next_if(|before| before.id == topic.id) {
             Some(before) => changes_of_topic(before, topic, changes),
+            None => changes.push(MetadataChange::TopicCreated(topic.id)),
         }
     }
+    let removed = removed.into_iter().chain(old_topics).map(|topic| topic.id);
+    let known_before = removed.chain(old.deleted_topics().map(|deleted_topic| deleted_topic.topic));
+    let forgotten = known_before.filter(|id| new.topic(*id).is_none() && new.deleted_topic(*id).is_none());
+    changes.extend(forgotten.map(MetadataChange::TopicForgotten));
 }
 
 fn changes_of_topic(old: &TopicRecord, new: &TopicRecord, changes: &mut Vec<MetadataChange>) {
@@ -206,8 +218,4 @@ fn deleted_topic_changes(old: &MetadataImage, new: &MetadataImage, changes: &mut
             }
         }
     }
-    let known_before = old.topics().map(|topic| topic.id);
-    let known_before = known_before.chain(old.deleted_topics().map(|deleted_topic| deleted_topic.topic));
-    let forgotten = known_before.filter(|id| new.topic(*id).is_none() && new.deleted_topic(*id).is_none());
-    changes.extend(forgotten.map(MetadataChange::TopicForgotten));
 }

@@ -5,7 +5,7 @@
 //! - Every existing topic is indexed by id and by name.
 //! - The names of existing topics are unique, even when `.` and `_` are treated as the same character.
 //! - A topic id never belongs to both an existing and a deleted topic.
-//! - `partition_count` is the total number of partitions in all existing topics.
+//! - `partition_count` is the total number of partitions in all existing topics, and `loads` counts their replicas by node.
 //! - Every node referenced by a partition or a deleted topic is registered.
 //! - No registered node has a retired incarnation.
 //! - The topic of every queue exists, and no two queues share a topic.
@@ -16,6 +16,7 @@ use std::sync::Arc;
 use highwater_routing::Routing;
 use highwater_types::topic_name::collision_key;
 use highwater_types::{ConfigError, Incarnation, NodeId, PartitionId, PartitionIndex, ProducerId, TopicId};
+use immutable_chunkmap::map::Map;
 
 use crate::access::AccessRecords;
 use crate::cluster::{ClusterRecord, MetadataVersion};
@@ -23,11 +24,16 @@ use crate::decision::Effect;
 use crate::deleted_topic::DeletedTopic;
 use crate::error::MetadataError;
 use crate::node::NodeRecord;
+use crate::node_loads::NodeLoads;
 use crate::partition::PartitionRecord;
 use crate::placement::PlacementNode;
 use crate::retired_incarnations::RetiredIncarnations;
 use crate::settings::{ChangedDefaults, SettingsRecords};
 use crate::topic::TopicRecord;
+
+/// An ordered map whose versions share memory. A change copies only a chunk of 64 entries, so its cost hardly depends on the
+/// number of topics.
+type SharedMap<K, V> = Map<K, V, 64>;
 
 /// Cluster metadata at a particular version.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,13 +42,14 @@ pub struct MetadataImage {
     cluster: Option<ClusterRecord>,
     nodes: Arc<BTreeMap<NodeId, NodeRecord>>,
     retired: Arc<RetiredIncarnations>,
-    topics: Arc<BTreeMap<TopicId, Arc<TopicRecord>>>,
+    topics: Arc<SharedMap<TopicId, Arc<TopicRecord>>>,
     /// Ids of existing topics, by the collision key of the topic name. The key treats `.` and `_` as the same
     /// character.
-    names: Arc<BTreeMap<String, TopicId>>,
-    deleted_topics: Arc<BTreeMap<TopicId, DeletedTopic>>,
+    names: Arc<SharedMap<Arc<str>, TopicId>>,
+    deleted_topics: Arc<SharedMap<TopicId, DeletedTopic>>,
     next_producer_id: ProducerId,
     partition_count: u32,
+    loads: Arc<NodeLoads>,
     access: Arc<AccessRecords>,
     routing: Arc<Routing>,
     settings: Arc<SettingsRecords>,
@@ -60,6 +67,7 @@ impl Default for MetadataImage {
             deleted_topics: Arc::default(),
             next_producer_id: ProducerId(0),
             partition_count: 0,
+            loads: Arc::default(),
             access: Arc::default(),
             routing: Arc::default(),
             settings: Arc::default(),
@@ -96,17 +104,7 @@ impl MetadataImage {
     /// Returns the registered nodes as input for [`crate::place`], each with its number of replicas and the
     /// number of partitions for which it is the preferred leader.
     pub fn placement_nodes(&self) -> Vec<PlacementNode> {
-        let mut nodes: BTreeMap<NodeId, PlacementNode> =
-            self.nodes().map(|node| (node.id, PlacementNode::empty(node))).collect();
-        for partition in self.topics().flat_map(|topic| &topic.partitions) {
-            for (position, replica) in partition.replicas.iter().enumerate() {
-                if let Some(node) = nodes.get_mut(replica) {
-                    node.replicas += 1;
-                    node.leaders += u32::from(position == 0);
-                }
-            }
-        }
-        nodes.into_values().collect()
+        self.nodes().map(|node| self.loads.placement_node(node)).collect()
     }
 
     /// Pairs each node with its current incarnation.
@@ -134,8 +132,13 @@ impl MetadataImage {
     }
 
     /// Returns the existing topics, ordered by id.
-    pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<TopicRecord>> {
-        self.topics.values()
+    pub fn topics(&self) -> impl Iterator<Item = &Arc<TopicRecord>> {
+        self.topics.into_iter().map(|(_, topic)| topic)
+    }
+
+    /// Returns the number of existing topics.
+    pub fn topic_count(&self) -> usize {
+        self.topics.len()
     }
 
     /// Returns the partition with the given id, if it exists.
@@ -159,8 +162,8 @@ impl MetadataImage {
     }
 
     /// Returns the records of all deleted topics, ordered by id.
-    pub fn deleted_topics(&self) -> impl ExactSizeIterator<Item = &DeletedTopic> {
-        self.deleted_topics.values()
+    pub fn deleted_topics(&self) -> impl Iterator<Item = &DeletedTopic> {
+        self.deleted_topics.into_iter().map(|(_, deleted_topic)| deleted_topic)
     }
 
     /// Returns the first unallocated producer id.
@@ -243,18 +246,18 @@ impl MetadataImage {
             Effect::Retired(retired) => Arc::make_mut(&mut self.retired).add(retired),
             Effect::Topic(topic) => self.put_topic(topic),
             Effect::Deleted(deleted_topic) => {
-                let removed = Arc::make_mut(&mut self.topics).remove(&deleted_topic.topic);
+                let removed = Arc::make_mut(&mut self.topics).remove_cow(&deleted_topic.topic);
                 let removed = removed.expect("only a live topic is deleted");
-                let key = removed.name.collision_key();
-                Arc::make_mut(&mut self.names).remove(key.as_ref());
+                Arc::make_mut(&mut self.names).remove_cow(&Arc::from(removed.name.collision_key()));
                 self.partition_count -= removed.partition_count();
-                Arc::make_mut(&mut self.deleted_topics).insert(deleted_topic.topic, deleted_topic);
+                Arc::make_mut(&mut self.loads).remove(&removed);
+                Arc::make_mut(&mut self.deleted_topics).insert_cow(deleted_topic.topic, deleted_topic);
             }
             Effect::DeletedTopic(deleted_topic) => {
-                Arc::make_mut(&mut self.deleted_topics).insert(deleted_topic.topic, deleted_topic);
+                Arc::make_mut(&mut self.deleted_topics).insert_cow(deleted_topic.topic, deleted_topic);
             }
             Effect::Forgotten(topic) => {
-                Arc::make_mut(&mut self.deleted_topics).remove(&topic);
+                Arc::make_mut(&mut self.deleted_topics).remove_cow(&topic);
             }
             Effect::NextProducerId(next) => self.next_producer_id = next,
             Effect::Access(access) => self.access = access,
@@ -263,21 +266,20 @@ impl MetadataImage {
         }
     }
 
-    /// Inserts or replaces a topic, and updates the partition count.
+    /// Inserts or replaces a topic, and updates the counts.
     fn put_topic(&mut self, topic: Arc<TopicRecord>) {
-        let (id, count) = (topic.id, topic.partition_count());
-        let replaced = match Arc::make_mut(&mut self.topics).entry(id) {
-            std::collections::btree_map::Entry::Vacant(vacant) => {
-                let key = topic.name.collision_key().into_owned();
-                let collided = Arc::make_mut(&mut self.names).insert(key, id);
+        self.partition_count += topic.partition_count();
+        Arc::make_mut(&mut self.loads).add(&topic);
+        match Arc::make_mut(&mut self.topics).insert_cow(topic.id, Arc::clone(&topic)) {
+            Some(replaced) => {
+                self.partition_count -= replaced.partition_count();
+                Arc::make_mut(&mut self.loads).remove(&replaced);
+            }
+            None => {
+                let collided =
+                    Arc::make_mut(&mut self.names).insert_cow(topic.name.collision_key().into(), topic.id);
                 assert!(collided.is_none(), "two live topics share the key of '{}'", topic.name);
-                vacant.insert(topic);
-                0
             }
-            std::collections::btree_map::Entry::Occupied(mut occupied) => {
-                occupied.insert(topic).partition_count()
-            }
-        };
-        self.partition_count = self.partition_count - replaced + count;
+        }
     }
 }

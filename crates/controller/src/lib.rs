@@ -41,6 +41,7 @@ pub mod delta;
 pub mod error;
 pub mod image;
 pub mod node;
+mod node_loads;
 pub mod partition;
 pub mod partition_move;
 pub mod placement;

@@ -94,7 +94,7 @@ fn an_emptied_or_removed_node_does_not_delay_the_cleanup_of_a_deleted_topic() {
     assert_eq!(emptied, [MetadataChange::NodeReborn(NodeId(1)), removed, MetadataChange::TopicForgotten(gone)]);
     let left = state.apply(&remove(4)).delta.changes;
     assert_eq!(left, [MetadataChange::NodeRemoved(NodeId(4)), MetadataChange::TopicForgotten(kept)]);
-    assert_eq!(state.image().deleted_topics().len(), 0);
+    assert_eq!(state.image().deleted_topics().count(), 0);
 }
 
 #[test]

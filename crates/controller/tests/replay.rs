@@ -387,6 +387,40 @@ fn a_delta_says_exactly_how_two_images_differ() {
 }
 
 #[test]
+fn the_load_of_each_node_is_that_of_the_existing_topics_after_every_command() {
+    for seed in seeds() {
+        history(seed, |_, command, after, _| {
+            let partitions = || after.image().topics().flat_map(|topic| &topic.partitions);
+            for node in after.image().placement_nodes() {
+                let replicas = partitions().filter(|partition| partition.replicas.contains(&node.id)).count();
+                let leaders = partitions().filter(|partition| partition.replicas[0] == node.id).count();
+                assert_eq!((node.replicas as usize, node.leaders as usize), (replicas, leaders), "{command:?}");
+            }
+        });
+    }
+}
+
+#[test]
+fn a_delta_over_many_commands_names_each_created_and_each_forgotten_topic() {
+    for seed in seeds() {
+        let mut images = Vec::new();
+        history(seed, |_, _, after, _| images.push(after.image().clone()));
+        for (old, new) in images.iter().zip(&images[COMMANDS / 4..]) {
+            let live = |image: &MetadataImage| image.topics().map(|topic| topic.id).collect::<BTreeSet<_>>();
+            let known =
+                |image: &MetadataImage| &live(image) | &image.deleted_topics().map(|gone| gone.topic).collect();
+            let created = (&live(new) - &live(old)).into_iter().map(MetadataChange::TopicCreated);
+            let forgotten = (&known(old) - &known(new)).into_iter().map(MetadataChange::TopicForgotten);
+            let mut changes = MetadataDelta::between(old, new).changes;
+            changes.retain(|change| {
+                matches!(change, MetadataChange::TopicCreated(_) | MetadataChange::TopicForgotten(_))
+            });
+            assert_eq!(changes, created.chain(forgotten).collect::<Vec<_>>());
+        }
+    }
+}
+
+#[test]
 fn every_flipped_bit_and_every_truncation_of_a_snapshot_is_refused() {
     let (_, state) = history(7, |_, _, _, _| {});
     let snapshot = encode_snapshot(state.image()).to_vec();

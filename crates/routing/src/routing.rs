@@ -1,11 +1,14 @@
 //! All exchanges, queues, bindings and policies, and how they change.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_types::TopicId;
 use highwater_types::limits::{BINDINGS_MAX, EXCHANGES_MAX, POLICIES_MAX, QUEUES_MAX, ROUTING_NAME_BYTES_MAX};
+
+use immutable_chunkmap::map::Map;
+use immutable_chunkmap::set::Set;
 
 use crate::DEFAULT_EXCHANGE;
 use crate::argument::Arguments;
@@ -18,16 +21,19 @@ use crate::queue::{NodeProcess, Queue};
 
 /// Reserved prefix. Clients cannot declare exchanges or queues whose names start with it.
 const RESERVED_PREFIX: &str = "amq.";
+/// Entries in a chunk of a map. A change copies one chunk, and shares the others with earlier versions of the map.
+const CHUNK_LEN: usize = 64;
 
 /// All exchanges, queues, bindings and policies. Clones are cheap, because they share all unchanged data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Routing {
-    exchanges: Arc<BTreeMap<Arc<str>, Arc<Exchange>>>,
-    queues: Arc<BTreeMap<Arc<str>, Arc<Queue>>>,
+    // Each map is in an `Arc` of its own, because unchanged maps then compare as equal in constant time.
+    exchanges: Arc<Map<Arc<str>, Arc<Exchange>, CHUNK_LEN>>,
+    queues: Arc<Map<Arc<str>, Arc<Queue>, CHUNK_LEN>>,
     /// Names of the queues by their topics.
-    names_by_topic: Arc<BTreeMap<TopicId, Arc<str>>>,
+    names_by_topic: Arc<Map<TopicId, Arc<str>, CHUNK_LEN>>,
     /// All bindings, ordered by destination. Each binding is also stored in its exchange, indexed by routing key.
-    bindings: Arc<BTreeSet<Arc<Binding>>>,
+    bindings: Arc<Set<Arc<Binding>, CHUNK_LEN>>,
     /// Invariant: each queue has the settings that these policies give it.
     policies: Arc<BTreeMap<Arc<str>, Arc<Policy>>>,
 }
@@ -53,7 +59,7 @@ impl Routing {
 
     /// Returns all exchanges, ordered by name.
     pub fn exchanges(&self) -> impl Iterator<Item = &Arc<Exchange>> {
-        self.exchanges.values()
+        self.exchanges.into_iter().map(|(_, exchange)| exchange)
     }
 
     /// Returns the queue with a name.
@@ -63,7 +69,7 @@ impl Routing {
 
     /// Returns all queues, ordered by name.
     pub fn queues(&self) -> impl Iterator<Item = &Arc<Queue>> {
-        self.queues.values()
+        self.queues.into_iter().map(|(_, queue)| queue)
     }
 
     /// Returns the queue whose messages are in a topic.
@@ -79,7 +85,7 @@ impl Routing {
 
     /// Returns all bindings, ordered by destination. Those of the default exchange are not listed.
     pub fn bindings(&self) -> impl Iterator<Item = &Arc<Binding>> {
-        self.bindings.iter()
+        self.bindings.into_iter()
     }
 
     /// Returns all policies, ordered by name.
@@ -144,7 +150,7 @@ impl Routing {
         }
         check_count("exchanges", self.exchanges.len(), EXCHANGES_MAX)?;
         let exchange = Exchange::new(name.clone(), properties.clone());
-        Arc::make_mut(&mut self.exchanges).insert(name.clone(), Arc::new(exchange));
+        Arc::make_mut(&mut self.exchanges).insert_cow(name.clone(), Arc::new(exchange));
         Ok(())
     }
 
@@ -189,8 +195,8 @@ impl Routing {
         }
         check_count("queues", self.queues.len(), QUEUES_MAX)?;
         let queue = queue.with_policy(self.policy_for(name));
-        Arc::make_mut(&mut self.names_by_topic).insert(queue.topic, name.clone());
-        Arc::make_mut(&mut self.queues).insert(name.clone(), Arc::new(queue));
+        Arc::make_mut(&mut self.names_by_topic).insert_cow(queue.topic, name.clone());
+        Arc::make_mut(&mut self.queues).insert_cow(name.clone(), Arc::new(queue));
         Ok(())
     }
 
@@ -208,7 +214,7 @@ impl Routing {
         }
         check_dead_letter_target(&settings.dead_letter_exchange, &settings.dead_letter_routing_key)?;
         let after = after.with_policy(self.policy_for(name));
-        Arc::make_mut(&mut self.queues).insert(name.clone(), Arc::new(after));
+        Arc::make_mut(&mut self.queues).insert_cow(name.clone(), Arc::new(after));
         Ok(())
     }
 
@@ -250,9 +256,8 @@ impl Routing {
             (current != **queue).then(|| Arc::new(current))
         });
         let changed: Vec<Arc<Queue>> = changed.collect();
-        if !changed.is_empty() {
-            let changed = changed.into_iter().map(|queue| (queue.name.clone(), queue));
-            Arc::make_mut(&mut self.queues).extend(changed);
+        for queue in changed {
+            Arc::make_mut(&mut self.queues).insert_cow(queue.name.clone(), queue);
         }
     }
 
@@ -262,8 +267,8 @@ impl Routing {
         }
         let (known, names) = (Arc::make_mut(&mut self.queues), Arc::make_mut(&mut self.names_by_topic));
         for queue in &queues {
-            known.remove(&queue.name);
-            names.remove(&queue.topic);
+            known.remove_cow(&queue.name);
+            names.remove_cow(&queue.topic);
         }
         let names = queues.iter().map(|queue| Destination::Queue(queue.name.clone()));
         let unused = names.flat_map(|name| self.remove_bindings_to(name)).collect();
@@ -294,8 +299,8 @@ impl Routing {
         }
         check_count("bindings", self.bindings.len(), BINDINGS_MAX)?;
         let binding = Arc::new(binding.clone());
-        Arc::make_mut(&mut self.bindings).insert(binding.clone());
-        let exchange = Arc::make_mut(&mut self.exchanges).get_mut(&binding.exchange);
+        Arc::make_mut(&mut self.bindings).insert_cow(binding.clone());
+        let exchange = Arc::make_mut(&mut self.exchanges).get_mut_cow(&binding.exchange);
         Arc::make_mut(exchange.expect("it was found above")).bindings.insert(binding);
         Ok(())
     }
@@ -305,7 +310,7 @@ impl Routing {
             return Err(RoutingError::DefaultExchange);
         }
         if self.bindings.contains(binding) {
-            Arc::make_mut(&mut self.bindings).remove(binding);
+            Arc::make_mut(&mut self.bindings).remove_cow(binding);
             let unused = self.remove_from_exchange(binding);
             self.remove_exchanges(unused.into_iter().collect());
         }
@@ -316,10 +321,10 @@ impl Routing {
     /// result.
     fn remove_exchanges(&mut self, mut names: Vec<Arc<str>>) {
         while let Some(name) = names.pop() {
-            let Some(exchange) = Arc::make_mut(&mut self.exchanges).remove(&name) else { continue };
+            let Some(exchange) = Arc::make_mut(&mut self.exchanges).remove_cow(&name) else { continue };
             let bindings = Arc::make_mut(&mut self.bindings);
             exchange.bindings.all(&mut |binding| {
-                bindings.remove(binding);
+                bindings.remove_cow(binding);
             });
             names.extend(self.remove_bindings_to(Destination::Exchange(name)));
         }
@@ -339,7 +344,7 @@ impl Routing {
         let bindings: Vec<Arc<Binding>> = bindings.cloned().collect();
         let mut unused = Vec::new();
         for binding in bindings {
-            Arc::make_mut(&mut self.bindings).remove(&binding);
+            Arc::make_mut(&mut self.bindings).remove_cow(&binding);
             unused.extend(self.remove_from_exchange(&binding));
         }
         unused
@@ -347,7 +352,7 @@ impl Routing {
 
     /// Removes a binding from its exchange. Returns the exchange's name if it is to be deleted.
     fn remove_from_exchange(&mut self, binding: &Binding) -> Option<Arc<str>> {
-        let exchange = Arc::make_mut(&mut self.exchanges).get_mut(&binding.exchange)?;
+        let exchange = Arc::make_mut(&mut self.exchanges).get_mut_cow(&binding.exchange)?;
         let exchange = Arc::make_mut(exchange);
         exchange.bindings.remove(binding);
         let is_unused = exchange.properties.is_auto_delete && exchange.bindings.is_empty();

@@ -1,5 +1,6 @@
 //! Tests how exchanges, queues and bindings are created, changed and deleted.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_routing::{
@@ -286,4 +287,30 @@ fn an_exclusive_queue_belongs_to_its_connection_and_goes_with_it() {
     assert_eq!(routing.queues().count(), 3, "another run of the node has other connections");
     accept(&mut routing, [gone(PROCESS, None)]);
     assert_eq!(routing.queues().map(|queue| &*queue.name).collect::<Vec<_>>(), ["shared"]);
+}
+
+#[test]
+fn thousands_of_queues_come_and_go_without_changing_an_earlier_copy() {
+    // 1,009 is a prime number, so the names arrive out of order.
+    let names: Vec<String> = (0..3000).map(|number| format!("q{:04}", number * 1009 % 3000)).collect();
+    let (mut routing, mut copies, mut existing) = (Routing::default(), Vec::new(), BTreeSet::new());
+    for (step, name) in names.iter().chain(names.iter().rev().step_by(2)).chain(&names).enumerate() {
+        let changes = match existing.insert(name.as_str()) {
+            true => vec![declare_queue(name, |_| {}), RoutingChange::Bind(to_queue("amq.direct", name))],
+            false => {
+                existing.remove(name.as_str());
+                vec![delete_queue(name, 1)]
+            }
+        };
+        changes.iter().for_each(|change| drop(routing.change(change).expect("accepted")));
+        if step % 500 == 499 {
+            copies.push((routing.clone(), existing.clone()));
+        }
+    }
+    for (copy, expected) in copies {
+        assert!(copy.queues().map(|queue| &*queue.name).eq(expected.iter().copied()));
+        let bindings = expected.iter().map(|name| to_queue("amq.direct", name));
+        assert!(copy.bindings().map(|binding| Binding::clone(binding)).eq(bindings));
+        assert!(names.iter().all(|name| copy.queue(name).is_some() == expected.contains(name.as_str())));
+    }
 }

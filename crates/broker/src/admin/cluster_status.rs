@@ -137,7 +137,7 @@ impl Admin {
             metadata_version: image.version().0,
             answering_node: self.cluster.node(),
             nodes: self.node_statuses(&reports),
-            topics: image.topics().len(),
+            topics: image.topic_count(),
             partitions: image.partition_count(),
             unavailable: reports.unavailable(),
             under_replicated: reports.under_replicated(),
