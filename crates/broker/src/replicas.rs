@@ -143,6 +143,15 @@ impl LocalReplicas {
         found.into_iter().map(|(_, partition)| partition).collect()
     }
 
+    /// Wakes the long polls of each partition that might no longer receive new records on this node.
+    pub(crate) fn wake_waiters_unless_leading(&self) {
+        self.for_each_slot(|_, slot| {
+            if let Slot::Running(Running::Records(partition, _)) = slot {
+                partition.wake_waiters_unless_leading();
+            }
+        });
+    }
+
     /// Returns all running consumer group shards.
     pub(crate) fn shards(&self) -> Vec<(PartitionId, Shard<RaftGroup>)> {
         self.find(|slot| match slot {
@@ -217,6 +226,16 @@ impl LocalReplicas {
         self.find(|slot| slot.group().cloned())
     }
 
+    /// Calls `visit` with the Raft group of each running replica. For frequent checks, this is much cheaper than
+    /// [`LocalReplicas::groups`]. The replicas are locked in the meantime, so `visit` must not use them.
+    pub(crate) fn for_each_group(&self, mut visit: impl FnMut(PartitionId, &RaftGroup)) {
+        self.for_each_slot(|id, slot| {
+            if let Some(group) = slot.group() {
+                visit(id, group);
+            }
+        });
+    }
+
     /// Returns the Raft group of a replica if the replica is running.
     pub(crate) fn group(&self, id: PartitionId) -> Option<RaftGroup> {
         let topics = self.topics.read();
@@ -243,11 +262,17 @@ impl LocalReplicas {
 
     /// Applies `found` to each slot and collects the `Some` results, sorted by partition.
     fn find<T>(&self, found: impl Fn(&Slot) -> Option<T>) -> Vec<(PartitionId, T)> {
-        let topics = self.topics.read();
-        let slots = topics.iter().flat_map(|(topic, local)| {
-            local.partitions.iter().map(|(index, slot)| (PartitionId { topic: *topic, index: *index }, slot))
-        });
-        slots.filter_map(|(id, slot)| Some((id, found(slot)?))).collect()
+        let mut all = Vec::new();
+        self.for_each_slot(|id, slot| all.extend(found(slot).map(|found| (id, found))));
+        all
+    }
+
+    fn for_each_slot(&self, mut visit: impl FnMut(PartitionId, &Slot)) {
+        for (topic, local) in self.topics.read().iter() {
+            for (index, slot) in &local.partitions {
+                visit(PartitionId { topic: *topic, index: *index }, slot);
+            }
+        }
     }
 
     /// Returns this node's id.

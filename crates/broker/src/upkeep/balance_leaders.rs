@@ -106,17 +106,17 @@ impl LeaderBalancer {
     fn look(&mut self) -> Duration {
         let (image, now) = (self.cluster.image(), Instant::now());
         self.retry_at.retain(|_, until| *until > now);
-        self.waiting.clear();
-        let mut next = LOOK_ANYWAY;
-        for (partition, group) in self.replicas.groups() {
-            if self.successors(&image, partition).is_empty() || !group.status().is_serving {
-                continue;
+        let mut waiting = VecDeque::new();
+        self.replicas.for_each_group(|partition, group| {
+            if group.status().is_serving && !self.successors(&image, partition).is_empty() {
+                waiting.push_back(partition);
             }
-            next = LOOK_AGAIN;
-            if !self.in_progress.contains(&partition) && !self.retry_at.contains_key(&partition) {
-                self.waiting.push_back(partition);
-            }
-        }
+        });
+        let next = if waiting.is_empty() { LOOK_ANYWAY } else { LOOK_AGAIN };
+        waiting.retain(|partition| {
+            !self.in_progress.contains(partition) && !self.retry_at.contains_key(partition)
+        });
+        self.waiting = waiting;
         next
     }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, stream};
 use highwater_controller::{MetadataCommand, MetadataImage, PartitionPhase, TopicRecord};
 use highwater_types::{PartitionId, PartitionIndex, Term, TopicId};
 use tokio::task::JoinSet;
@@ -18,6 +19,9 @@ use super::start_replica_moves::{Basis, LOOK_AGAIN, Led, Progress};
 use crate::cluster::Cluster;
 use crate::leaders::Leaders;
 use crate::replicas::LocalReplicas;
+
+/// Maximum number of topics that are marked as ready concurrently. Their commands share the syncs of the metadata log.
+const READY_AT_ONCE: usize = 32;
 
 /// Supervises the partitions led by this node.
 pub(super) struct PartitionSupervisor {
@@ -106,15 +110,15 @@ impl PartitionSupervisor {
     fn led(&self) -> (Vec<Led>, Progress) {
         let mut progress = Progress::Settled;
         let mut led = Vec::new();
-        for (id, group) in self.replicas.groups() {
+        self.replicas.for_each_group(|id, group| {
             let status = group.status();
             if status.is_serving {
-                led.push((id, group, status.term));
+                led.push((id, group.clone(), status.term));
             } else if status.is_leader {
                 // Check again soon, in case the leader regains its quorum.
                 progress = Progress::Unsettled;
             }
-        }
+        });
         (led, progress)
     }
 
@@ -126,11 +130,13 @@ impl PartitionSupervisor {
                 ready.entry(id.topic).or_default().push(id.index);
             }
         }
-        for (topic, partitions) in ready {
-            if let Some(topic) = image.topic(topic) {
-                self.mark_ready(topic, partitions).await;
-            }
-        }
+        stream::iter(ready)
+            .for_each_concurrent(READY_AT_ONCE, |(topic, partitions)| async move {
+                if let Some(topic) = image.topic(topic) {
+                    self.mark_ready(topic, partitions).await;
+                }
+            })
+            .await;
     }
 
     async fn mark_ready(&self, topic: &TopicRecord, partitions: Vec<PartitionIndex>) {

@@ -3,11 +3,16 @@
 //! leader.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::SETTLE;
 use crate::replicas::LocalReplicas;
+
+/// Ratio of the pause after a check to the duration of the check. Limits the CPU time on a node with thousands of partitions.
+const PAUSE_FACTOR: u32 = 20;
+const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Checks all partitions whenever the status of a Raft group changes. Wakes the long polls of each partition
 /// that might no longer receive new records on this node.
@@ -15,12 +20,12 @@ pub(super) async fn wake_readers(replicas: Arc<LocalReplicas>) {
     let mut changes = replicas.host().changes();
     loop {
         changes.borrow_and_update();
-        for partition in replicas.partitions() {
-            partition.wake_waiters_unless_leading();
-        }
+        let began = Instant::now();
+        replicas.wake_waiters_unless_leading();
+        let took = began.elapsed();
         if changes.changed().await.is_err() {
             return;
         }
-        sleep(SETTLE).await;
+        sleep((took * PAUSE_FACTOR).clamp(SETTLE, PAUSE_MAX)).await;
     }
 }
