@@ -25,12 +25,14 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use error::CliError;
+use highwater_storage::allocator::Allocator;
+use mimalloc::MiMalloc;
 use output::escaped_lines;
 
 /// Nodes often allocate memory in one thread and free it in another. This causes lock contention in the C
 /// library's allocator, but not in mimalloc.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Allocator<MiMalloc> = Allocator(MiMalloc);
 
 fn main() -> ExitCode {
     match commands::run(cli::parse()) {

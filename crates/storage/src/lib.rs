@@ -12,6 +12,7 @@
 //! This is the only crate with `unsafe` code or memory-mapped files. It has no notion of leaders, elections,
 //! topics or clients.
 
+pub mod allocator;
 pub mod applier;
 pub mod checkpoint;
 pub mod directory;

@@ -145,8 +145,8 @@ struct LogState {
     applied: Option<LogId>,
     /// Last applied entry in the newest durable checkpoint.
     checkpointed: Option<LogId>,
-    /// Applied entries other than record batches.
-    kept: BTreeMap<RaftIndex, Entry>,
+    /// Applied entries other than record batches. Boxed, because a map reserves room for eleven values, and most logs have two.
+    kept: BTreeMap<RaftIndex, Box<Entry>>,
     snapshots: RetainedSnapshots,
     tail: Tail,
     log_start: Offset,
@@ -191,7 +191,7 @@ impl RaftLog {
                 purged: initial.purged,
                 applied: initial.applied,
                 checkpointed: initial.applied,
-                kept: initial.kept,
+                kept: initial.kept.into_iter().map(|(index, entry)| (index, Box::new(entry))).collect(),
                 snapshots: initial.snapshots,
                 tail: initial.tail,
                 log_start: initial.log_start,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use highwater_storage::allocator::with_sparse_buffers;
 use highwater_storage::segment::DamagedSegment;
 use highwater_storage::{Applier, Entry, Payload, RaftLog, RaftLogOptions};
 use highwater_types::{NodeId, RaftGroupId, Term};
@@ -149,13 +150,13 @@ impl RaftHost {
                 log_store.clone(),
                 machine,
             );
-            let raft = with_random(self.parts.random.clone(), raft).await.map_err(|fatal| {
-                match (log_store.damage(), apply_retry.failure()) {
+            let raft = with_random(self.parts.random.clone(), with_sparse_buffers(raft)).await.map_err(
+                |fatal| match (log_store.damage(), apply_retry.failure()) {
                     (Some(damage), _) => ConsensusError::Quarantined { reason: damage.to_owned() },
                     (None, Some(failure)) => ConsensusError::Log(failure),
                     (None, None) => fatal_error(&fatal),
-                }
-            })?;
+                },
+            )?;
             apply_retry.started();
             let (status_sender, status) = watch::channel(RaftGroupStatus::default());
             let publisher = StatusPublisher {

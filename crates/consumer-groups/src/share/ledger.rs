@@ -263,18 +263,19 @@ impl Ledger {
 /// A share group: the ledgers of all partitions that it reads.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct ShareGroup {
-    ledgers: BTreeMap<PartitionId, Ledger>,
+    /// Boxed, because a map reserves room for eleven values, and a queue has only one.
+    ledgers: BTreeMap<PartitionId, Box<Ledger>>,
 }
 
 impl ShareGroup {
     /// Returns the ledger of a partition.
     pub fn ledger(&self, partition: PartitionId) -> Option<&Ledger> {
-        self.ledgers.get(&partition)
+        self.ledgers.get(&partition).map(Box::as_ref)
     }
 
     /// Returns all ledgers, ordered by partition.
     pub fn ledgers(&self) -> impl ExactSizeIterator<Item = (PartitionId, &Ledger)> {
-        self.ledgers.iter().map(|(partition, ledger)| (*partition, ledger))
+        self.ledgers.iter().map(|(partition, ledger)| (*partition, &**ledger))
     }
 
     /// Returns whether the group reads the topic.
@@ -288,7 +289,7 @@ impl ShareGroup {
         match (self.ledgers.get_mut(&partition), change) {
             (Some(ledger), change) => ledger.apply(change),
             (None, LedgerChange::Started(at)) => {
-                self.ledgers.insert(partition, Ledger::new(*at));
+                self.ledgers.insert(partition, Box::new(Ledger::new(*at)));
                 Ok(())
             }
             (None, _) => Err(contradiction(format!("the group does not read {partition}"))),

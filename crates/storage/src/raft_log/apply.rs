@@ -167,9 +167,13 @@ impl RaftLog {
     }
 
     /// Applies an entry. A record batch must already be in its segment.
-    fn apply_stored(&self, applied: &mut AppliedState, entry: Entry) -> AppliedEntry {
+    fn apply_stored(&self, applied: &mut AppliedState, mut entry: Entry) -> AppliedEntry {
         let next = applied.last.map_or(0, |last| last.index.0 + 1);
         assert_eq!(entry.id.index.0, next, "group {} applies its log in order", self.id);
+        if let Payload::Membership(bytes) | Payload::Control(bytes) = &mut entry.payload {
+            // The entry stays in memory. As a slice, it would keep the whole buffer alive in which it was received.
+            *bytes = Bytes::copy_from_slice(bytes);
+        }
         let base_offset = match (&entry.payload, &self.segments) {
             (Payload::Batch(batch), Some(_)) => Some(batch.base_offset()),
             _ => None,
@@ -217,7 +221,7 @@ impl RaftLog {
         match &entry.payload {
             Payload::Batch(batch) => state.high_watermark = batch.next_offset(),
             Payload::Blank | Payload::Membership(_) | Payload::Control(_) => {
-                state.kept.insert(entry.id.index, entry);
+                state.kept.insert(entry.id.index, Box::new(entry));
             }
         }
         if let Some(start) = log_start {

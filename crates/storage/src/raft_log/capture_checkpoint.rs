@@ -74,7 +74,7 @@ impl RaftLog {
             applied: applied.last.map(Into::into),
             purged: state.purged.map(Into::into),
             membership: applied.membership.as_ref().and_then(EntryMessage::new),
-            kept: state.kept.values().filter_map(EntryMessage::new).collect(),
+            kept: state.kept.values().filter_map(|entry| EntryMessage::new(entry)).collect(),
             segments: segments.as_ref().map(|work| work.manifest.clone()).or_else(|| self.unopened.clone()),
             log_start: state.log_start.0,
             state: encoded,

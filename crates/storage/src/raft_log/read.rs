@@ -136,7 +136,11 @@ impl RaftLog {
     /// Finds an entry that is not in a segment.
     fn find(&self, index: RaftIndex) -> Option<TailEntry> {
         let state = self.state.lock();
-        state.tail.get(index).cloned().or_else(|| state.kept.get(&index).cloned().map(TailEntry::InMemory))
+        state
+            .tail
+            .get(index)
+            .cloned()
+            .or_else(|| state.kept.get(&index).map(|entry| TailEntry::InMemory(Entry::clone(entry))))
     }
 
     fn read_segment(&self, index: RaftIndex) -> Result<Entry, LogError> {

@@ -1,0 +1,47 @@
+//! Tests how much memory a node needs for idle queues. Runs the binary, because the result depends on its allocator.
+
+#[path = "support/node.rs"]
+mod node;
+
+use std::ops::Range;
+
+use highwater_client::{Client, NewQueue};
+use node::{Node, started};
+use tokio::task::JoinSet;
+
+/// What is left for each replica if 5,000 queues on three nodes may take 1 GiB, and each node needs 40 MiB for itself.
+const REPLICA_KIB_MAX: usize = ((1 << 20) - 3 * (40 << 10)) / 15_000;
+/// Number of queues that are created concurrently.
+const AT_ONCE: usize = 20;
+
+/// Returns the memory that a node has written to, in KiB.
+fn anonymous_kib(node: &Node) -> usize {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process.id())).expect("the node runs");
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("Linux reports it");
+    line.trim_end_matches("kB").trim().parse().expect("a number")
+}
+
+async fn create_queues(client: &Client, numbers: Range<usize>) {
+    for first in numbers.step_by(AT_ONCE) {
+        let mut created = JoinSet::new();
+        for number in first..first + AT_ONCE {
+            let admin = client.admin();
+            created.spawn(async move {
+                admin.create_queue(NewQueue::new(format!("idle-{number}"))).await.expect("a queue")
+            });
+        }
+        created.join_all().await;
+    }
+}
+
+#[tokio::test]
+async fn an_idle_queue_stays_within_its_share_of_memory() {
+    let (_folder, node) = started();
+    let client = Client::connect([&node.address]).expect("an address");
+    // The first queues also start the coordinators, and fill the node's buffers.
+    create_queues(&client, 0..100).await;
+    let before = anonymous_kib(&node);
+    create_queues(&client, 100..700).await;
+    let kib = (anonymous_kib(&node) - before) / 600;
+    assert!(kib <= REPLICA_KIB_MAX, "{kib} KiB for each queue, at most {REPLICA_KIB_MAX} are allowed");
+}
