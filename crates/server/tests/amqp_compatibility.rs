@@ -24,10 +24,7 @@ async fn start() -> TestNode {
 }
 
 async fn connect_simulated(simulated: &Simulated) -> AmqpClient {
-    let mut client = AmqpClient::start(simulated.connect_to_amqp()).await;
-    client.log_in("PLAIN", b"\0guest\0guest").await.expect("no login is required");
-    client.open_channel(1).await;
-    client
+    AmqpClient::start(simulated.connect_to_amqp()).await.enter_as_guest().await
 }
 
 fn text(text: &str) -> Value<'_> {
@@ -160,10 +157,16 @@ fn a_cancelled_consumer_does_not_count_while_its_client_holds_a_message() {
             let consume = BasicConsume { queue, consumer_tag, exclusive: true, ..Default::default() };
             client.call(consume).await.expect("a consumer");
             held.push(client.delivery().await);
+            let began = tokio::time::Instant::now();
             client
                 .call(BasicCancel { consumer_tag: "only".to_owned(), nowait: false })
                 .await
                 .expect("cancelled");
+            assert!(
+                began.elapsed() < Duration::from_millis(150),
+                "no timeout is waited out: {:?}",
+                began.elapsed()
+            );
         }
         let mut other = connect_simulated(&simulated).await;
         assert_eq!(other.count("jobs").await, Ok((0, 0)));

@@ -179,9 +179,7 @@ fn grpc_consumers_get_the_rate_of_their_quota() {
 async fn connect_rabbit(simulated: &Simulated, heartbeat: u16) -> AmqpClient {
     let mut client = AmqpClient::start(simulated.connect_to_amqp()).await;
     client.heartbeat = heartbeat;
-    client.log_in("PLAIN", b"\0guest\0guest").await.expect("no login is required");
-    client.open_channel(1).await;
-    client
+    client.enter_as_guest().await
 }
 
 #[test]

@@ -97,6 +97,8 @@ pub(crate) struct Consumer {
     has_messages: bool,
     /// Closed once the consumer has left its group.
     left: oneshot::Receiver<Infallible>,
+    /// Receives a value if the consumer wants no more messages, but stays in its group for those that its client holds.
+    idle: oneshot::Receiver<()>,
     _outcomes: Arc<Outcomes>,
 }
 
@@ -157,7 +159,8 @@ impl Consumer {
         };
         session.join(ends).await?;
         let has_messages = !session.waiting.is_empty();
-        let session = tokio::spawn(session.run());
+        let (is_idle, idle) = oneshot::channel();
+        let session = tokio::spawn(session.run(is_idle));
         let (is_member, left) = oneshot::channel();
         tokio::spawn(async move {
             settler.run(session).await;
@@ -169,6 +172,7 @@ impl Consumer {
             capacity,
             has_messages,
             left,
+            idle,
             _outcomes: outcomes,
         })
     }
@@ -201,12 +205,16 @@ impl Consumer {
         }
     }
 
-    /// Ends the consumer, and waits until it has left its group. As long as the client holds messages, it stays a member.
+    /// Ends the consumer, and waits until the coordinator no longer counts it. As long as the client holds messages, the
+    /// consumer stays a member of its group.
     pub(crate) async fn leave(self) {
-        let Self { batches, messages, capacity, has_messages: _, left, _outcomes: outcomes } = self;
+        let Self { batches, messages, capacity, has_messages: _, left, idle, _outcomes: outcomes } = self;
         drop((batches, messages, capacity, outcomes));
-        // The error is the signal: nothing is ever sent.
-        let _ = left.await;
+        tokio::select! {
+            // The error is the signal: nothing is ever sent.
+            _ = left => {}
+            Ok(()) = idle => {}
+        }
     }
 
     /// Changes the number of messages that the consumer may hold.
@@ -245,11 +253,11 @@ struct Session {
 }
 
 impl Session {
-    /// Receives messages until the consumer is closed.
-    async fn run(mut self) {
+    /// Receives messages until the consumer is closed. Notifies `is_idle` once the coordinator knows this, or cannot be told.
+    async fn run(mut self, is_idle: oneshot::Sender<()>) {
         loop {
             if self.batches.is_closed() {
-                return self.end().await;
+                return self.end(is_idle).await;
             }
             let outcome = match self.waiting.is_empty() || self.places_left() == 0 {
                 true => self.wait().await,
@@ -258,6 +266,7 @@ impl Session {
             if let Err(error) = outcome {
                 // The consumer will not join its group again, so reports of outcomes must not wait for that.
                 self.taken.close();
+                let _ = is_idle.send(());
                 return drop(self.batches.send(Err(error)).await);
             }
         }
@@ -265,16 +274,19 @@ impl Session {
 
     /// Returns undelivered messages to the queue. Then keeps the consumer in its group, so that the client can still
     /// acknowledge the other messages. Runs until the settler aborts this task.
-    async fn end(&mut self) {
+    async fn end(&mut self, is_idle: oneshot::Sender<()>) {
         // From now on, nothing else asks for deliveries.
         self.request = None;
         self.taken.close();
         sleep(CANCEL_DELAY).await;
+        let mut is_idle = Some(is_idle);
         loop {
             self.return_waiting();
             // Ignore errors: without a coordinator, there is no membership to keep alive.
             let _ = self.take(None).await;
             if self.waiting.is_empty() {
+                // Ignore the error, which means that nobody waits.
+                let _ = is_idle.take().map(|is_idle| is_idle.send(()));
                 sleep(HEARTBEAT_INTERVAL).await;
             }
         }

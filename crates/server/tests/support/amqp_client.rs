@@ -72,10 +72,14 @@ impl AmqpClient {
     /// Connects, logs in and opens a channel.
     pub(crate) async fn connect(node: &TestNode) -> Self {
         let address = node.node.amqp_address().expect("the node has an AMQP listener");
-        let mut client = Self::start(TcpStream::connect(address).await.expect("the node listens")).await;
-        client.log_in("PLAIN", b"\0guest\0guest").await.expect("no login is required");
-        client.open_channel(1).await;
-        client
+        Self::start(TcpStream::connect(address).await.expect("the node listens")).await.enter_as_guest().await
+    }
+
+    /// Logs in to a node that requires no login, and opens channel 1.
+    pub(crate) async fn enter_as_guest(mut self) -> Self {
+        self.log_in("PLAIN", b"\0guest\0guest").await.expect("no login is required");
+        self.open_channel(1).await;
+        self
     }
 
     /// Opens a TLS connection with the client's certificate, without logging in.

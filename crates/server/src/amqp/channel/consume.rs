@@ -35,9 +35,8 @@ use crate::queues::{Consumer, ConsumerOptions, Held, Message, QueueTopic};
 const UNACKNOWLEDGED_CAPACITY: u32 = 1000;
 /// Maximum number of messages that a channel delivers before it looks for other events.
 const MESSAGES_AT_ONCE_MAX: usize = 64;
-/// Maximum time that a client waits until its cancelled consumer has left the group. A consumer that still holds messages stays
-/// a member, but within this time it tells the coordinator that it wants no more.
-const LEAVE_TIMEOUT: Duration = Duration::from_millis(200);
+/// Maximum time that a client waits until the queue's coordinator knows that its consumer is cancelled.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Prefix of the consumer tags that the node generates.
 const GENERATED_TAG: &str = "amq.ctag-";
 
