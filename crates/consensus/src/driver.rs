@@ -15,6 +15,7 @@
 //! This holds because every event that can change the support wakes the group: a lost, reconnected or restarted
 //! node, a vote, and a leadership transfer.
 
+mod campaign_limit;
 mod election;
 mod heartbeat;
 
@@ -28,6 +29,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
+use self::campaign_limit::{CampaignLimit, Priority};
 use crate::power_loss_recovery::{RECOVERY_DELAY, RECOVERY_INTERVAL};
 use crate::raft_group::{RaftGroup, RaftGroupStatus};
 use crate::raft_host::RaftHost;
@@ -60,6 +62,10 @@ struct ActiveGroup {
     elections: u32,
     /// Time of this replica's last election attempt.
     stood_at: Option<Instant>,
+    /// Time until which this replica's campaign counts towards the node's limit.
+    campaign_until: Option<Instant>,
+    /// Set while this replica would campaign if the node's limit allowed it.
+    waiting: Option<Priority>,
     /// Vote granted to a candidate that has not announced its leadership yet, and when the driver noticed the
     /// vote.
     granted: Option<(Vote, Instant)>,
@@ -94,14 +100,21 @@ pub(crate) async fn drive(host: Weak<RaftHost>) {
         driver.has_work().await;
         sleep(ROUND).await;
         let Some(host) = host.upgrade() else { return };
-        let round: Vec<(RaftGroupId, ActiveGroup)> = {
+        let mut round: Vec<(RaftGroupId, ActiveGroup)> = {
             let mut active = driver.active.lock();
+            let round = active.iter().map(|(group, state)| (*group, *state)).collect();
             active.values_mut().for_each(|state| state.is_woken = false);
-            active.iter().map(|(group, state)| (*group, *state)).collect()
+            round
         };
+        // Replicas that wait to campaign come first. The order of the others stays.
+        round.sort_by_key(|(_, state)| (state.waiting.is_none(), state.waiting));
+        let mut limit = CampaignLimit::new(round.iter().map(|(_, state)| state));
         for (id, state) in round {
+            if state.waiting.is_some() && !state.is_woken && limit.is_reached() {
+                continue;
+            }
             let next = match host.group(id) {
-                Some(group) => visit(&host, &group, state).await,
+                Some(group) => visit(&host, &group, ActiveGroup { waiting: None, ..state }, &mut limit).await,
                 None => None,
             };
             let mut active = driver.active.lock();
@@ -118,7 +131,12 @@ pub(crate) async fn drive(host: Weak<RaftHost>) {
 
 /// Does what the group needs in this round, such as sending a heartbeat or starting an election. Returns `None`
 /// if the group can be parked.
-async fn visit(host: &RaftHost, group: &RaftGroup, state: ActiveGroup) -> Option<ActiveGroup> {
+async fn visit(
+    host: &RaftHost,
+    group: &RaftGroup,
+    state: ActiveGroup,
+    limit: &mut CampaignLimit,
+) -> Option<ActiveGroup> {
     let status = group.shared.status.borrow().clone();
     let raft = group.raft()?;
     group.shared.identity.end_doubt_if_caught_up();
@@ -145,10 +163,10 @@ async fn visit(host: &RaftHost, group: &RaftGroup, state: ActiveGroup) -> Option
     if group.has_live_leader(&status) || !status.all_voters().contains(&group.shared.node) {
         // Stay active while this replica may have lost acknowledged entries, because only the driver checks
         // whether it has caught up.
-        let state = ActiveGroup { leaderless_since: None, elections: 0, ..state };
+        let state = ActiveGroup { leaderless_since: None, elections: 0, campaign_until: None, ..state };
         return group.log().may_lack_acked_entries().then_some(state);
     }
-    let state = election::stand(host, group, &status, state).await;
+    let state = election::stand(host, group, &status, state, limit).await;
     Some(recover_from_power_loss(group, &status, state))
 }
 

@@ -9,6 +9,7 @@
 //! - Eligible replicas campaign 150 ms apart, so the next one can win if the first is dead or its log is out of
 //!   date. A replica that was not elected waits at least 100 ms before it campaigns again.
 //! - After voting for a candidate, a replica waits 200 ms for it to become leader before campaigning itself.
+//! - A node campaigns in a limited number of groups at a time (see `campaign_limit.rs`).
 //! - The delays of 100 ms and 200 ms double after each election that produces no leader although a majority is
 //!   alive. Otherwise, a group on an overloaded machine might never elect a leader: if votes take longer than
 //!   the delay, the next candidate starts a new term before the previous one has received its votes.
@@ -20,6 +21,7 @@ use highwater_types::{NodeId, Term};
 use tokio::time::Instant;
 
 use super::ActiveGroup;
+use super::campaign_limit::{CAMPAIGN_TIME_MAX, CampaignLimit, Priority};
 use crate::leader_lease::lease;
 use crate::raft_group::{RaftGroup, RaftGroupStatus};
 use crate::raft_host::RaftHost;
@@ -34,12 +36,13 @@ const GRANTED_VOTE_DELAY: Duration = Duration::from_millis(200);
 /// Maximum number of times that the election delays are doubled.
 const DOUBLINGS_MAX: u32 = 4;
 
-/// Starts an election if it is this replica's turn.
+/// Starts an election if it is this replica's turn, and if the node's limit allows it.
 pub(super) async fn stand(
     host: &RaftHost,
     group: &RaftGroup,
     status: &RaftGroupStatus,
     state: ActiveGroup,
+    limit: &mut CampaignLimit,
 ) -> ActiveGroup {
     let now = Instant::now();
     // Start the delays only once this replica may vote. If they started with the process, they would already be
@@ -61,6 +64,12 @@ pub(super) async fn stand(
     if stood_lately || !is_turn || !group.shared.liveness.may_vote() || !group.may_stand() {
         return state;
     }
+    let has_majority = status.has_majority(|voter| is_alive(host, group, voter));
+    let campaign_until = state.campaign_until.filter(|until| *until > now);
+    if campaign_until.is_none() && !limit.admit() {
+        let waiting = Priority { lacks_majority: !has_majority, elections, rank, stood_at: state.stood_at };
+        return ActiveGroup { waiting: Some(waiting), ..state };
+    }
     if let Some(raft) = group.raft() {
         // Start with a pre-vote. A replica that cannot win then does not disrupt the others. While the old
         // leader's lease is still valid on this replica, the call has no effect.
@@ -68,9 +77,11 @@ pub(super) async fn stand(
     }
     // Count only elections that could have succeeded. During the old leader's lease or without a live majority,
     // every election fails, even on an idle machine. Such failures must not increase the delays.
-    let is_possible =
-        now >= since + lease(group.id()) && status.has_majority(|voter| is_alive(host, group, voter));
-    ActiveGroup { stood_at: Some(now), elections: elections + u32::from(is_possible), ..state }
+    let is_possible = now >= since + lease(group.id()) && has_majority;
+    // Attempts that fail at once cause hardly any load, and must not keep other groups waiting.
+    let asks_for_votes = is_possible || (has_majority && group.shared.heard_leader.lock().is_none());
+    let campaign_until = campaign_until.or(asks_for_votes.then(|| now + CAMPAIGN_TIME_MAX));
+    ActiveGroup { stood_at: Some(now), campaign_until, elections: elections + u32::from(is_possible), ..state }
 }
 
 /// Returns the number of live replicas ahead of this one in the group's election order.

@@ -25,7 +25,7 @@ pub(super) async fn lead(
     state: ActiveGroup,
 ) -> Option<ActiveGroup> {
     let state = match group.status().is_serving {
-        true => ActiveGroup { leaderless_since: None, elections: 0, ..state },
+        true => ActiveGroup { leaderless_since: None, elections: 0, campaign_until: None, ..state },
         false => recover_from_power_loss(group, status, state),
     };
     let raft = group.raft()?;

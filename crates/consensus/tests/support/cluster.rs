@@ -20,7 +20,7 @@ use highwater_types::{
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::{Counter, SERVING, batch, group_options, options, partition, small_journal, values};
 
@@ -51,6 +51,10 @@ struct NetState {
     cut: BTreeSet<(NodeId, NodeId)>,
     /// Request delay on each slow link.
     slow: BTreeMap<(NodeId, NodeId), Duration>,
+    /// Time that a node needs for each request, during which further requests wait.
+    service_time: Duration,
+    /// Time at which each node has served all requests that it has received.
+    busy_until: BTreeMap<NodeId, Instant>,
     /// Held-back responses on each link, oldest first. A link that is not in this map delivers its responses
     /// normally.
     held: BTreeMap<(NodeId, NodeId), VecDeque<oneshot::Sender<()>>>,
@@ -97,6 +101,21 @@ impl Link {
     fn answer_arrives(&self, to: NodeId) -> Result<(), TransportError> {
         let arrives = self.arrives(to, (to, self.from.node)).map(drop);
         arrives.map_err(|_| TransportError::Broken { node: to, reason: "no answer".to_owned() })
+    }
+
+    /// Waits until `to` has served its earlier requests and this one. A request that times out takes its time all the same.
+    async fn until_served(&self, to: NodeId) {
+        let served_at = {
+            let (mut state, now) = (self.net.state.lock(), Instant::now());
+            let service_time = state.service_time;
+            if service_time.is_zero() {
+                return;
+            }
+            let busy_until = state.busy_until.entry(to).or_insert(now);
+            *busy_until = now.max(*busy_until) + service_time;
+            *busy_until
+        };
+        sleep_until(served_at).await;
     }
 
     /// Waits while responses from `to` are held back.
@@ -155,6 +174,7 @@ impl Transport for Link {
             sleep(delay).await;
         }
         let host = self.request_arrives(to.node)?;
+        timeout_at(expires, self.until_served(to.node)).await.map_err(|_| timed_out())?;
         if self.is_late(&host, to, group, &request) {
             sleep(deadline).await;
             return Err(timed_out());
@@ -291,6 +311,11 @@ impl Cluster {
     /// Delays requests from one node to another.
     pub fn slow(&self, from: NodeId, to: NodeId, delay: Duration) {
         self.net.state.lock().slow.insert((from, to), delay);
+    }
+
+    /// Makes each node serve one request at a time, which takes `service_time`. Pings do not wait.
+    pub fn limit_capacity(&self, service_time: Duration) {
+        self.net.state.lock().service_time = service_time;
     }
 
     /// Holds back responses from one node to another until they are released or all links are restored.

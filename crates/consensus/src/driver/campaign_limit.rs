@@ -1,0 +1,54 @@
+//! Limits the number of groups in which a node campaigns at the same time.
+//!
+//! After a restart of the cluster, thousands of groups need a leader. If all of them campaigned at once, most votes would
+//! arrive after their timeout, and the repeated elections would keep the nodes overloaded. Groups above the limit wait, and
+//! the driver visits them in the order of their [`Priority`].
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::ActiveGroup;
+
+/// Maximum number of campaigns in progress. A campaign ends when the group has a leader that serves it.
+const CAMPAIGNS_MAX: usize = 64;
+/// Time after which a campaign that has not produced a leader no longer counts.
+pub(super) const CAMPAIGN_TIME_MAX: Duration = Duration::from_millis(400);
+
+/// Place of a replica that waits to campaign. The smallest one is next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Priority {
+    /// Groups that cannot elect a leader must not delay those that can.
+    pub(super) lacks_majority: bool,
+    /// Number of failed elections. A replica that cannot win must not keep others from their first attempt.
+    pub(super) elections: u32,
+    /// Rank in the group's election order. Each node begins with other groups, so the nodes do not split the votes.
+    pub(super) rank: u32,
+    pub(super) stood_at: Option<Instant>,
+}
+
+/// The campaigns that can still begin in a round of the driver.
+pub(super) struct CampaignLimit {
+    free: usize,
+}
+
+impl CampaignLimit {
+    /// Counts the campaigns that are in progress at the start of a round.
+    pub(super) fn new<'a>(groups: impl Iterator<Item = &'a ActiveGroup>) -> Self {
+        let now = Instant::now();
+        let in_progress = groups.filter(|group| group.campaign_until.is_some_and(|until| until > now)).count();
+        Self { free: CAMPAIGNS_MAX.saturating_sub(in_progress) }
+    }
+
+    /// Returns whether no further campaign can begin.
+    pub(super) fn is_reached(&self) -> bool {
+        self.free == 0
+    }
+
+    /// Counts a new campaign. Returns false if it has to wait.
+    pub(super) fn admit(&mut self) -> bool {
+        let is_admitted = !self.is_reached();
+        self.free -= usize::from(is_admitted);
+        is_admitted
+    }
+}
