@@ -10,7 +10,7 @@ use crate::Arguments;
 use crate::known_bugs;
 use crate::run::{Options, Outcome, run};
 
-/// Environment variable with the seed for `seeded_getrandom.c`.
+/// Environment variable with the seed for `seeded_getrandom.c`. It also activates `stopped_clock.c`.
 const SEED_VARIABLE: &str = "HIGHWATER_SIMULATION_SEED";
 /// Time limit for a seed. Most seeds finish within seconds, but a bug that stops the simulated time would
 /// make a seed run forever.
