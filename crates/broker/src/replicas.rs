@@ -227,7 +227,7 @@ impl LocalReplicas {
     }
 
     /// Calls `visit` with the Raft group of each running replica. For frequent checks, this is much cheaper than
-    /// [`LocalReplicas::groups`]. The replicas are locked in the meantime, so `visit` must not use them.
+    /// [`LocalReplicas::groups`]. `visit` runs under the lock, so it must not call methods of `self`.
     pub(crate) fn for_each_group(&self, mut visit: impl FnMut(PartitionId, &RaftGroup)) {
         self.for_each_slot(|id, slot| {
             if let Some(group) = slot.group() {

@@ -151,7 +151,7 @@ fn node_changes(old: &MetadataImage, new: &MetadataImage, changes: &mut Vec<Meta
     changes.extend(removed.map(|node| MetadataChange::NodeRemoved(node.id)));
 }
 
-/// Walks through both lists of topics in the order of their ids. Most records are shared, and are skipped unread.
+/// Walks through both lists of topics in the order of their ids. Skips the records that both images share.
 fn topic_changes(old: &MetadataImage, new: &MetadataImage, changes: &mut Vec<MetadataChange>) {
     let (mut old_topics, mut removed) = (old.topics().peekable(), Vec::new());
     for topic in new.topics() {

@@ -1,4 +1,4 @@
-//! Counts the replicas that are assigned to each node, so that a new topic can be placed without a look at all others.
+//! Counts the replicas that are assigned to each node, so that a new topic can be placed without scanning all topics.
 
 use std::collections::BTreeMap;
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use highwater_types::TopicId;
 use highwater_types::limits::{BINDINGS_MAX, EXCHANGES_MAX, POLICIES_MAX, QUEUES_MAX, ROUTING_NAME_BYTES_MAX};
-
 use immutable_chunkmap::map::Map;
 use immutable_chunkmap::set::Set;
 

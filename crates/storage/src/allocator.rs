@@ -1,8 +1,8 @@
 //! A memory allocator for large buffers that stay mostly empty.
 //!
-//! openraft reserves six queues of together 1.3 MiB for each Raft group, and an idle group uses a few kilobytes of them. Pages
-//! that were never written take no memory. But an allocator prefers blocks that have been used before, and it writes
-//! its own pointers into new ones. Without this module, an idle group therefore takes up to twice the memory.
+//! openraft allocates six buffers with a total of 1.3 MiB for each Raft group, and an idle group uses a few kilobytes of them.
+//! Pages that were never written take no memory. But an allocator reuses freed blocks, whose pages are resident, and it
+//! writes its free list into new blocks. This module returns these pages to the kernel. It never manages memory itself.
 #![expect(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait")]
 
 use std::alloc::{GlobalAlloc, Layout};

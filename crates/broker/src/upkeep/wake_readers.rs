@@ -12,6 +12,7 @@ use crate::replicas::LocalReplicas;
 
 /// Ratio of the pause after a check to the duration of the check. Limits the CPU time on a node with thousands of partitions.
 const PAUSE_FACTOR: u32 = 20;
+/// Maximum pause after a check, and therefore the maximum additional delay for a reader.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Checks all partitions whenever the status of a Raft group changes. Wakes the long polls of each partition

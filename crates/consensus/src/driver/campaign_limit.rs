@@ -12,18 +12,19 @@ use super::ActiveGroup;
 
 /// Maximum number of campaigns in progress. A campaign ends when the group has a leader that serves it.
 const CAMPAIGNS_MAX: usize = 64;
-/// Time after which a campaign that has not produced a leader no longer counts.
+/// Time after which a campaign that has not produced a leader no longer counts. About the timeout of a vote request.
 pub(super) const CAMPAIGN_TIME_MAX: Duration = Duration::from_millis(400);
 
-/// Place of a replica that waits to campaign. The smallest one is next.
+/// Priority of a replica that waits to campaign. The fields are compared in order, and the lowest value campaigns first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Priority {
     /// Groups that cannot elect a leader must not delay those that can.
     pub(super) lacks_majority: bool,
     /// Number of failed elections. A replica that cannot win must not keep others from their first attempt.
     pub(super) elections: u32,
-    /// Rank in the group's election order. Each node begins with other groups, so the nodes do not split the votes.
+    /// Rank in the group's election order. The nodes then begin with different groups, which avoids split votes.
     pub(super) rank: u32,
+    /// Time of the last attempt. The replica that has waited longest comes first.
     pub(super) stood_at: Option<Instant>,
 }
 

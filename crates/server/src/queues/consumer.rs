@@ -266,6 +266,7 @@ impl Session {
             if let Err(error) = outcome {
                 // The consumer will not join its group again, so reports of outcomes must not wait for that.
                 self.taken.close();
+                // A cancel must not wait for a consumer that has failed.
                 let _ = is_idle.send(());
                 return drop(self.batches.send(Err(error)).await);
             }
