@@ -1,14 +1,15 @@
 //! Asks a node to add a member to a classic group, as Kafka's clients do.
 
-use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use highwater_kafka::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
-use highwater_kafka::{Api, ErrorCode, Frame, RequestHeader, Version};
+use highwater_kafka::{Api, ErrorCode};
+
+use crate::kafka_call;
 
 /// The oldest version of JoinGroup in which a new member joins in two steps. The first response only assigns a
 /// member id. The member then repeats the request with this id.
-const JOIN_GROUP: Version = Version { number: 4, is_flexible: false };
+const JOIN_GROUP: i16 = 4;
 /// Number of groups to try. With this many groups, each node coordinates at least one.
 const GROUPS: usize = 64;
 
@@ -53,14 +54,6 @@ fn call(node: &mut TcpStream, group_id: String) -> i16 {
         protocols: vec![protocol],
         ..Default::default()
     };
-    let header =
-        RequestHeader { api: Api::JoinGroup, version: JOIN_GROUP.number, correlation_id: 0, client_id: None };
-    node.write_all(&Frame::request(&header, &request).0.concat()).expect("the node reads");
-    let mut length = [0; 4];
-    node.read_exact(&mut length).expect("a response");
-    let mut response = vec![0; u32::from_be_bytes(length) as usize];
-    node.read_exact(&mut response).expect("a complete response");
-    let (_, response): (_, JoinGroupResponse) =
-        Frame::read_response(Api::JoinGroup, JOIN_GROUP, response.into()).expect("a valid response");
+    let response: JoinGroupResponse = kafka_call::call(node, Api::JoinGroup, JOIN_GROUP, &request);
     response.error_code
 }

@@ -7,6 +7,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::node::{BINARY, Node, program, stderr};
+use crate::queues_and_access::{QUEUES, assert_lists_hold, assert_queues_hold, assert_share_group_holds};
 
 const READ_ALL: [&str; 5] = ["--from", "earliest", "--until-end", "--format", "json"];
 
@@ -35,7 +36,9 @@ fn open_and_go_on(archive: &Path) {
             file.expect("a file").file_name().into_string().ok()?.strip_suffix(".jsonl").map(str::to_owned)
         })
         .collect();
-    assert_eq!(listed(&node), sorted(topics.clone()), "a deleted topic stays away");
+    let lists = expected.join("lists");
+    let queues = QUEUES.iter().filter(|_| lists.exists()).map(|queue| (*queue).to_owned());
+    assert_eq!(listed(&node), sorted(queues.chain(topics.clone()).collect()), "a deleted topic stays away");
     for topic in &topics {
         let released = std::fs::read_to_string(expected.join(format!("{topic}.jsonl"))).expect("records");
         assert!(records(&node, topic) == lines(&released), "{topic} has other records");
@@ -51,9 +54,29 @@ fn open_and_go_on(archive: &Path) {
     let released = std::fs::read_to_string(expected.join("billing.json")).expect("a group");
     assert_eq!(progress(&billing()), progress(&released));
 
+    if lists.exists() {
+        let shipping = std::fs::read_to_string(expected.join("shipping.json")).expect("a classic group");
+        assert_eq!(
+            progress(&node.stdout(&["group", "describe", "shipping", "--output", "json"])),
+            progress(&shipping)
+        );
+        assert_lists_hold(&node, &lists);
+        assert_share_group_holds(&node);
+        assert_queues_hold(&node);
+    }
+
     // The group resumes from its committed offsets, and every topic accepts new records.
     let lag = lag_of(&released);
-    let rest = node.stdout(&["consume", "orders", "--group", "billing", "--count", &lag.to_string()]);
+    let rest = node.stdout(&[
+        "consume",
+        "orders",
+        "--group",
+        "billing",
+        "--format",
+        "json",
+        "--count",
+        &lag.to_string(),
+    ]);
     assert_eq!(u64::try_from(rest.lines().count()), Ok(lag));
     assert_eq!(lag_of(&billing()), 0);
     let before: Vec<usize> = topics.iter().map(|topic| records(&node, topic).len()).collect();
@@ -71,7 +94,7 @@ fn open_and_go_on(archive: &Path) {
 /// Starts a node on an old data directory. The long retention time preserves offsets committed years ago.
 fn serve(data: &Path) -> Node {
     let any = "127.0.0.1:0";
-    let listen = ["--listen-grpc", any, "--listen-peer", any, "--listen-http", any];
+    let listen = ["--listen-grpc", any, "--listen-peer", any, "--listen-http", any, "--listen-kafka", any];
     let settings = ["--node-id", "1", "--groups-offsets-retention", "10years"];
     Node::run_by(program(BINARY).arg("serve").args(settings).args(listen).arg("--data-dir").arg(data))
 }

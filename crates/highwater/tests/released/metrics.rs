@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
+use crate::classic_groups;
 use crate::facts::assert_released_facts_hold;
 use crate::node::{started, stderr};
+use crate::waiting::wait_for;
 
 #[test]
 fn released_metrics_keep_their_names_types_and_labels() {
@@ -15,6 +17,13 @@ fn released_metrics_keep_their_names_types_and_labels() {
     let produced = node.feed(&["produce", "orders"], b"a\n");
     assert!(produced.status.success(), "{}", stderr(&produced));
     node.stdout(&["consume", "orders", "--group", "billing", "--from", "earliest", "--count", "1"]);
+    node.stdout(&["queue", "create", "emails"]);
+    node.stdout(&["queue", "put", "emails", "a", "b"]);
+    node.stdout(&["queue", "take", "emails", "--count", "1"]);
+    wait_for("the node measures the queue", || {
+        page(&node.http).contains("highwater_queue_oldest_message_seconds{")
+    });
+    wait_for("the node serves Kafka's clients", || classic_groups::join(&node.kafka).is_some());
     // A failed call makes the error metrics appear.
     assert!(!node.run(&["consume", "nowhere"]).status.success());
 

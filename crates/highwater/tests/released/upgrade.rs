@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Output, Stdio};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use highwater_launcher::NodeProcess;
 use serde_json::Value;
@@ -16,6 +17,15 @@ use crate::node::{BINARY, program};
 use crate::waiting::wait_for;
 
 const NODES: usize = 3;
+/// Feature level of version 0.1.0, which has neither queues nor a listener for Kafka's clients.
+const FIRST_RELEASE_LEVEL: u64 = 3;
+
+const PRODUCE: &[&str] = &["produce", "orders", "--quiet", "--rate", "500"];
+const CONSUME: &[&str] = &["consume", "orders", "--group", "billing"];
+const PUT: &[&str] = &["queue", "put", "emails"];
+const TAKE: &[&str] = &["queue", "take", "emails"];
+/// Time between two numbers that a producing program gets. `queue put` has no rate limit of its own.
+const NUMBER_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Returns the binaries built by `tests/released/build`.
 fn released_binaries() -> Vec<PathBuf> {
@@ -42,8 +52,17 @@ fn upgrade(released: &Path) {
     machines.wait_until_healthy();
     machines.stdout(&["topic", "create", "orders", "--partitions", "4", "--replication-factor", "3"]);
 
-    let producer = Producing::start(released, &machines.servers());
-    let mut consumer = Consuming::start(released, &machines.servers());
+    let is_first_release = machines.status()["feature_level"] == FIRST_RELEASE_LEVEL;
+
+    let producer = Producing::start(released, PRODUCE, &machines.servers());
+    let mut consumer = Consuming::start(released, CONSUME, &machines.servers());
+    let queue_load = (!is_first_release).then(|| {
+        machines.stdout(&["queue", "create", "emails"]);
+        let sender = Producing::start(released, PUT, &machines.servers());
+        let mut worker = Consuming::start(released, TAKE, &machines.servers());
+        worker.wait_for(&BTreeSet::from([0]));
+        (sender, worker)
+    });
     // Wait until the consumer reads records before restarting any node. A client from a released build exits if
     // the first node that it contacts is still starting.
     consumer.wait_for(&BTreeSet::from([0]));
@@ -52,6 +71,17 @@ fn upgrade(released: &Path) {
         nodes.insert(node, machines.start(Path::new(BINARY), node));
         machines.wait_until_healthy();
         if node < NODES - 1 {
+            let status = machines.status();
+            let versions =
+                status["nodes"].as_array().expect("nodes").iter().map(|node| node["server_version"].as_str());
+            assert_eq!(versions.collect::<BTreeSet<_>>().len(), 2, "the status tells the builds apart");
+            // Old nodes do not know every call that a new one makes for a new queue.
+            if !is_first_release {
+                let create = machines.run(&["queue", "create", &format!("new-{node}")], &machines.grpc(node));
+                assert!(create.status.success(), "{}", String::from_utf8_lossy(&create.stderr));
+            }
+        }
+        if node < NODES - 1 && is_first_release {
             // The new node must reject classic groups, because nodes running the released version could not
             // decode the log entries of such groups.
             wait_for("the new node coordinates groups", || match classic_groups::join(&machines.kafka(node)) {
@@ -74,9 +104,15 @@ fn upgrade(released: &Path) {
     assert!(stored == all, "{produced} were acknowledged, {} are stored", stored.len());
     consumer.wait_for(&all.into_iter().collect());
 
+    if let Some((sender, worker)) = queue_load {
+        // The released `queue take` exits if its node dies while it finishes a message, so start it again.
+        let printed = worker.stop();
+        let mut worker = Consuming { printed, ..Consuming::start(released, TAKE, &machines.servers()) };
+        worker.wait_for(&(0..sender.finish()).collect());
+    }
+
     wait_for("the cluster uses what all of its nodes support", || {
-        let status = machines.stdout(&["cluster", "status", "--output", "json"]);
-        let status: Value = serde_json::from_str(&status).expect("JSON");
+        let status = machines.status();
         let supported =
             status["nodes"].as_array().expect("nodes").iter().map(|node| &node["feature_level_supported"]);
         supported.into_iter().all(|level| *level == status["feature_level"])
@@ -146,6 +182,13 @@ impl Machines {
         wait_for("all nodes are there and well", || (0..NODES).all(is_well));
     }
 
+    /// Returns the cluster's status, whether it is healthy at this moment or not.
+    fn status(&self) -> Value {
+        let output = self.run(&["cluster", "status", "--output", "json"], &self.servers());
+        serde_json::from_slice(&output.stdout)
+            .unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&output.stderr)))
+    }
+
     /// Runs a command with this build.
     fn run(&self, args: &[&str], servers: &str) -> Output {
         let output = Command::new(BINARY).args(args).args(["--server", servers]).output();
@@ -172,7 +215,7 @@ impl Drop for Running {
     }
 }
 
-/// A `produce` process from a released build, fed consecutive numbers until `finish` is called.
+/// A `produce` or `queue put` process from a released build, fed consecutive numbers until `finish` is called.
 struct Producing {
     process: Child,
     stop: mpsc::Sender<()>,
@@ -180,16 +223,17 @@ struct Producing {
 }
 
 impl Producing {
-    fn start(binary: &Path, servers: &str) -> Self {
+    fn start(binary: &Path, args: &[&str], servers: &str) -> Self {
         let mut process = Command::new(binary)
-            .args(["produce", "orders", "--quiet", "--rate", "500", "--server", servers])
+            .args(args)
+            .args(["--server", servers])
             .stdin(Stdio::piped())
             .spawn()
             .expect("the binary runs");
         let mut input: ChildStdin = process.stdin.take().expect("stdin is piped");
         let (stop, stopped) = mpsc::channel();
         let typing = std::thread::spawn(move || {
-            let numbers = (0..).take_while(|_| stopped.try_recv().is_err());
+            let numbers = (0..).take_while(|_| stopped.recv_timeout(NUMBER_INTERVAL).is_err());
             numbers.inspect(|number| writeln!(input, "{number}").expect("it goes on reading")).count() as u64
         });
         Self { process, stop, typing }
@@ -204,17 +248,18 @@ impl Producing {
     }
 }
 
-/// A `consume --group` process from a released build.
+/// A `consume --group` or `queue take` process from a released build.
 struct Consuming {
-    _process: Running,
+    process: Running,
     lines: mpsc::Receiver<u64>,
     printed: BTreeSet<u64>,
 }
 
 impl Consuming {
-    fn start(binary: &Path, servers: &str) -> Self {
+    fn start(binary: &Path, args: &[&str], servers: &str) -> Self {
         let mut process = Command::new(binary)
-            .args(["consume", "orders", "--group", "billing", "--server", servers])
+            .args(args)
+            .args(["--server", servers])
             .stdout(Stdio::piped())
             .spawn()
             .expect("the binary runs");
@@ -226,7 +271,13 @@ impl Consuming {
                 let _ = seen.send(line.parse().expect("a number"));
             }
         });
-        Self { _process: Running(process), lines, printed: BTreeSet::new() }
+        Self { process: Running(process), lines, printed: BTreeSet::new() }
+    }
+
+    /// Kills the process and returns all numbers that it has printed.
+    fn stop(self) -> BTreeSet<u64> {
+        drop(self.process);
+        self.printed.into_iter().chain(self.lines).collect()
     }
 
     /// Waits until the process has printed all numbers in `all`.
