@@ -6,13 +6,14 @@
 //!
 //! The algorithm named in the token's header is not trusted. It is accepted only if it fits the key.
 
+mod key_encoding;
 mod ring_verifier;
 
 use std::collections::BTreeMap;
 
 use highwater_types::TimestampMs;
 use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, JwkSet, KeyAlgorithm};
+use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, KeyAlgorithm};
 use jsonwebtoken::{Algorithm, DecodingKey, Header, Validation, decode, decode_header};
 use serde::Deserialize;
 use serde_json::Value;
@@ -30,16 +31,17 @@ const SHOWN_MAX: usize = 100;
 pub struct TokenRules {
     /// URL of the provider, exactly as in the `iss` claim of its tokens.
     pub issuer: String,
-    /// Name under which this cluster is registered with the provider. The `aud` claim of a token must contain
-    /// it, so tokens for other services are rejected.
+    /// Name under which this cluster is registered with the provider. Tokens for other services are rejected.
     pub audience: String,
+    /// Claim that must be or contain the audience.
+    pub audience_claim: String,
     /// Claim that contains the user's name.
     pub user_claim: String,
 }
 
 /// Public keys of an identity provider.
 #[derive(Debug, Clone)]
-pub struct TokenKeys(JwkSet);
+pub struct TokenKeys(Vec<Jwk>);
 
 /// The user named by a valid token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,12 +58,12 @@ pub enum TokenError {
     /// The text is not a signed token.
     #[error("the login token cannot be read: {0}")]
     Malformed(String),
-    /// This node has not fetched the provider's keys yet.
+    /// This node cannot get the provider's current keys, and has no key for the token.
     #[error(
-        "this node cannot check login tokens yet: it has not got the keys of their issuer, and its log says why"
+        "this node cannot check the login token yet: it has not got the keys of the issuer, and its log says why"
     )]
     NoKeys,
-    /// The provider has not published the key, or this node has not fetched it yet.
+    /// The provider has not published the key.
     #[error("the login token was signed with a key that its issuer has not published")]
     UnknownKey,
     /// The signature is invalid, or its algorithm does not match the key.
@@ -80,8 +82,10 @@ pub enum TokenError {
         expected: String,
     },
     /// The token was issued for another service.
-    #[error("the login token is not for this cluster: its claim 'aud' must contain '{expected}'")]
+    #[error("the login token is not for this cluster: its claim '{claim}' must contain '{expected}'")]
     OtherAudience {
+        /// The claim that was checked.
+        claim: String,
         /// The name of this cluster.
         expected: String,
     },
@@ -96,7 +100,7 @@ pub enum TokenError {
     Admin,
 }
 
-/// The token claims checked by this module. The token library checks the issuer and the audience.
+/// The token claims checked by this module. The token library checks the issuer.
 #[derive(Deserialize)]
 struct Claims {
     /// Expiry time, in seconds since 1970.
@@ -114,23 +118,26 @@ impl TokenKeys {
     /// Returns a description of the problem if the text is not a key set, or contains no public key that can
     /// verify signatures.
     pub fn parse(json: &[u8]) -> Result<Self, String> {
-        let set: JwkSet =
+        #[derive(Deserialize)]
+        struct KeySet {
+            keys: Vec<Value>,
+        }
+        let set: KeySet =
             serde_json::from_slice(json).map_err(|error| format!("not a JSON Web Key Set: {error}"))?;
-        match set.keys.iter().any(is_public) {
-            true => Ok(Self(set)),
-            false => Err("the JSON Web Key Set has no public key that can check signatures".to_owned()),
+        // A key of an unknown kind must not make the others useless.
+        let keys =
+            set.keys.into_iter().filter_map(|key| serde_json::from_value(key_encoding::canonical(key)).ok());
+        let keys: Vec<Jwk> = keys.filter(is_public).collect();
+        match keys.is_empty() {
+            false => Ok(Self(keys)),
+            true => Err("the JSON Web Key Set has no public key that can check signatures".to_owned()),
         }
     }
 
-    /// Returns the key that verifies a token's signature. The token's header must name the key unless the key
-    /// set contains only one.
-    fn find(&self, header: &Header) -> Option<&Jwk> {
-        let key = match (&header.kid, self.0.keys.as_slice()) {
-            (Some(id), _) => self.0.find(id),
-            (None, [only]) => Some(only),
-            (None, _) => None,
-        };
-        key.filter(|key| is_public(key))
+    /// Returns the keys that may have signed a token. Several keys can have the same id, for example one for each
+    /// algorithm.
+    fn named_by(&self, header: &Header) -> impl Iterator<Item = &Jwk> {
+        self.0.iter().filter(|key| header.kid.is_none() || key.common.key_id == header.kid)
     }
 }
 
@@ -141,24 +148,38 @@ impl TokenRules {
     /// Returns an error if the token is rejected.
     pub fn check(&self, token: &str, keys: &TokenKeys, now: TimestampMs) -> Result<TokenUser, TokenError> {
         ring_verifier::install();
-        let malformed = |error: jsonwebtoken::errors::Error| TokenError::Malformed(error.to_string());
-        let header = decode_header(token).map_err(malformed)?;
-        let key = keys.find(&header).ok_or(TokenError::UnknownKey)?;
-        if !permits(key, header.alg) {
-            return Err(TokenError::WrongSignature);
-        }
+        let header = decode_header(token).map_err(|error| self.explain(&error))?;
         let mut validation = Validation::new(header.alg);
         // These claims are checked below, because the library would compare them with the system clock.
         (validation.validate_exp, validation.validate_nbf) = (false, false);
-        validation.set_required_spec_claims(&["iss", "aud", "exp"]);
+        // The library knows only one claim for the audience.
+        validation.validate_aud = false;
+        validation.set_required_spec_claims(&["iss", "exp"]);
         validation.set_issuer(&[&self.issuer]);
-        validation.set_audience(&[&self.audience]);
-        let decoded = decode::<Claims>(token, &DecodingKey::from_jwk(key).map_err(malformed)?, &validation);
-        let claims = decoded.map_err(|error| self.explain(&error))?.claims;
-        self.user_of(&claims, now)
+        keys.named_by(&header).next().ok_or(TokenError::UnknownKey)?;
+        for key in keys.named_by(&header).filter(|key| permits(key, header.alg)) {
+            let Ok(key) = DecodingKey::from_jwk(key) else { continue };
+            match decode::<Claims>(token, &key, &validation) {
+                Ok(decoded) => return self.user_of(&decoded.claims, now),
+                Err(error) if *error.kind() == ErrorKind::InvalidSignature => {}
+                Err(error) => return Err(self.explain(&error)),
+            }
+        }
+        // Without an id, a key that the node does not know yet may have signed the token.
+        Err(if header.kid.is_some() { TokenError::WrongSignature } else { TokenError::UnknownKey })
     }
 
     fn user_of(&self, claims: &Claims, now: TimestampMs) -> Result<TokenUser, TokenError> {
+        let is_for_this_cluster = match claims.others.get(&self.audience_claim) {
+            Some(Value::Array(names)) => names.iter().any(|name| *name == self.audience),
+            name => name.is_some_and(|name| *name == self.audience),
+        };
+        if !is_for_this_cluster {
+            return Err(TokenError::OtherAudience {
+                claim: self.audience_claim.clone(),
+                expected: self.audience.clone(),
+            });
+        }
         let valid_until = TimestampMs(millis(claims.exp).saturating_add(CLOCK_SKEW_MS));
         if now >= valid_until {
             return Err(TokenError::Expired(TimestampMs(millis(claims.exp))));
@@ -175,9 +196,8 @@ impl TokenRules {
 
     fn explain(&self, error: &jsonwebtoken::errors::Error) -> TokenError {
         match error.kind() {
-            ErrorKind::InvalidSignature => TokenError::WrongSignature,
             ErrorKind::InvalidIssuer => TokenError::OtherIssuer { expected: self.issuer.clone() },
-            ErrorKind::InvalidAudience => TokenError::OtherAudience { expected: self.audience.clone() },
+
             _ => TokenError::Malformed(error.to_string().chars().take(SHOWN_MAX).collect()),
         }
     }

@@ -2,6 +2,7 @@
 //! certificates.
 
 use std::fs;
+use std::io::BufRead as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
@@ -281,4 +282,25 @@ fn prepare_never_overwrites_a_clusters_secrets() {
     let output = cluster.run(None, &["cluster", "prepare", &cluster.host(2)]);
     assert!(!output.status.success() && stderr(&output).contains("--renew"), "{}", stderr(&output));
     assert_eq!(fs::read(cluster.file("ca.key")).expect("readable"), key);
+}
+
+#[test]
+fn the_keys_of_an_identity_provider_are_fetched_through_the_proxy_in_the_environment() {
+    let proxy = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let cluster = SecureCluster::prepare(1);
+    let mut serve = node::program(node::BINARY);
+    serve.args(["serve", "--oidc-issuer", "https://127.0.0.1:1", "--oidc-audience", "highwater", "--config"]);
+    // Any file with a certificate will do, because the proxy never answers.
+    serve.arg(cluster.file("node-1.toml")).env("HIGHWATER_OIDC_CA", cluster.file("admin.toml"));
+    serve.env("HTTPS_PROXY", format!("http://{}", proxy.local_addr().expect("an address")));
+    for name in ["ALL_PROXY", "all_proxy", "NO_PROXY", "no_proxy"] {
+        serve.env_remove(name);
+    }
+    let _node = highwater_launcher::NodeProcess::start(&mut serve, cluster.log(1)).expect("the binary runs");
+    let (sender, request) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        sender.send(std::io::BufReader::new(proxy.accept().expect("a client").0).lines().next())
+    });
+    let request = request.recv_timeout(Duration::from_secs(60)).expect("the node uses the proxy");
+    assert_eq!(request.expect("a request").expect("text"), "CONNECT 127.0.0.1:1 HTTP/1.1");
 }

@@ -33,7 +33,7 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{NodeConfig, OidcConfig};
+use crate::config::NodeConfig;
 use crate::listener::connection::ConnectionInfo;
 use crate::quotas::Quotas;
 
@@ -107,12 +107,12 @@ impl Access {
     pub(crate) fn new(
         broker: Arc<Broker>,
         login: Login,
-        oidc: &OidcConfig,
+        config: &NodeConfig,
         stopping: CancellationToken,
     ) -> Self {
         let mut secret = [0; RANDOM_BYTES];
         broker.random().fill(&mut secret);
-        let identity_provider = IdentityProvider::start(oidc, Arc::clone(broker.clock()), stopping.clone());
+        let identity_provider = IdentityProvider::start(config, Arc::clone(broker.clock()), stopping.clone());
         let quotas = Quotas::new(Arc::clone(&broker), stopping);
         let password_checks = Arc::new(Semaphore::new(PASSWORD_CHECKS_MAX));
         Self { broker, login, secret, password_checks, identity_provider, quotas, stats: Arc::default() }

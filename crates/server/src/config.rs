@@ -50,6 +50,8 @@ pub struct NodeConfig {
     pub auto_create_topics: bool,
     /// Whether Kafka clients see node 1 as broker 0, node 2 as broker 1, and so on. Must be the same on all nodes.
     pub broker_ids_from_zero: bool,
+    /// Whether Kafka clients may send a password or token over a connection without TLS.
+    pub allows_plaintext_passwords: bool,
     /// Rack of this machine. The replicas of a partition are spread across racks.
     pub rack: Option<String>,
     /// gRPC addresses of nodes in the cluster to join, as host:port.
@@ -67,6 +69,8 @@ pub struct NodeConfig {
     pub tls: TlsConfig,
     /// Identity provider whose tokens are accepted.
     pub oidc: OidcConfig,
+    /// Claim of a token that must contain [`OidcConfig::audience`].
+    pub oidc_audience_claim: String,
     /// Whether to serve clients without a login or TLS. This includes clients on other machines, and applies
     /// even if the node has certificates.
     pub insecure: bool,
@@ -166,6 +170,7 @@ impl NodeConfig {
             amqp: None,
             auto_create_topics: false,
             broker_ids_from_zero: false,
+            allows_plaintext_passwords: false,
             rack: None,
             seeds: Vec::new(),
             first_voters: Vec::new(),
@@ -173,6 +178,7 @@ impl NodeConfig {
             admin_socket: false,
             tls: TlsConfig::default(),
             oidc: OidcConfig::default(),
+            oidc_audience_claim: "aud".to_owned(),
             insecure: false,
             connections_max: limits::CONNECTIONS_MAX,
             shutdown_deadline: Duration::from_secs(10),

@@ -100,6 +100,8 @@ pub(crate) use request_stats::RequestStats;
 pub(crate) struct KafkaOptions {
     /// Whether a metadata request for an unknown topic creates the topic.
     auto_create_topics: bool,
+    /// Whether clients may send passwords and tokens without TLS.
+    allows_plaintext_passwords: bool,
     ids: BrokerIds,
     /// Data directory of the node.
     data: PathBuf,
@@ -112,6 +114,7 @@ impl KafkaOptions {
     pub(crate) fn of(config: &NodeConfig, listening: SocketAddr) -> Self {
         Self {
             auto_create_topics: config.auto_create_topics,
+            allows_plaintext_passwords: config.allows_plaintext_passwords,
             ids: BrokerIds::of(config),
             data: config.data.clone(),
             node_configs: node_configs(config, listening),

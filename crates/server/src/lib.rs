@@ -77,7 +77,7 @@ pub async fn serve_grpc<IO: ClientStream>(
         grpc::Forwarding::new(node, Arc::new(|endpoint| endpoint.connect_lazy()), KnownNodes::new());
     let (stats, access) = (
         grpc::CallStats::new(&config),
-        access::Access::new(Arc::clone(&broker), access::Login::NotRequired, &config.oidc, stopping.clone()),
+        access::Access::new(Arc::clone(&broker), access::Login::NotRequired, &config, stopping.clone()),
     );
     let messaging = queues::Messaging::new(Arc::clone(&broker), forwarding.clone(), stopping.clone());
     let grpc = grpc::Grpc::build(broker, bootstrap, forwarding, messaging, stats, access, stopping).await?;

@@ -192,7 +192,7 @@ impl Node {
             broker.warn_of_power_loss();
         }
         let health = broker.cluster().read_only().map_or(Health::Ready, Health::ReadOnly);
-        let access = Access::new(Arc::clone(&broker), login, &config.oidc, stopping.clone());
+        let access = Access::new(Arc::clone(&broker), login, &config, stopping.clone());
         readiness.set_access(access.clone());
         let (calls, passed_on) = (CallStats::new(&config), forwarding.clone());
         let messaging = Messaging::new(Arc::clone(&broker), forwarding.clone(), stopping.clone());

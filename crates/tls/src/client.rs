@@ -53,34 +53,6 @@ impl ClientTls {
         Ok(Self::of(config, protocol))
     }
 
-    /// Creates a client for servers outside the cluster. It trusts the authorities in `ca`, or the system's
-    /// trusted authorities if `ca` is `None`.
-    ///
-    /// # Errors
-    /// Returns an error that names the source and the problem.
-    pub fn for_web(ca: Option<&PemSource>) -> Result<Self, CredentialsError> {
-        let roots = match ca {
-            Some(ca) => load_roots(ca)?,
-            None => {
-                let mut roots = RootCertStore::empty();
-                roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-                roots
-            }
-        };
-        if roots.is_empty() {
-            return Err(CredentialsError::Missing {
-                part: "certificate",
-                source_name: "this machine's list of trusted authorities".to_owned(),
-            });
-        }
-        let config = ClientConfig::builder_with_provider(provider())
-            .with_protocol_versions(DEFAULT_VERSIONS)
-            .expect("ring supports all versions")
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        Ok(Self::of(config, b"http/1.1"))
-    }
-
     /// Creates the client with which a node connects to other nodes.
     pub(crate) fn of_node(credentials: &Credentials, protocol: &[u8]) -> Result<Self, TlsError> {
         let Credentials { roots, chain, key, .. } = credentials;

@@ -23,6 +23,7 @@ mod pem_source;
 mod secret_file;
 mod server_stream;
 mod sniffed;
+mod web_trust;
 
 pub use authority::{Authority, Issued};
 pub use certificate_owner::CertificateOwner;
@@ -35,3 +36,4 @@ pub use pem_source::PemSource;
 pub use secret_file::{ExposedSecret, check_secret_file, contains_private_key};
 pub use server_stream::{PeerOwner, PlainClients, ServerStream};
 pub use sniffed::Sniffed;
+pub use web_trust::WebTrust;

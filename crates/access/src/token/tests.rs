@@ -41,6 +41,7 @@ fn rules() -> TokenRules {
     TokenRules {
         issuer: "https://login.example.com".to_owned(),
         audience: "highwater".to_owned(),
+        audience_claim: "aud".to_owned(),
         user_claim: "sub".to_owned(),
     }
 }
@@ -81,7 +82,7 @@ fn a_token_that_does_not_fit_is_refused_with_its_reason() {
     for (changed, reason) in [
         (json!({ "iss": "https://elsewhere.example.com" }), "not issued by https://login.example.com"),
         (json!({ "aud": "other" }), "must contain 'highwater'"),
-        (json!({ "aud": null }), "cannot be read"),
+        (json!({ "aud": null }), "its claim 'aud' must contain"),
         (json!({ "nbf": 1_800_000_100 }), "valid from"),
         (json!({ "sub": "" }), "no user's name in its claim 'sub'"),
         (json!({ "sub": 7 }), "no user's name"),
@@ -130,4 +131,31 @@ fn a_key_set_without_a_usable_key_is_refused() {
     for text in ["", "{}", r#"{"keys":[]}"#, r#"{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}"#, "<html>"] {
         assert!(TokenKeys::parse(text.as_bytes()).is_err(), "{text}");
     }
+}
+
+#[test]
+fn each_of_several_keys_with_one_id_is_tried_however_its_numbers_are_encoded() {
+    let providers = [Provider::new(), Provider::new()];
+    let keys = providers.each_ref().map(|provider| {
+        let point = provider.0.public_key().as_ref();
+        let x = base64::engine::general_purpose::STANDARD.encode(&point[1..33]);
+        let y = URL_SAFE_NO_PAD.encode([&[0], &point[33..]].concat());
+        json!({ "kty": "EC", "crv": "P-256", "kid": "a", "x": x, "y": y })
+    });
+    let keys = TokenKeys::parse(json!({ "keys": keys }).to_string().as_bytes()).unwrap();
+    for provider in providers {
+        let user = rules().check(&provider.token(&header(), &claims(&json!({}))), &keys, NOW);
+        assert_eq!(user.unwrap().user, "billing");
+    }
+}
+
+#[test]
+fn another_claim_can_name_the_audience() {
+    let (provider, rules) = (Provider::new(), TokenRules { audience_claim: "client_id".to_owned(), ..rules() });
+    let check = |claims: &Value| rules.check(&provider.token(&header(), claims), &provider.keys("a"), NOW);
+    let mut without_aud = claims(&json!({ "client_id": "highwater" }));
+    without_aud.as_object_mut().unwrap().remove("aud");
+    assert_eq!(check(&without_aud).unwrap().user, "billing");
+    let error = check(&claims(&json!({ "client_id": "other" }))).unwrap_err().to_string();
+    assert!(error.contains("'client_id' must contain 'highwater'"), "{error}");
 }

@@ -165,9 +165,18 @@ pub(crate) const SETTINGS: &[Setting] = &[
         kind: Kind::Name,
         default: Unset,
         example: "highwater",
-        documentation: "Name of this cluster at the identity provider. Tokens whose claim aud does not \
+        documentation: "Name of this cluster at the identity provider. Tokens whose audience claim does not \
                         contain it are rejected.",
         store: |config, value| config.node.oidc.audience = Some(value.text()),
+    },
+    Setting {
+        name: "oidc.audience_claim",
+        kind: Kind::Name,
+        default: Is("aud"),
+        example: "client_id",
+        documentation: "Claim that must contain the audience. The access tokens of Amazon Cognito have client_id \
+                        instead of aud.",
+        store: |config, value| config.node.oidc_audience_claim = value.text(),
     },
     Setting {
         name: "oidc.user_claim",
@@ -264,6 +273,16 @@ pub(crate) const SETTINGS: &[Setting] = &[
                         scripts that expect a broker 0. Use the same value on all nodes, and change it only \
                         while no Kafka client is connected.",
         store: |config, value| config.node.broker_ids_from_zero = value.switch(),
+    },
+    Setting {
+        name: "kafka.allow_plaintext_passwords",
+        kind: Kind::Switch,
+        default: Is("false"),
+        example: "true",
+        documentation: "Kafka clients may log in with PLAIN and OAUTHBEARER without TLS (SASL_PLAINTEXT), for \
+                        example behind a proxy that ends TLS. Anyone on the network path can then read their \
+                        passwords and tokens.",
+        store: |config, value| config.node.allows_plaintext_passwords = value.switch(),
     },
     Setting {
         name: "groups.session_timeout",

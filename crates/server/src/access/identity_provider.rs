@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use highwater_access::{TokenError, TokenKeys, TokenRules, TokenUser};
 use highwater_types::Clock;
 use serde_json::Value;
@@ -14,16 +13,17 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::https_get;
-use crate::config::OidcConfig;
+use crate::config::{NodeConfig, OidcConfig};
 
 /// Interval at which the keys are fetched from a server.
 const FETCH_INTERVAL: Duration = Duration::from_secs(10 * 60);
 /// Interval at which a key file is reread, the same as for certificate files.
 const READ_INTERVAL: Duration = Duration::from_secs(10);
 /// Minimum time between two attempts to get the keys, even if many tokens name unknown keys.
-const ATTEMPT_INTERVAL: Duration = Duration::from_secs(5);
-/// Maximum time that a login waits for new keys if its token names an unknown key.
-const NEW_KEYS_TIMEOUT: Duration = Duration::from_secs(4);
+const ATTEMPT_INTERVAL: Duration = Duration::from_secs(3);
+/// Maximum time that a login waits for new keys if its token names an unknown key: for the next attempt to
+/// begin, and for a slow provider to answer.
+const NEW_KEYS_TIMEOUT: Duration = Duration::from_secs(6);
 /// Path of the provider's metadata, defined by OpenID Connect Discovery.
 const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 
@@ -32,26 +32,34 @@ pub(super) struct IdentityProvider {
     config: OidcConfig,
     rules: TokenRules,
     clock: Arc<dyn Clock>,
-    /// The latest valid key set, or `None` before the first one has been loaded.
-    keys: watch::Sender<Option<Arc<TokenKeys>>>,
+    keys: watch::Sender<KnownKeys>,
     /// Wakes the task that fetches the keys.
     unknown_key: Notify,
+}
+
+#[derive(Clone, Default)]
+struct KnownKeys {
+    /// The latest valid key set, or `None` before the first one has been loaded.
+    set: Option<Arc<TokenKeys>>,
+    /// When the last completed attempt to get the keys began, and whether it has succeeded.
+    last_attempt: Option<(Instant, bool)>,
 }
 
 impl IdentityProvider {
     /// Starts the task that fetches the provider's keys. Returns `None` if no provider is configured.
     pub(super) fn start(
-        config: &OidcConfig,
+        node: &NodeConfig,
         clock: Arc<dyn Clock>,
         stopping: CancellationToken,
     ) -> Option<Arc<Self>> {
-        let config = config.clone();
+        let config = node.oidc.clone();
         let rules = TokenRules {
             issuer: config.issuer.clone()?,
             audience: config.audience.clone()?,
+            audience_claim: node.oidc_audience_claim.clone(),
             user_claim: config.user_claim.clone(),
         };
-        let (keys, _) = watch::channel(None);
+        let (keys, _) = watch::channel(KnownKeys::default());
         let provider = Arc::new(Self { config, rules, clock, keys, unknown_key: Notify::new() });
         tokio::spawn(Arc::clone(&provider).keep_keys_fresh(stopping));
         Some(provider)
@@ -61,16 +69,23 @@ impl IdentityProvider {
     /// waits until the current keys have been fetched, and checks the token again.
     pub(super) async fn check(&self, token: &str) -> Result<TokenUser, TokenError> {
         let mut keys = self.keys.subscribe();
-        let current = keys.borrow_and_update().clone();
+        let current = keys.borrow().set.clone();
         match self.check_with(token, current) {
             Err(TokenError::UnknownKey | TokenError::NoKeys) => {}
             checked => return checked,
         }
+        // An attempt that is in progress may have read the keys before the provider published this one.
+        let asked_at = Instant::now();
         self.unknown_key.notify_one();
-        // Ignore a timeout. The check below then rejects the token, because its key is still unknown.
-        let _ = timeout(NEW_KEYS_TIMEOUT, keys.changed()).await;
-        let current = keys.borrow().clone();
-        self.check_with(token, current)
+        let is_later = |known: &KnownKeys| known.last_attempt.is_some_and(|(began, _)| began >= asked_at);
+        // After a timeout, the keys count as outdated below.
+        let _ = timeout(NEW_KEYS_TIMEOUT, keys.wait_for(is_later)).await;
+        let known = keys.borrow().clone();
+        let is_current = is_later(&known) && known.last_attempt.is_some_and(|(_, has_succeeded)| has_succeeded);
+        match self.check_with(token, known.set) {
+            Err(TokenError::UnknownKey) if !is_current => Err(TokenError::NoKeys),
+            checked => checked,
+        }
     }
 
     fn check_with(&self, token: &str, keys: Option<Arc<TokenKeys>>) -> Result<TokenUser, TokenError> {
@@ -84,13 +99,12 @@ impl IdentityProvider {
             let mut last_problem = None;
             loop {
                 let began = Instant::now();
-                let problem = match self.fetch_keys().await {
-                    Ok(keys) => {
-                        self.keys.send_replace(Some(Arc::new(keys)));
-                        None
-                    }
-                    Err(problem) => Some(problem),
-                };
+                let fetched = self.fetch_keys().await;
+                let problem = fetched.as_ref().err().cloned();
+                self.keys.send_modify(|known| {
+                    known.last_attempt = Some((began, fetched.is_ok()));
+                    known.set = fetched.ok().map(Arc::new).or(known.set.take());
+                });
                 // Log the problem once, not after every attempt.
                 if let Some(problem) = problem.as_ref().filter(|_| problem != last_problem) {
                     let issuer = &self.rules.issuer;
@@ -102,7 +116,7 @@ impl IdentityProvider {
                 }
                 last_problem = problem;
                 let is_file = self.config.keys.as_ref().is_some_and(|source| !is_web(source));
-                let wait = match self.keys.borrow().is_some() {
+                let wait = match self.keys.borrow().set.is_some() {
                     true if is_file => READ_INTERVAL,
                     true => FETCH_INTERVAL,
                     false => ATTEMPT_INTERVAL,
@@ -122,7 +136,7 @@ impl IdentityProvider {
         };
         let document = match is_web(&source) {
             true => https_get::get(&source, self.config.ca.as_ref()).await,
-            false => read(source.clone()).await.map(Bytes::from).map_err(|error| error.to_string()),
+            false => read(source.clone()).await.map_err(|error| error.to_string()),
         };
         let keys = document.and_then(|document| TokenKeys::parse(&document));
         keys.map_err(|problem| format!("{source}: {problem}"))

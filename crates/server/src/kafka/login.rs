@@ -18,6 +18,9 @@ const OAUTHBEARER: &str = "OAUTHBEARER";
 const FIELD_END: u8 = 1;
 const TOKEN_FIELD: &[u8] = b"auth=Bearer ";
 
+/// Outcome of a login that this node cannot check at the moment. Never sent to a client.
+pub(super) const TRY_AGAIN: Kafka = Kafka::CoordinatorLoadInProgress;
+
 /// State of a connection's login.
 #[derive(Default)]
 pub(super) enum SaslLogin {
@@ -40,13 +43,12 @@ impl SaslLogin {
         &mut self,
         request: &SaslHandshakeRequest,
         access: &Access,
-        is_encrypted: bool,
+        may_send_secret: bool,
     ) -> SaslHandshakeResponse {
         let scram = Mechanism::ALL.map(|mechanism| (mechanism.name(), Self::Scram(mechanism)));
         let mut offered = Vec::from(scram);
-        // Offer these mechanisms only with TLS. They transmit the password or token itself, which anyone on the
-        // network path could otherwise read.
-        if is_encrypted {
+        // These mechanisms transmit the password or token itself. Without TLS, anyone on the network path can read it.
+        if may_send_secret {
             offered.push((PLAIN, Self::Plain));
             if access.accepts_tokens() {
                 offered.push((OAUTHBEARER, Self::Token));
@@ -139,5 +141,6 @@ fn malformed() -> (Kafka, String) {
 }
 
 fn refused(error: BrokerError) -> (Kafka, String) {
-    (Kafka::SaslAuthenticationFailed, error.to_string())
+    let code = if error.code.is_retriable() { TRY_AGAIN } else { Kafka::SaslAuthenticationFailed };
+    (code, error.to_string())
 }

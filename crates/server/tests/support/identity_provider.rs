@@ -1,4 +1,5 @@
-//! An identity provider that serves its metadata and keys over HTTPS, and issues tokens.
+//! An identity provider that serves its metadata and keys over HTTPS, and issues tokens. Like some real ones, it
+//! refuses requests without a user agent, and has moved its keys to another address.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -110,7 +111,12 @@ async fn answer(
         json!({ "keys": published.collect::<Vec<_>>() })
     }
     .to_string();
-    let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", document.len());
+    let status = match head.to_lowercase().contains("\r\nuser-agent: ") {
+        false => "403 Forbidden",
+        true if head.starts_with("GET /keys ") => "302 Found\r\nlocation: /moved-keys",
+        true => "200 OK",
+    };
+    let head = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", document.len());
     // Ignore errors, because the node may have closed the connection.
     let _ = stream.write_all(format!("{head}{document}").as_bytes()).await;
     let _ = stream.shutdown().await;
