@@ -61,7 +61,6 @@ impl Broker {
     ) -> BoxFuture<'static, Result<Arc<Self>, BrokerError>> {
         // Boxed so that this large future is compiled here and not in every caller.
         async move {
-            host.catch_up().set(options.catch_up_bytes_per_second);
             let stopping = CancellationToken::new();
             let cluster = {
                 let (host, remote, clock) = (Arc::clone(&host), Arc::clone(&remote), Arc::clone(&clock));
@@ -125,7 +124,13 @@ impl Broker {
                 disk_failure: Arc::clone(&disk_failure),
                 stopping: stopping.clone(),
             };
-            let tasks = upkeep.start(options.maintenance_interval, options.scrub_bytes_per_second).await?;
+            let tasks = upkeep
+                .start(
+                    options.maintenance_interval,
+                    options.scrub_bytes_per_second,
+                    options.catch_up_bytes_per_second,
+                )
+                .await?;
             Ok(Arc::new(Self {
                 producer_ids: ProducerIds::new(Arc::clone(&cluster)),
                 cluster,

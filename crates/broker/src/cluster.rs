@@ -14,6 +14,7 @@ mod lookup;
 mod metadata;
 mod metadata_group;
 mod missing_voters;
+mod other_nodes;
 mod producer_ids;
 mod propose;
 mod register_this_node;
@@ -21,6 +22,7 @@ mod settings;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use highwater_consensus::{RaftGroup, RaftHost};
 use highwater_controller::{FeatureLevel, MetadataCommand, MetadataImage, NodeMode, NodeRegistration};
@@ -29,6 +31,7 @@ use highwater_types::{Clock, ClusterId, Incarnation, NodeId, ProcessEpoch, Times
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use self::other_nodes::OtherNodes;
 use crate::error::{BrokerError, LeaderHint};
 use crate::options::BrokerOptions;
 use crate::remote::Remote;
@@ -65,6 +68,9 @@ pub struct Cluster {
     clock: Arc<dyn Clock>,
     /// Reason why the cluster rejected this node when it registered again after a restart, if any.
     rejection: watch::Sender<Option<String>>,
+    /// Whether this process has registered. From then on, it has all changes that were made before its start.
+    is_registered: AtomicBool,
+    other_nodes: OtherNodes,
     stopping: CancellationToken,
 }
 
@@ -92,6 +98,8 @@ impl Cluster {
             remote,
             clock,
             rejection: watch::Sender::new(None),
+            is_registered: AtomicBool::new(false),
+            other_nodes: OtherNodes::default(),
             stopping,
         }))
     }

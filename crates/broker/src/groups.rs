@@ -33,7 +33,7 @@ use crate::topics::Topics;
 
 pub use admin::{GroupDescription, GroupSummary};
 pub use membership::Heartbeat;
-pub use offsets::{CommitOffsets, FetchedOffset, NewOffset};
+pub use offsets::{CommitOffsets, FetchedOffset, NewOffset, OffsetReader};
 pub use share_admin::{QueueMetrics, ShareGroupDescription, ShareProgress};
 pub(crate) use topic_catalog::ClusterTopics;
 #[cfg(test)]

@@ -59,10 +59,10 @@ pub use cluster::{
 pub use error::{BrokerError, LeaderHint};
 pub use groups::{
     CommitOffsets, ConsumerGroups, FetchedOffset, GroupDescription, GroupSummary, Heartbeat, NewOffset,
-    QueueMetrics, ShareGroupDescription, ShareProgress,
+    OffsetReader, QueueMetrics, ShareGroupDescription, ShareProgress,
 };
 pub use highwater_controller::{AccessRecords, ChangedDefaults, NodeMode, SettingsRecords, SettingsScope};
-pub use highwater_partition::{ActiveProducer, Fetched, NewRecord, OffsetQuery, TrafficCounts};
+pub use highwater_partition::{ActiveProducer, Fetched, FirstSequence, NewRecord, OffsetQuery, TrafficCounts};
 pub use highwater_storage::StoreMetrics;
 pub use node_report::{NodeReport, ReplicaRole, ReplicaState, TlsReport};
 pub use options::BrokerOptions;

@@ -5,6 +5,7 @@
 //! Messages are ordinary records in the queue's topic. Share groups deliver them to consumers. See
 //! [`Partitions`](crate::Partitions) and [`ConsumerGroups`](crate::ConsumerGroups).
 
+mod abandoned;
 mod error;
 mod internal_topics;
 mod replies;
@@ -26,6 +27,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
+use crate::error::BrokerError;
 use crate::error::LeaderHint;
 use crate::topics::Topics;
 
@@ -57,6 +59,13 @@ pub struct Routes {
     /// Names of the exchanges that delay the message. When the delay is over, [`Queues::route_after_delay`] returns the
     /// queues.
     pub delayed: Vec<Arc<str>>,
+}
+
+impl Routes {
+    /// Returns whether the message reaches neither a queue nor an exchange that delays it.
+    pub fn is_empty(&self) -> bool {
+        self.queues.is_empty() && self.delayed.is_empty()
+    }
 }
 
 /// Manages the exchanges, queues and bindings of the cluster.
@@ -173,6 +182,7 @@ impl Queues {
         name: &str,
         properties: QueueProperties,
     ) -> Result<(QueueOnTopic, bool), QueueError> {
+        self.delete_if_abandoned(name).await?;
         let is_new = self.routing().queue(name).is_none();
         let replicas = if is_new { self.topics.place_queue()? } else { Vec::new() };
         let topic = TopicId::draw(&*self.random);
@@ -254,6 +264,7 @@ impl Queues {
     /// # Errors
     /// Returns an error if the queue does not exist, or is exclusive to another connection.
     pub async fn queue(&self, name: &str, connection: ConnectionId) -> Result<QueueOnTopic, QueueError> {
+        self.delete_if_abandoned(name).await?;
         let found = self.find(|image| on_topic(image, name)).await?;
         found.queue.check_owner(connection)?;
         Ok(found)
@@ -357,8 +368,21 @@ impl Queues {
         }
     }
 
-    /// Returns where a message is routed to. Uses this node's metadata, which can lag a few milliseconds behind
-    /// changes that another node has acknowledged. `header` returns the value of a message header by name.
+    /// Brings this node's exchanges, queues and bindings up to date if it may have missed a change. Returns whether it
+    /// has. Call this before a message counts as unroutable.
+    ///
+    /// # Errors
+    /// Returns an error if no metadata leader responds in time.
+    pub async fn catch_up(&self) -> Result<bool, BrokerError> {
+        let is_needed = self.cluster.may_have_missed_changes();
+        if is_needed {
+            self.cluster.refresh().await?;
+        }
+        Ok(is_needed)
+    }
+
+    /// Returns where a message is routed to, by this node's metadata. `header` returns the value of a message header by
+    /// name.
     ///
     /// # Errors
     /// Returns an error if the exchange does not exist or is internal.
@@ -399,8 +423,8 @@ impl Queues {
         }
     }
 
-    /// Commits a change. On return, this node's metadata image reflects it. If the change creates a queue,
-    /// `replicas` contains the nodes for its topic.
+    /// Commits a change. On return, all reachable nodes route by it, so that a client can declare a queue on one node
+    /// and publish on another. If the change creates a queue, `replicas` contains the nodes for its topic.
     ///
     /// Validates the change before proposing it, because a rejection by the metadata leader contains only a
     /// message and no AMQP reply code.
@@ -409,7 +433,10 @@ impl Queues {
         self.find(check).await?;
         let at = self.clock.now();
         let command = MetadataCommand::ChangeRouting { change: change.clone(), replicas, at };
-        let Err(refused) = self.cluster.propose(&command).await else { return Ok(()) };
+        let Err(refused) = self.cluster.propose(&command).await else {
+            self.cluster.wait_for_other_nodes().await;
+            return Ok(());
+        };
         // The metadata has changed since the check. Check again, to get an error with a reply code.
         self.cluster.wait_for_version(refused.metadata_version).await?;
         check(&self.cluster.image())?;

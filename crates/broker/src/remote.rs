@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use highwater_types::{ClusterId, ErrorCode, NodeId, PartitionId, Term};
 
+use crate::admin::MetadataQuorum;
 use crate::error::BrokerError;
 use crate::node_report::NodeReport;
 
@@ -44,6 +45,18 @@ pub trait Remote: Send + Sync + 'static {
     /// # Errors
     /// Returns an error if the node cannot be reached.
     async fn follow_leaders(&self, address: &str) -> Result<BoxStream<'static, LeadersUpdate>, BrokerError>;
+
+    /// Waits until the node at `address` has applied a version of the metadata. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the node cannot be reached, is starting, or runs version 0.2.0 or an earlier one.
+    async fn await_metadata(&self, address: &str, version: u64) -> Result<(), BrokerError>;
+
+    /// Asks the metadata leader, at `address`, how much of the metadata log each node has. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the node does not respond, or does not lead the metadata.
+    async fn metadata_quorum(&self, address: &str) -> Result<MetadataQuorum, BrokerError>;
 }
 
 /// Result of a metadata command that the leader committed on behalf of another node.
@@ -91,6 +104,14 @@ impl Remote for NoRemote {
     }
 
     async fn follow_leaders(&self, address: &str) -> Result<BoxStream<'static, LeadersUpdate>, BrokerError> {
+        Err(unreachable_node(address))
+    }
+
+    async fn await_metadata(&self, address: &str, _version: u64) -> Result<(), BrokerError> {
+        Err(unreachable_node(address))
+    }
+
+    async fn metadata_quorum(&self, address: &str) -> Result<MetadataQuorum, BrokerError> {
         Err(unreachable_node(address))
     }
 }

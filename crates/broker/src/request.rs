@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_partition::{Fetched, NewRecord, OffsetQuery};
+use highwater_partition::{Fetched, FirstSequence, NewRecord, OffsetQuery};
 use highwater_types::{
     ClusterId, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, TopicId,
 };
@@ -39,7 +39,7 @@ pub struct PartitionRef {
 #[derive(Debug)]
 pub enum ProduceData {
     /// A single RecordBatch v2, built by the producer.
-    Batch(Bytes),
+    Batch(Bytes, FirstSequence),
     /// Individual records, which the broker combines into a single batch.
     Records(Vec<NewRecord>),
 }

@@ -31,6 +31,7 @@ mod scrub;
 mod start_replica_moves;
 mod supervise_metadata;
 mod supervise_partitions;
+mod throttle_replication;
 mod wake_readers;
 
 use std::sync::Arc;
@@ -84,10 +85,14 @@ impl Upkeep {
         self,
         maintenance_interval: Duration,
         scrub_bytes_per_second: u64,
+        catch_up_bytes_per_second: u64,
     ) -> Result<Vec<JoinHandle<()>>, BrokerError> {
         let is_read_only = self.cluster.read_only().is_some();
         let mut tasks = Vec::new();
         if !is_read_only {
+            let (cluster, host) = (Arc::clone(&self.cluster), Arc::clone(self.replicas.host()));
+            let throttle = throttle_replication::throttle_replication(cluster, host, catch_up_bytes_per_second);
+            tasks.push(tokio::spawn(self.until_stopped(throttle)));
             tasks.push(tokio::spawn(self.connect_to_nodes()));
             tasks.push(tokio::spawn(self.supervise_metadata()));
             if let Err(error) = self.cluster.join().await {

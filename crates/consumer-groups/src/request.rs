@@ -93,10 +93,11 @@ pub enum Committer {
         /// Member epoch. In a classic group, the generation.
         epoch: Epoch,
     },
-    /// A static member. The commit is rejected if a newer process has taken over the member's instance id.
-    StaticMember {
-        /// Instance id.
-        instance: InstanceId,
+    /// A member that uses Kafka's protocol. At its current epoch, it can commit offsets for any partition, as in Kafka:
+    /// its work on a partition may end after it has given the partition up.
+    KafkaMember {
+        /// Instance id of a static member. The commit is rejected if a newer process has taken it over.
+        instance: Option<InstanceId>,
         /// Member id.
         member: MemberId,
         /// Member epoch.

@@ -54,6 +54,17 @@ pub trait TopicCatalog: Debug {
     fn is_share_known(&self) -> bool {
         true
     }
+
+    /// Returns true if every node in the cluster accepts the records of large groups. Otherwise, the limits of version
+    /// 0.2.0 apply to subscriptions and to the records that a share group holds.
+    fn are_large_groups_known(&self) -> bool {
+        true
+    }
+
+    /// Returns whether a share group skips the records that a partition has when the group first reads it.
+    fn starts_at_end(&self, _group: &GroupName) -> bool {
+        false
+    }
 }
 
 /// A change to the cluster's topics.

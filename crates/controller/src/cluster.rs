@@ -47,6 +47,12 @@ impl FeatureLevel {
     /// Unfinished messages can be copied out of their queue's log. Older nodes cannot decode the records that say so, and
     /// would take such messages for deleted.
     pub const STRAGGLERS: Self = Self(12);
+    /// Replication throttles and the other settings and values that Kafka's tools send. Older nodes would reject them, so
+    /// the metadata of older and newer nodes would diverge.
+    pub const KAFKA_TOOL_SETTINGS: Self = Self(13);
+    /// Subscriptions to more than 1,000 topics, and more than 16,384 unacknowledged messages in a queue. Older nodes take
+    /// the records of such groups for corrupt.
+    pub const LARGE_GROUPS: Self = Self(13);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every
@@ -54,7 +60,7 @@ impl FeatureLevel {
     /// This value must never change.
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
     /// Newest level supported by this build. All older levels are supported as well.
-    pub const NEWEST: Self = Self::STRAGGLERS;
+    pub const NEWEST: Self = Self::LARGE_GROUPS;
 
     /// Returns true if this build supports the level.
     pub fn is_supported(self) -> bool {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_types::dynamic_settings::{group_setting, node_setting};
+use highwater_types::dynamic_settings::{REPLICATION_THROTTLES, group_setting, node_setting};
 use highwater_types::topic_config::Setting;
 use highwater_types::{ConfigError, ConfigOverrides, NodeId, TopicConfig};
 
@@ -48,14 +48,18 @@ impl SettingsRecords {
         self.0.iter()
     }
 
-    /// Returns a group's value for a setting in milliseconds, or `None` if the group has no value of its own.
-    pub fn duration_of_group(&self, group: &str, name: &str) -> Option<Duration> {
+    /// Returns a group's value for a setting, or `None` if the group has no value of its own.
+    pub fn of_group(&self, group: &str, name: &str) -> Option<&str> {
         // Heartbeats call this function, and most clusters have no such settings.
         if self.0.is_empty() {
             return None;
         }
-        let value = self.get(&SettingsScope::Group(group.to_owned())).get(name)?;
-        value.parse().ok().map(Duration::from_millis)
+        self.get(&SettingsScope::Group(group.to_owned())).get(name).map(String::as_str)
+    }
+
+    /// Like [`Self::of_group`], for a setting in milliseconds.
+    pub fn duration_of_group(&self, group: &str, name: &str) -> Option<Duration> {
+        self.of_group(group, name)?.parse().ok().map(Duration::from_millis)
     }
 
     /// Returns the defaults that were changed for a node. If `node` is `None`, returns only those that were changed
@@ -68,6 +72,13 @@ impl SettingsRecords {
         }
     }
 
+    /// Returns the lowest replication throttle that is set for a node, in bytes per second.
+    pub fn replication_throttle(&self, node: NodeId) -> Option<u64> {
+        let (own, all) = (self.get(&SettingsScope::Node(node)), self.get(&SettingsScope::Cluster));
+        let rate = |setting: &Setting| own.get(setting.name).or_else(|| all.get(setting.name))?.parse().ok();
+        REPLICATION_THROTTLES.iter().filter_map(rate).min()
+    }
+
     /// Replaces the settings of a scope. Returns the previous ones.
     pub(crate) fn set(&mut self, scope: SettingsScope, settings: ConfigOverrides) -> Option<ConfigOverrides> {
         match settings.is_empty() {
@@ -78,7 +89,7 @@ impl SettingsRecords {
 }
 
 /// Defaults of topic settings that were changed. They apply to topics that do not override them. Can also contain
-/// settings that only exist for nodes and have no effect.
+/// settings that only exist for nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ChangedDefaults {
     /// Defaults for all nodes.

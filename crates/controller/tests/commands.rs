@@ -171,6 +171,21 @@ fn settings_that_older_nodes_reject_need_the_feature_level() {
     accept(&mut state, &MetadataCommand::RaiseFeatureLevel { level: FeatureLevel::KAFKA_TOPIC_SETTINGS });
     accept(&mut state, &compacted);
     accept(&mut state, &create_with(3, "__heartbeat", one(), &[]));
+
+    let too_new = [
+        ("preallocate", "False"),
+        ("cleanup.policy", ""),
+        ("max.message.bytes", "20000000"),
+        ("leader.replication.throttled.replicas", "*"),
+    ];
+    let too_new = too_new.map(|(name, value)| alter(set(name, value)));
+    for command in &too_new {
+        assert_eq!(refuse(&mut state, command).code(), ErrorCode::Unsupported, "{command:?}");
+    }
+    accept(&mut state, &MetadataCommand::RaiseFeatureLevel { level: FeatureLevel::KAFKA_TOOL_SETTINGS });
+    for command in &too_new {
+        accept(&mut state, command);
+    }
 }
 
 #[test]

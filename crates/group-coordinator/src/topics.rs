@@ -84,6 +84,14 @@ impl TopicCatalog for CatalogWithGroupTopics {
     fn is_share_known(&self) -> bool {
         self.catalog.is_share_known()
     }
+
+    fn are_large_groups_known(&self) -> bool {
+        self.catalog.are_large_groups_known()
+    }
+
+    fn starts_at_end(&self, group: &GroupName) -> bool {
+        self.catalog.starts_at_end(group)
+    }
 }
 
 /// Finds the topics that have changed since the groups were last updated.
@@ -97,10 +105,11 @@ pub(crate) fn change(state: &GroupsState, catalog: &dyn TopicCatalog) -> TopicsC
     for (_, group) in state.groups() {
         let named: BTreeSet<&TopicName> =
             group.members().flat_map(|member| member.description.subscription.names()).collect();
-        let assigned = |name: &TopicName| {
-            group.head().topics.iter().find(|(known, _)| known == name).map(|(_, partitions)| *partitions)
-        };
-        names.extend(named.into_iter().filter(|name| catalog.by_name(name) != assigned(name)).cloned());
+        let assigned: BTreeMap<&TopicName, TopicPartitions> =
+            group.head().topics.iter().map(|(name, partitions)| (name, *partitions)).collect();
+        names.extend(
+            named.into_iter().filter(|name| catalog.by_name(name) != assigned.get(name).copied()).cloned(),
+        );
         let begun = group.first_counts().map(|first| first.topic);
         let topics: BTreeSet<TopicId> =
             group.offsets().map(|(partition, _)| partition.topic).chain(begun).collect();

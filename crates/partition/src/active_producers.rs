@@ -1,6 +1,10 @@
-//! Lists the idempotent producers whose recent batches a partition tracks.
+//! The idempotent producers whose recent batches a partition tracks: lists them, and forgets idle ones.
 
+use std::time::Duration;
+
+use highwater_types::limits::PRODUCER_EXPIRY_MS;
 use highwater_types::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use tokio::time::Instant;
 
 use crate::error::PartitionError;
 use crate::partition::Partition;
@@ -28,5 +32,25 @@ impl<R: Replica> Partition<R> {
     pub fn active_producers(&self) -> Result<Vec<ActiveProducer>, PartitionError> {
         self.inner.serving_status()?;
         Ok(self.inner.applied.producers.lock().active())
+    }
+
+    /// Returns whether this replica knows the producer's last committed sequence.
+    pub fn knows_producer(&self, producer: ProducerId) -> bool {
+        self.inner.applied.producers.lock().knows(producer)
+    }
+
+    /// Forgets the producers that have written nothing for [`PRODUCER_EXPIRY_MS`]. Call this regularly on every
+    /// replica. It looks at the producers once in that time, so a producer is forgotten after twice the time at the
+    /// latest.
+    pub fn forget_idle_producers(&self) {
+        let expiry = Duration::from_millis(PRODUCER_EXPIRY_MS.unsigned_abs());
+        let mut last_look = self.inner.last_producer_look.lock();
+        if let Some((at, end)) = *last_look {
+            if at.elapsed() < expiry {
+                return;
+            }
+            self.inner.applied.producers.lock().forget_before(end);
+        }
+        *last_look = Some((Instant::now(), self.inner.replica.watermarks().high_watermark()));
     }
 }

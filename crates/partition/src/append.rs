@@ -28,6 +28,7 @@ pub(crate) use queue::AppendQueue;
 
 use crate::error::PartitionError;
 use crate::new_record::NewRecord;
+use crate::producer_state::FirstSequence;
 
 /// Result of an append that was committed and applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,7 +86,7 @@ pub(crate) struct Request {
 /// Data to append.
 pub(crate) enum Work {
     /// A batch built by the producer.
-    Batch(Batch),
+    Batch(Batch, FirstSequence),
     /// Individual records, to be combined with records from other requests into one batch.
     Records(Vec<NewRecord>),
 }
@@ -95,7 +96,7 @@ impl Work {
     /// this is an upper bound on their encoded size.
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            Self::Batch(batch) => batch.size_in_bytes(),
+            Self::Batch(batch, _) => batch.size_in_bytes(),
             Self::Records(records) => records.iter().map(NewRecord::encoded_bytes_max).sum(),
         }
     }

@@ -18,7 +18,7 @@ pub enum PartitionError {
     InvalidBatch(#[from] RecordsError),
     /// The batch is larger than the topic allows.
     #[error(
-        "the batch has {bytes} bytes; the topic's max.message.bytes allows {max}: send smaller batches or raise it"
+        "the batch has {bytes} bytes; {}", allowed_size(*.max)
     )]
     BatchTooLarge {
         /// Size of the batch in bytes.
@@ -154,6 +154,16 @@ pub enum PartitionError {
         /// The underlying error.
         reason: String,
     },
+}
+
+/// Explains a topic's limit for batches, and what to do about it.
+fn allowed_size(max: usize) -> String {
+    match max < highwater_types::limits::BATCH_BYTES_MAX {
+        true => format!("the topic's max.message.bytes allows {max}: send smaller batches or raise it"),
+        false => {
+            format!("no topic allows more than {max}, whatever its max.message.bytes: send smaller batches")
+        }
+    }
 }
 
 impl PartitionError {

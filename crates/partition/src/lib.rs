@@ -39,6 +39,7 @@ pub use delete_records::DeleteBefore;
 pub use error::PartitionError;
 pub use new_record::NewRecord;
 pub use partition::{Partition, PartitionDescription};
+pub use producer_state::FirstSequence;
 pub use raft_replica::AppliedHandle;
 pub use read::{Fetched, OffsetQuery};
 pub use retention::RetentionPass;

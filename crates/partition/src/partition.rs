@@ -11,6 +11,7 @@ use highwater_records::Batch;
 use highwater_storage::Watermarks;
 use highwater_types::limits::PARTITION_IN_FLIGHT_BYTES_MAX;
 use highwater_types::{Clock, NodeId, Offset, PartitionId, Term, TopicConfig};
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
 
@@ -19,6 +20,7 @@ use crate::applier::AppliedState;
 use crate::command::{LogStartReason, PartitionCommand};
 use crate::error::PartitionError;
 use crate::new_record::NewRecord;
+use crate::producer_state::FirstSequence;
 use crate::replica::{Proposal, RaftGroupStatus, Replica};
 use crate::traffic::Traffic;
 use crate::validation;
@@ -42,6 +44,8 @@ pub(crate) struct Inner<R> {
     pub(crate) queue: AppendQueue,
     /// The partition's remaining in-flight budget in bytes.
     pub(crate) in_flight_bytes: Arc<Semaphore>,
+    /// When [`Partition::forget_idle_producers`] last looked at the producers, and the high watermark at that time.
+    pub(crate) last_producer_look: Mutex<Option<(Instant, Offset)>>,
 }
 
 /// State of a partition's replica on this node.
@@ -91,6 +95,7 @@ impl<R: Replica> Partition<R> {
                 traffic,
                 queue: AppendQueue::default(),
                 in_flight_bytes: Arc::new(Semaphore::new(PARTITION_IN_FLIGHT_BYTES_MAX)),
+                last_producer_look: Mutex::new(None),
             }),
         }
     }
@@ -132,16 +137,21 @@ impl<R: Replica> Partition<R> {
     /// # Errors
     /// Returns an error if the batch was not queued. In that case, nothing is written.
     pub async fn enqueue(&self, batch: Batch, deadline: Instant) -> Result<PendingAppend, PartitionError> {
-        self.new_append(batch, deadline)?.wait_and_queue().await
+        self.new_append(batch, FirstSequence::Zero, deadline)?.wait_and_queue().await
     }
 
     /// Validates a batch for append, without queueing it.
     ///
     /// # Errors
     /// Returns an error if the batch is invalid.
-    pub fn new_append(&self, batch: Batch, deadline: Instant) -> Result<NewAppend<R>, PartitionError> {
+    pub fn new_append(
+        &self,
+        batch: Batch,
+        first: FirstSequence,
+        deadline: Instant,
+    ) -> Result<NewAppend<R>, PartitionError> {
         let batch = validation::check_batch(batch, &self.config(), self.inner.clock.now())?;
-        Ok(NewAppend::new(&self.inner, Work::Batch(batch), deadline))
+        Ok(NewAppend::new(&self.inner, Work::Batch(batch, first), deadline))
     }
 
     /// Like [`Partition::append`], but for individual records from clients that do not build batches. The

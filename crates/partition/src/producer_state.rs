@@ -1,9 +1,9 @@
 //! Tracks the most recent batches from each idempotent producer (KIP-98). A batch is therefore appended only
 //! once, even if the producer sends it several times.
 //!
-//! [`ProducerState`] tracks committed batches. It depends only on the log, so it is identical on all replicas
-//! and after any restart or snapshot restore. [`InFlight`] exists only on the leader and tracks batches that
-//! have been proposed but not applied yet. Neither uses a clock, randomness or I/O.
+//! [`ProducerState`] tracks committed batches. It depends only on the log, except that each replica decides when
+//! it forgets idle producers. [`InFlight`] exists only on the leader and tracks batches that have been proposed
+//! but not applied yet. Neither uses a clock, randomness or I/O.
 //!
 //! ```text
 //! batch received:  InFlight::check(&state, header) ─▶ New · Duplicate · InFlight · error
@@ -11,15 +11,12 @@
 //! batch applied:   ProducerState::apply(header), then InFlight::remove(number)
 //! ```
 //!
-//! The rules are those of Kafka 4, except for the first:
-//! - An unknown producer must start at sequence 0. Kafka accepts any sequence from an unknown producer, because
-//!   the partition may have forgotten it. With pipelining, this causes errors: if the first of two batches is
-//!   temporarily rejected, Kafka accepts the second one and then rejects the retry of the first as out of
-//!   order.
+//! The rules are those of Kafka 4:
+//! - The caller decides at which sequence an unknown producer may start; see [`FirstSequence`].
 //! - A producer's batches are forgotten once the producer has sent nothing for [`PRODUCER_EXPIRY_MS`], or once
 //!   [`PRODUCERS_PER_PARTITION_MAX`] other producers have written more recently. The partition still remembers
 //!   the last sequence of the [`FORGOTTEN_PRODUCERS_MAX`] most recently forgotten producers, so that they can
-//!   continue their sequence. Any other forgotten producer must start a new epoch.
+//!   continue their sequence. Any other forgotten producer is unknown.
 //! - Within an epoch, each batch continues the sequence of the previous one. `i32::MAX` is followed by 0.
 //! - A new epoch starts at sequence 0 and fences all earlier epochs.
 //! - A batch is a duplicate if one of the producer's last [`PRODUCER_WINDOW_BATCHES`] batches has the same
@@ -44,6 +41,7 @@ mod state;
 
 pub use error::{ProducerSnapshotError, SequenceError};
 pub use in_flight::{InFlight, Verdict};
+pub use sequenced::FirstSequence;
 pub use state::ProducerState;
 
 #[cfg(test)]

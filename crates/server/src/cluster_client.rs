@@ -10,7 +10,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
-use highwater_broker::{BrokerError, KnownNodes, LeadersUpdate, NodeReport, Remote, RemoteProposed};
+use highwater_broker::{
+    BrokerError, KnownNodes, LeadersUpdate, MetadataQuorum, NodeReport, Remote, RemoteProposed,
+};
 use highwater_peer::PeerTransport;
 use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
@@ -19,6 +21,7 @@ use parking_lot::Mutex;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::grpc::convert::broker_error::from_status;
+use crate::grpc::convert::metadata_quorum::read_quorum;
 use crate::grpc::convert::node_report::{node_report, partition_id};
 
 /// Creates a channel to a gRPC endpoint, over the real network or a simulated one.
@@ -196,6 +199,17 @@ impl Remote for ClusterClient {
             Some((leaders_update(update), updates))
         });
         Ok(updates.boxed())
+    }
+
+    async fn await_metadata(&self, address: &str, metadata_version: u64) -> Result<(), BrokerError> {
+        let applied = self.client(address)?.await_metadata(v1::AwaitMetadataRequest { metadata_version }).await;
+        applied.map(drop).map_err(|status| from_status(&status))
+    }
+
+    async fn metadata_quorum(&self, address: &str) -> Result<MetadataQuorum, BrokerError> {
+        let described =
+            self.client(address)?.describe_metadata_quorum(v1::DescribeMetadataQuorumRequest {}).await;
+        Ok(read_quorum(described.map_err(|status| from_status(&status))?.into_inner()))
     }
 }
 

@@ -27,7 +27,7 @@ use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::{DESCRIPTORS, v1};
-use highwater_types::limits;
+
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
 use support::kafka_client::KafkaClient;
@@ -231,7 +231,7 @@ async fn the_first_request_after_a_login_may_be_large() {
     assert_eq!(log_in(&mut client, "clerk", "s3cret:word").await, 0);
     // The node ignores bytes after the last field.
     let (version, mut body) = (0, vec![0; 4]);
-    body.resize(limits::KAFKA_FIRST_REQUEST_BYTES_MAX + 1, 0);
+    body.resize(2 << 20, 0);
     client.send_encoded(Api::Metadata, version, &body).await;
     assert!(client.receive_encoded().await.is_some(), "the node closed the connection");
 }
@@ -523,4 +523,20 @@ async fn only_the_first_call_of_a_connection_checks_the_password() {
         metadata(&mut kafka, "orders").await;
     }
     assert_eq!(logins(&node).await, 2);
+}
+
+#[tokio::test]
+async fn a_password_is_accepted_without_tls_only_if_the_node_allows_it() {
+    for is_allowed in [false, true] {
+        let change = |config| highwater_server::NodeConfig {
+            allows_plaintext_passwords: is_allowed,
+            ..support::with_kafka(config)
+        };
+        let node =
+            support::TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), change).await;
+        let request = SaslHandshakeRequest { mechanism: "PLAIN".to_owned() };
+        let answer: SaslHandshakeResponse =
+            KafkaClient::connect(&node).await.call(Api::SaslHandshake, &request).await;
+        assert_eq!(answer.error_code == 0, is_allowed, "{answer:?}");
+    }
 }

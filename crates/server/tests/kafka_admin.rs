@@ -422,7 +422,7 @@ async fn a_nodes_settings_are_changed_or_rejected_with_a_reason() {
         ("log.retention.ms", SET, "soon", ErrorCode::InvalidConfig),
         ("log.segment.delete.delay.ms", SET, "5", ErrorCode::InvalidConfig),
         ("min.insync.replicas", SET, "1", ErrorCode::InvalidConfig),
-        ("leader.replication.throttled.rate", SET, "5", ErrorCode::InvalidConfig),
+        ("leader.replication.throttled.rate", SET, "fast", ErrorCode::InvalidConfig),
         ("retention.ms", SET, "5", ErrorCode::InvalidConfig),
         ("colour", SET, "red", ErrorCode::InvalidConfig),
     ] {
@@ -456,7 +456,7 @@ async fn a_groups_settings_are_changed_listed_and_described() {
         ("", timeout, "50000", ErrorCode::InvalidRequest),
         ("billing", timeout, "5000", ErrorCode::InvalidConfig),
         ("billing", "retention.ms", "5", ErrorCode::InvalidConfig),
-        ("billing", "share.auto.offset.reset", "latest", ErrorCode::InvalidConfig),
+        ("billing", "share.auto.offset.reset", "by_duration:PT1H", ErrorCode::InvalidConfig),
     ] {
         let code = change(&mut client, GROUP, group, &[(name, SET, value)]).await;
         assert_eq!(code, error.code(), "{group} {name}={value}");
@@ -683,4 +683,80 @@ async fn a_setting_can_be_deleted_on_one_node_right_after_it_was_set_on_another(
         })
         .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_describes_the_quorum_of_the_metadata() {
+    let (nodes, _) = start_two().await;
+    let partitions = vec![describe_quorum::PartitionData { partition_index: 0 }];
+    let request = DescribeQuorumRequest {
+        topics: vec![describe_quorum::TopicData { topic_name: "__cluster_metadata".to_owned(), partitions }],
+    };
+    for node in &nodes {
+        let mut client = KafkaClient::connect(node).await;
+        let described = async {
+            loop {
+                let response: DescribeQuorumResponse = client.call(Api::DescribeQuorum, &request).await;
+                if response.error_code == 0 && response.topics[0].partitions[0].error_code == 0 {
+                    return response.topics[0].partitions[0].leader_id;
+                }
+                sleep(Duration::from_millis(20)).await;
+            }
+        };
+        assert_eq!(soon("the node describes the quorum", described).await, 1);
+    }
+}
+
+/// MirrorMaker and backup tools copy all settings that a topic reports.
+#[tokio::test]
+async fn a_topic_is_created_with_the_settings_of_another_and_with_the_values_that_tools_write() {
+    let (node, mut client) = start().await;
+    node.create("source", 1, &[]).await;
+    let reported = describe(&mut client, TOPIC, "source").await.configs;
+    let reported = reported.iter().filter_map(|config| Some((config.name.as_str(), config.value.as_deref()?)));
+    let written = [
+        ("preallocate", "False"),
+        ("cleanup.policy", ""),
+        ("max.message.bytes", "104857600"),
+        ("leader.replication.throttled.replicas", ""),
+    ];
+    let topics = vec![
+        with_configs(topic("copy"), &reported.collect::<Vec<_>>()),
+        with_configs(topic("written"), &written),
+    ];
+    for created in create(&mut client, topics).await.values() {
+        assert_eq!(created.error_code, 0, "{:?}", created.error_message);
+    }
+    assert_eq!(setting(&mut client, TOPIC, "written", "max.message.bytes").await.0, "104857600");
+    let too_large = node
+        .log()
+        .await
+        .produce(produce(
+            "written",
+            0,
+            [&batch(1, 1).into_bytes()[..8], &(17_i32 << 20).to_be_bytes(), &vec![2; 17 << 20]].concat(),
+        ))
+        .await;
+    assert_eq!(code(&too_large.expect_err("no batch can be that large")), "MESSAGE_TOO_LARGE");
+}
+
+#[tokio::test]
+async fn the_reassignment_tool_sets_and_removes_its_throttles() {
+    let (node, mut client) = start().await;
+    node.create("a", 1, &[]).await;
+    let replicas = |operation| {
+        ["leader", "follower"].map(|side| (format!("{side}.replication.throttled.replicas"), operation))
+    };
+    for (name, operation) in replicas(SET).into_iter().chain(replicas(DELETE)) {
+        assert_eq!(change(&mut client, TOPIC, "a", &[(&name, operation, "0:1,0:2")]).await, 0, "{name}");
+    }
+    let throttle = || node.node.broker().cluster().settings().replication_throttle(NodeId(1));
+    let rates = |operation| {
+        [
+            ("leader.replication.throttled.rate", operation, "5000"),
+            ("follower.replication.throttled.rate", operation, "7000"),
+        ]
+    };
+    assert_eq!((change(&mut client, NODE, "1", &rates(SET)).await, throttle()), (0, Some(5000)));
+    assert_eq!((change(&mut client, NODE, "1", &rates(DELETE)).await, throttle()), (0, None));
 }

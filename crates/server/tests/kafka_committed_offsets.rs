@@ -47,7 +47,7 @@ async fn find_coordinator(client: &mut KafkaClient, groups: &[&str]) -> FindCoor
     .await
 }
 
-async fn commit(client: &mut KafkaClient, group: &str, topic: &str, partition: i32, offset: i64) -> i16 {
+fn commit_request(group: &str, topic: &str, partition: i32, offset: i64) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition {
         partition_index: partition,
         committed_offset: offset,
@@ -56,7 +56,11 @@ async fn commit(client: &mut KafkaClient, group: &str, topic: &str, partition: i
     };
     let topic =
         OffsetCommitRequestTopic { name: topic.to_owned(), partitions: vec![partition], ..Default::default() };
-    let request = OffsetCommitRequest { group_id: group.to_owned(), topics: vec![topic], ..Default::default() };
+    OffsetCommitRequest { group_id: group.to_owned(), topics: vec![topic], ..Default::default() }
+}
+
+async fn commit(client: &mut KafkaClient, group: &str, topic: &str, partition: i32, offset: i64) -> i16 {
+    let request = commit_request(group, topic, partition, offset);
     let response: OffsetCommitResponse = client.call_version(Api::OffsetCommit, BY_NAME, &request).await;
     response.topics[0].partitions[0].error_code
 }
@@ -229,4 +233,26 @@ async fn a_transactional_producer_learns_why_it_has_no_coordinator() {
     assert_eq!(coordinator.error_code, ErrorCode::ClusterAuthorizationFailed.code());
     let message = coordinator.error_message.as_deref().expect("a reason");
     assert!(message.contains("transactions are not supported"), "{message}");
+}
+
+#[tokio::test]
+async fn commits_take_effect_although_their_client_does_not_wait_for_the_responses() {
+    const COMMITS: i64 = 20;
+    let (node, mut client) = started().await;
+    node.create("orders", 1, &[]).await;
+    find_coordinator(&mut client, &["billing"]).await;
+    let mut hasty = KafkaClient::connect(&node).await;
+    for offset in 1..=COMMITS {
+        hasty.send(Api::OffsetCommit, BY_NAME, &commit_request("billing", "orders", 0, offset)).await;
+    }
+    hasty.stop_sending().await;
+    soon("the last commit is stored", async {
+        while fetch(&mut client, BY_NAME, "billing", Some(vec![named("orders", &[0])])).await[0].partitions[0]
+            .committed_offset
+            != COMMITS
+        {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    })
+    .await;
 }

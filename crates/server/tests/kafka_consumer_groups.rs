@@ -15,6 +15,9 @@ use highwater_kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic,
 use highwater_kafka::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
+use highwater_kafka::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
+};
 use highwater_kafka::{Api, ErrorCode};
 use highwater_server::NodeConfig;
 use support::kafka_client::KafkaClient;
@@ -177,6 +180,9 @@ async fn a_partition_moves_after_its_owner_has_released_it() {
     second.reconcile().await;
     let (_, index) = *second.owned.first().expect("one partition");
     assert_eq!(second.commit(orders, index).await, ErrorCode::None.code());
+    // As in Kafka, only the epoch counts. Frameworks commit for a partition after they have given it up.
+    assert_eq!(first.commit(orders, index).await, ErrorCode::None.code());
+    first.epoch -= 1;
     assert_eq!(first.commit(orders, index).await, ErrorCode::StaleMemberEpoch.code());
 }
 
@@ -330,4 +336,48 @@ async fn a_silent_member_is_removed_after_the_groups_own_session_timeout() {
         other.client.call(Api::ConsumerGroupHeartbeat, &request).await;
     assert_eq!(response.heartbeat_interval_ms, 200);
     other.wait_for(2).await;
+}
+
+#[tokio::test]
+async fn a_member_subscribes_to_thousands_of_topics_and_may_poll_once_a_day() {
+    let (node, _) = with_orders().await;
+    let mut member = Member::join(&node, "a", "nothing").await;
+    let names = (0..5000).map(|number| format!("tenant-{number}")).chain(["orders".to_owned()]);
+    let request = ConsumerGroupHeartbeatRequest {
+        subscribed_topic_names: Some(names.collect()),
+        rebalance_timeout_ms: 24 * 60 * 60 * 1000,
+        ..member.complete("orders")
+    };
+    assert_eq!(member.beat(request).await, ErrorCode::None.code());
+    member.wait_for(2).await;
+}
+
+/// Returns the offsets that a client gets for the first two partitions of a topic, or for all topics.
+async fn offsets(client: &mut KafkaClient, topic: Option<Uuid>) -> Vec<i64> {
+    let both = |topic_id| {
+        vec![OffsetFetchRequestTopics { topic_id, partition_indexes: vec![0, 1], ..Default::default() }]
+    };
+    let group =
+        OffsetFetchRequestGroup { group_id: GROUP.to_owned(), topics: topic.map(both), ..Default::default() };
+    let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
+    let response: OffsetFetchResponse = client.call(Api::OffsetFetch, &request).await;
+    let partitions = response.groups[0].topics.iter().flat_map(|topic| &topic.partitions);
+    partitions.map(|partition| partition.committed_offset).collect()
+}
+
+#[tokio::test]
+async fn a_topic_that_is_younger_than_its_group_is_read_from_the_start_only_if_the_group_commits() {
+    const NONE: i64 = -1;
+    let (node, _) = with_orders().await;
+    let mut member = Member::join(&node, "a", "parcels").await;
+    let parcels = node.create("parcels", 2, &[]).await.parse().expect("an id");
+    member.wait_for(2).await;
+    member.reconcile().await;
+    // With an offset of 0, `auto.offset.reset=latest` would read the whole topic again after each restart.
+    assert_eq!(offsets(&mut member.client, Some(parcels)).await, [NONE, NONE]);
+    assert_eq!(offsets(&mut member.client, None).await, [0; 0]);
+
+    assert_eq!(member.commit(parcels, 0).await, ErrorCode::None.code());
+    assert_eq!(offsets(&mut member.client, Some(parcels)).await, [1, 0]);
+    assert_eq!(offsets(&mut member.client, None).await, [1], "tools list only what somebody has committed");
 }

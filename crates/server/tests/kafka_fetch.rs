@@ -237,3 +237,17 @@ fn a_client_with_another_leader_epoch_gets_no_records() {
         }
     });
 }
+
+/// librdkafka has no fetch sessions. It rotates the partitions in its requests, so that none of them starves.
+#[test]
+fn a_fetch_without_a_session_is_filled_in_the_order_of_the_request() {
+    live(async {
+        let topic = Orders::start().await;
+        let mut client = topic.simulated.kafka_client();
+        for order in [[2, 0, 1], [1, 2, 0]] {
+            let wanted = orders(order.map(|index| partition(index, 0)).into());
+            let (response, _) = fetch(&mut client, &FetchRequest { max_bytes: 1, ..request(wanted) }).await;
+            assert_eq!(sizes(&response), [(order[0], batch_bytes()), (order[1], 0), (order[2], 0)]);
+        }
+    });
+}

@@ -4,7 +4,7 @@ mod support;
 
 use std::time::Duration;
 
-use highwater_kafka::messages::api_versions::ApiVersionsResponse;
+use highwater_kafka::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use highwater_kafka::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
@@ -97,6 +97,8 @@ async fn a_missing_topic_is_created_if_the_node_and_the_client_allow_it() {
     let (_node, mut client) = start(creates).await;
     let unknown = ErrorCode::UnknownTopicOrPartition.code();
     assert_eq!(describe(&mut client, "orders", false).await.error_code, unknown);
+    // Burrow would take an empty topic with this name as a sign that no group lags.
+    assert_eq!(describe(&mut client, "__consumer_offsets", true).await.error_code, unknown);
     assert_eq!(describe(&mut client, "not/a/name", true).await.error_code, ErrorCode::InvalidTopic.code());
     soon("the new topic has leaders", async {
         loop {
@@ -164,4 +166,22 @@ async fn node_1_can_be_broker_0_in_requests_and_in_responses() {
     let request = DescribeConfigsRequest { resources: vec![broker], ..Default::default() };
     let described: DescribeConfigsResponse = client.call(Api::DescribeConfigs, &request).await;
     assert_eq!(described.results[0].configs[0].value.as_deref(), Some("0"), "{described:?}");
+}
+
+#[tokio::test]
+async fn the_features_are_listed_as_kafkas_tool_expects_them() {
+    let (_node, mut client) = start(|config| config).await;
+    let request = ApiVersionsRequest {
+        client_software_name: "test".to_owned(),
+        client_software_version: "1".to_owned(),
+        ..Default::default()
+    };
+    let versions: ApiVersionsResponse = client.call_version(Api::ApiVersions, 4, &request).await;
+    let finalized: Vec<_> = versions.finalized_features.iter().map(|feature| feature.name.as_str()).collect();
+    assert_eq!(finalized, ["group.version", "metadata.version", "share.version"]);
+    assert!(
+        versions.supported_features.iter().any(|feature| feature.name == "transaction.version"),
+        "{versions:?}"
+    );
+    assert!(versions.finalized_features_epoch >= 0, "otherwise, clients ignore the levels");
 }

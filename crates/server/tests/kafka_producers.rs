@@ -74,20 +74,56 @@ async fn a_transactional_producer_gets_no_id() {
 }
 
 #[tokio::test]
-async fn a_forgotten_producer_starts_a_new_epoch_after_its_batches_in_flight_have_failed() {
+async fn a_producer_that_the_partition_does_not_know_goes_on_at_its_sequence() {
     let (_node, mut client) = with_orders().await;
-    // The partition has no state for this producer, as if the state had expired after a day without batches.
+    // The partition has no state for this producer, as if the topic had been created again.
     for sequence in 70..73 {
         client.send(Api::Produce, VERSION, &batch(5, 0, sequence)).await;
     }
-    let first = answer(&mut client).await;
-    assert_eq!(first.error_code, ErrorCode::UnknownProducerId.code());
-    assert_eq!(first.log_start_offset, 0, "Java's producer needs it");
-    for _ in 0..2 {
-        assert_eq!(answer(&mut client).await.error_code, ErrorCode::OutOfOrderSequenceNumber.code());
+    for offset in 0..3 {
+        let produced = answer(&mut client).await;
+        assert_eq!((produced.error_code, produced.base_offset), (ErrorCode::None.code(), offset));
     }
+    assert_eq!(produce(&mut client, &batch(5, 0, 71)).await.base_offset, 1, "a retry");
+    let gap = produce(&mut client, &batch(5, 0, 80)).await;
+    assert_eq!(gap.error_code, ErrorCode::OutOfOrderSequenceNumber.code());
+    assert_eq!(gap.log_start_offset, 0, "Java's producer needs it");
     assert_eq!(produce(&mut client, &batch(5, 1, 0)).await.error_code, ErrorCode::None.code());
     assert_eq!(produce(&mut client, &batch(5, 0, 73)).await.error_code, ErrorCode::InvalidProducerEpoch.code());
+}
+
+#[tokio::test]
+async fn a_rejected_first_batch_is_not_overtaken_by_the_second_even_on_another_connection() {
+    for first in [0, 70] {
+        let node = TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_kafka).await;
+        let rejected = produce(&mut KafkaClient::connect(&node).await, &batch(5, 0, first)).await;
+        assert_eq!(rejected.error_code, ErrorCode::UnknownTopicOrPartition.code());
+        node.create("orders", 1, &[]).await;
+        let mut client = KafkaClient::connect(&node).await;
+        let second = produce(&mut client, &batch(5, 0, first + 1)).await;
+        assert_eq!(second.error_code, ErrorCode::NotEnoughReplicas.code(), "all clients retry this error");
+        for (sequence, offset) in [(first, 0), (first + 1, 1)] {
+            let produced = produce(&mut client, &batch(5, 0, sequence)).await;
+            assert_eq!((produced.error_code, produced.base_offset), (ErrorCode::None.code(), offset));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_batch_is_written_even_if_its_request_has_no_time_to_wait() {
+    let (_node, mut client) = with_orders().await;
+    produce(&mut client, &ProduceRequest { timeout_ms: 0, ..batch(5, 0, 0) }).await;
+    assert_eq!(produce(&mut client, &batch(5, 0, 1)).await.base_offset, 1);
+}
+
+/// KafkaJS asks only its first broker for the supported versions.
+#[tokio::test]
+async fn the_first_request_of_a_connection_may_be_large() {
+    let (_node, mut client) = with_orders().await;
+    let mut request = batch(5, 0, 0);
+    let filler = PartitionProduceData { index: 1, records: Some(vec![0; 5 << 20].into()) };
+    request.topic_data[0].partition_data.push(filler);
+    assert_eq!(produce(&mut client, &request).await.error_code, ErrorCode::None.code());
 }
 
 /// Clients send requests without waiting for the responses to earlier ones.

@@ -405,3 +405,30 @@ async fn a_record_comes_again_after_the_groups_own_lock_duration() {
     let received = tokio::time::timeout(Duration::from_secs(25), second.receive()).await;
     assert_eq!(received.expect("the lock expires"), [(0, 0, 2)]);
 }
+
+#[tokio::test]
+async fn a_group_can_skip_old_records_and_give_up_one_that_is_always_released() {
+    let node = with_jobs(1).await;
+    let mut log = node.log().await;
+    append(&mut log, "jobs", 0, b"old").await;
+    let settings = [("share.auto.offset.reset", "latest"), ("share.delivery.count.limit", "2")];
+    KafkaClient::connect(&node).await.alter_group(GROUP, &settings).await;
+    let mut member = Member::join(&node, "a", "jobs").await;
+    member.records_max = 1;
+    // The group starts to read with the first fetch that finds its coordinator.
+    let poison = soon("the member receives a record", async {
+        loop {
+            append(&mut log, "jobs", 0, b"new").await;
+            if let Some((_, offset, _)) = deliveries(member.fetch(&[]).await).pop() {
+                return offset;
+            }
+        }
+    })
+    .await;
+    assert!(poison > 1, "{poison}");
+    append(&mut log, "jobs", 0, b"next").await;
+    assert_eq!(member.acknowledge(0, poison..poison + 1, RELEASE).await, 0);
+    assert_eq!(member.receive().await, [(0, poison, 2)]);
+    assert_eq!(member.acknowledge(0, poison..poison + 1, RELEASE).await, 0);
+    assert_eq!(member.receive().await, [(0, poison + 1, 1)]);
+}

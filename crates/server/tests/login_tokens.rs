@@ -223,3 +223,35 @@ async fn a_remote_scraper_logs_in_with_a_token_or_a_certificate() {
         assert_eq!(scrape(client, authorization).await, status, "{client:?}");
     }
 }
+
+/// Sends a token as Kafka's clients do. Returns the error code, or `None` if the node closes the connection.
+async fn log_in_to_kafka(node: &SecureNode, token: &str) -> Option<i16> {
+    let mut client = KafkaClient::connect_as(node, Client::Stranger).await;
+    let request = SaslHandshakeRequest { mechanism: "OAUTHBEARER".to_owned() };
+    assert_eq!(client.call::<SaslHandshakeResponse>(Api::SaslHandshake, &request).await.error_code, 0);
+    let request = SaslAuthenticateRequest { auth_bytes: format!("n,,\x01auth=Bearer {token}\x01\x01").into() };
+    client.send(Api::SaslAuthenticate, 1, &request).await;
+    // The error code follows the correlation id.
+    client.receive_encoded().await.map(|response| i16::from_be_bytes([response[4], response[5]]))
+}
+
+#[tokio::test]
+async fn a_kafka_client_gets_no_final_error_from_a_node_that_has_no_keys_yet() {
+    let (provider, directory) =
+        (IdentityProvider::start().await, tempfile::tempdir().expect("a temporary directory"));
+    let keys = Some(directory.path().join("missing.json").display().to_string());
+    let node = SecureNode::start_with(&[], |config| {
+        config.oidc = highwater_server::OidcConfig { keys, ..provider.config() }
+    })
+    .await;
+    assert_eq!(log_in_to_kafka(&node, &provider.token("first", "billing", HOUR)).await, None);
+}
+
+#[tokio::test]
+async fn a_key_that_is_published_right_after_a_download_is_accepted_at_the_first_try() {
+    let provider = IdentityProvider::start().await;
+    let node = start(&provider).await;
+    assert_eq!(log_in_to_kafka(&node, &provider.token("first", "billing", HOUR)).await, Some(0));
+    provider.publish_key("second");
+    assert_eq!(log_in_to_kafka(&node, &provider.token("second", "billing", HOUR)).await, Some(0));
+}

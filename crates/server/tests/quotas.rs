@@ -340,6 +340,7 @@ fn kafkas_tools_show_and_change_quotas_and_are_told_what_is_not_supported() {
             ("client-id", Some("billing"), "producer_byte_rate", 40.0, Kafka::None),
             ("ip", Some("10.0.0.1"), "connection_creation_rate", 1.0, Kafka::InvalidRequest),
             ("user", Some("billing"), "request_percentage", 50.0, Kafka::InvalidRequest),
+            ("user", Some("billing"), "request_percentage", 0.0, Kafka::None),
             ("user", Some("billing"), "producer_byte_rate", 0.5, Kafka::InvalidRequest),
             ("user", Some("billing"), "producer_byte_rate", f64::NAN, Kafka::InvalidRequest),
         ] {

@@ -11,6 +11,10 @@ pub const CONSUMER_ASSIGNMENT_INTERVAL: &str = "consumer.assignment.interval.ms"
 pub const CONSUMER_HEARTBEAT_INTERVAL: &str = "consumer.heartbeat.interval.ms";
 /// Time without a heartbeat after which a consumer group removes a member.
 pub const CONSUMER_SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
+/// Where a share group starts to read a partition.
+pub const SHARE_AUTO_OFFSET_RESET: &str = "share.auto.offset.reset";
+/// Number of deliveries after which a share group gives a record up.
+pub const SHARE_DELIVERY_COUNT_LIMIT: &str = "share.delivery.count.limit";
 /// Interval between the heartbeats of a share group's members.
 pub const SHARE_HEARTBEAT_INTERVAL: &str = "share.heartbeat.interval.ms";
 /// Time that a member of a share group has to acknowledge a record.
@@ -44,10 +48,16 @@ pub const GROUP_SETTINGS: &[Setting] = &[
          heartbeat, a shorter one only to members that join afterwards.",
     ),
     Setting::without_field(
-        "share.auto.offset.reset",
-        SettingType::Choice { supported: &["earliest"], unsupported: &["latest"] },
+        SHARE_AUTO_OFFSET_RESET,
+        SettingType::Choice { supported: &["earliest", "latest"], unsupported: &[] },
         "earliest",
-        "Where a new share group starts. Only 'earliest' is possible: the first record of each partition.",
+        "Where a share group starts in a partition that it has not read before. A queue always starts at its first message.",
+    ),
+    Setting::without_field(
+        SHARE_DELIVERY_COUNT_LIMIT,
+        number(1, i32::MAX as i64),
+        "2147483647",
+        "Number of deliveries after which a record that is released again counts as finished. It stays in its topic.",
     ),
     Setting::without_field(
         SHARE_HEARTBEAT_INTERVAL,
@@ -74,9 +84,23 @@ const LARGEST: &str = "9223372036854775807";
 const CLEANER: &str = "Has no effect yet: compaction does not run.";
 const THREADS: &str = "Has no effect: a node has no separate threads for this.";
 
+/// Kafka's replication throttles, which `kafka-reassign-partitions.sh --throttle` sets. While a node has one of them, the
+/// lower one replaces its `replication.catch_up_rate`.
+pub const REPLICATION_THROTTLES: &[Setting] = &[
+    Setting::without_field("follower.replication.throttled.rate", number(0, i64::MAX), LARGEST, THROTTLE),
+    Setting::without_field("leader.replication.throttled.rate", number(0, i64::MAX), LARGEST, THROTTLE),
+];
+const THROTTLE: &str =
+    "Bytes per second that the node sends to replicas that catch up. Replaces replication.catch_up_rate.";
+
+/// Returns the settings of nodes that are not defaults for topics.
+pub fn settings_of_nodes_only() -> impl Iterator<Item = &'static Setting> {
+    REPLICATION_THROTTLES.iter().chain(NODE_SETTINGS_WITHOUT_EFFECT)
+}
+
 /// Kafka's broker settings that are accepted although they have no effect, ordered by name. They only tune components
 /// that a node does not have.
-pub const NODE_SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
+const NODE_SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
     Setting::without_field("background.threads", number(1, i32::MAX as i64), "10", THREADS),
     Setting::without_field("log.cleaner.backoff.ms", number(0, i64::MAX), "15000", CLEANER),
     Setting::without_field("log.cleaner.dedupe.buffer.size", number(0, i64::MAX), "134217728", CLEANER),
@@ -88,6 +112,12 @@ pub const NODE_SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
     Setting::without_field("num.network.threads", number(1, i32::MAX as i64), "3", THREADS),
     Setting::without_field("num.recovery.threads.per.data.dir", number(1, i32::MAX as i64), "2", THREADS),
     Setting::without_field("num.replica.fetchers", number(1, i32::MAX as i64), "1", THREADS),
+    Setting::without_field(
+        "replica.alter.log.dirs.io.max.bytes.per.second",
+        number(0, i64::MAX),
+        LARGEST,
+        "Has no effect: a node has one log directory.",
+    ),
     Setting::without_field(
         "sasl.kerberos.min.time.before.relogin",
         number(0, i64::MAX),
@@ -115,7 +145,7 @@ pub fn group_setting(name: &str) -> Result<&'static Setting, ConfigError> {
 /// # Errors
 /// Returns an error if there is no such setting, or if it cannot be changed while the cluster runs.
 pub fn node_setting(name: &str, is_of_one_node: bool) -> Result<&'static Setting, ConfigError> {
-    let all = || SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).chain(NODE_SETTINGS_WITHOUT_EFFECT);
+    let all = || SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).chain(settings_of_nodes_only());
     let setting = all().find(|setting| setting.name == name).ok_or_else(|| unknown("nodes", name, all()))?;
     let reason = match setting.name {
         name if FIXED_DEFAULTS.contains(&name) => "set it for each topic",
@@ -140,13 +170,13 @@ mod tests {
 
     #[test]
     fn the_tables_are_sorted_and_contain_valid_defaults() {
-        for table in [GROUP_SETTINGS, NODE_SETTINGS_WITHOUT_EFFECT] {
+        for table in [GROUP_SETTINGS, REPLICATION_THROTTLES, NODE_SETTINGS_WITHOUT_EFFECT] {
             assert!(table.iter().map(|setting| setting.name).is_sorted());
             for setting in table {
                 assert_eq!(setting.canonical(setting.default).as_deref(), Ok(setting.default));
             }
         }
-        assert!(NODE_SETTINGS_WITHOUT_EFFECT.iter().all(|setting| Setting::find(setting.name).is_err()));
+        assert!(settings_of_nodes_only().all(|setting| Setting::find(setting.name).is_err()));
     }
 
     #[test]

@@ -264,16 +264,19 @@ pub const GROUPS_PER_PAGE_MAX: usize = 1000;
 pub const REBALANCE_TIMEOUT_MS_DEFAULT: u32 = 60_000;
 /// Timeout for a call to a group coordinator. If the call asks the coordinator to wait, that time is added.
 pub const GROUP_CALL_TIMEOUT_MS: u64 = 6_000;
-/// Maximum number of topics that a member can subscribe to.
-pub const GROUP_SUBSCRIPTION_TOPICS_MAX: usize = 1000;
+/// Maximum number of topics that a member can subscribe to. With the longest names, the records of the member and of
+/// its group still fit into one Raft entry.
+pub const GROUP_SUBSCRIPTION_TOPICS_MAX: usize = 30_000;
+/// The same, while the cluster may have nodes of version 0.2.0 or earlier.
+pub const GROUP_SUBSCRIPTION_TOPICS_MAX_IN_UPGRADE: usize = 1000;
 /// Maximum number of partitions for which a consumer group can have committed offsets. Large enough for all
 /// partitions of the cluster.
 pub const GROUP_OFFSETS_MAX: usize = PARTITIONS_PER_CLUSTER_MAX as usize;
 /// Maximum length, in bytes, of the metadata string stored with a committed offset (Kafka's
 /// `offset.metadata.max.bytes`).
 pub const OFFSET_METADATA_BYTES_MAX: usize = 4096;
-/// Maximum rebalance timeout of a group member.
-pub const REBALANCE_TIMEOUT_MS_MAX: u64 = 60 * 60 * 1000;
+/// Maximum rebalance timeout of a group member: the largest `max.poll.interval.ms` that Kafka's clients can send.
+pub const REBALANCE_TIMEOUT_MS_MAX: u64 = i32::MAX as u64;
 /// Maximum total size of the members' metadata in a classic group. The same limit applies separately to the
 /// members' assignments.
 pub const CLASSIC_GROUP_BYTES_MAX: usize = 4 << 20;
@@ -367,16 +370,14 @@ pub const EXCLUSIVE_QUEUES_KEPT_MS: u64 = 60_000;
 
 /// Maximum size of a Kafka request. Same as Kafka's default for `socket.request.max.bytes`.
 pub const KAFKA_REQUEST_BYTES_MAX: usize = 100 << 20;
-/// Maximum size of the first request on a Kafka connection. Later requests can be larger, because the client
-/// has then proved that it speaks Kafka's protocol.
-pub const KAFKA_FIRST_REQUEST_BYTES_MAX: usize = 1 << 20;
+
 /// Maximum number of requests in progress on a Kafka connection. Only produce requests are pipelined.
 pub const KAFKA_PIPELINED_REQUESTS_MAX: usize = 64;
 /// Maximum number of group members that the node remembers per Kafka connection.
 pub const KAFKA_MEMBERS_PER_CONNECTION_MAX: usize = 1000;
-/// Maximum number of rejected batches that the node remembers per Kafka connection. It remembers at most one
-/// for each combination of idempotent producer and partition.
-pub const KAFKA_REJECTED_PRODUCERS_MAX: usize = 10_000;
+/// Number of rejected batches from Kafka's clients that a node remembers, one for each combination of idempotent
+/// producer and partition. It holds up to twice as many.
+pub const KAFKA_REJECTED_PRODUCERS_MAX: usize = 50_000;
 /// Maximum number of partitions across all fetch sessions on a node.
 pub const KAFKA_SESSION_PARTITIONS_MAX: usize = 1 << 20;
 /// Maximum number of topics or partitions that one Kafka request changes concurrently.

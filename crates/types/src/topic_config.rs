@@ -48,17 +48,19 @@ pub enum CleanupPolicy {
     /// Every record must have a key. Retention deletes old segments, but compaction is not
     /// implemented yet.
     CompactAndDelete,
+    /// Records do not need a key, and nothing is deleted.
+    Keep,
 }
 
 impl CleanupPolicy {
     /// Returns whether every record must have a key.
     pub fn requires_keys(self) -> bool {
-        self != Self::Delete
+        matches!(self, Self::Compact | Self::CompactAndDelete)
     }
 
     /// Returns whether `retention.ms` and `retention.bytes` apply.
     pub fn deletes_segments(self) -> bool {
-        self != Self::Compact
+        matches!(self, Self::Delete | Self::CompactAndDelete)
     }
 }
 

@@ -1,9 +1,10 @@
 //! Reports how much of the cluster's metadata log each node has, as seen by the metadata leader.
 
 use highwater_consensus::MemberStatus;
-use highwater_types::{LeaderEpoch, NodeId, TimestampMs};
+use highwater_types::{ErrorCode, LeaderEpoch, NodeId, TimestampMs};
 
 use super::Admin;
+use crate::error::BrokerError;
 
 /// The replicas of the cluster's metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,8 +34,28 @@ pub struct MetadataReplica {
 }
 
 impl Admin {
-    /// Returns the replicas of the metadata, or `None` if this node is not the metadata leader.
-    pub fn metadata_quorum(&self) -> Option<MetadataQuorum> {
+    /// Returns the replicas of the metadata. Asks the metadata leader if it is another node.
+    ///
+    /// # Errors
+    /// Returns an error if there is no leader at the moment, or if it does not respond.
+    pub async fn find_metadata_quorum(&self) -> Result<MetadataQuorum, BrokerError> {
+        let leader = self.cluster.metadata_group().live_leader();
+        match leader.and_then(|leader| self.cluster.reachable_node(leader)) {
+            Some(leader) => self.remote.metadata_quorum(&leader.address).await,
+            None => self.own_metadata_quorum(),
+        }
+    }
+
+    /// Like [`Admin::find_metadata_quorum`], but asks no other node.
+    ///
+    /// # Errors
+    /// Returns `NOT_LEADER` if this node is not the metadata leader.
+    pub fn own_metadata_quorum(&self) -> Result<MetadataQuorum, BrokerError> {
+        let message = "this node neither leads the cluster's metadata nor reaches its leader; try again";
+        self.metadata_quorum().ok_or_else(|| BrokerError::new(ErrorCode::NotLeader, message))
+    }
+
+    fn metadata_quorum(&self) -> Option<MetadataQuorum> {
         let group = self.cluster.metadata_group();
         let (status, statuses) = (group.status(), group.member_statuses()?);
         let (_, last) = group.log().bounds();

@@ -1,6 +1,7 @@
 //! Registers this node with the cluster, keeps it registered, and detects its removal.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use highwater_controller::{FeatureLevel, MetadataCommand, NodeRegistration};
@@ -85,7 +86,10 @@ impl Cluster {
                 registered = registering => registered,
             };
             match registered {
-                Ok(_) => return Ok(()),
+                Ok(_) => {
+                    self.is_registered.store(true, Ordering::Relaxed);
+                    return Ok(());
+                }
                 Err(error) if error.code == ErrorCode::Timeout => {
                     tracing::warn!(%error, "the cluster has not accepted this node yet; trying again");
                 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use highwater_consumer_groups::{
-    CommitRequest, CommittedOffset, Committer, Group, GroupName, GroupsError, GroupsState, OffsetCommit,
+    CommitRequest, CommittedOffset, Committer, Epoch, Group, GroupName, GroupsError, GroupsState, OffsetCommit,
     TopicPartitions,
 };
 use highwater_controller::MetadataImage;
@@ -51,11 +51,41 @@ pub struct FetchedOffset {
     /// Id of the partition.
     pub partition: PartitionId,
     /// Offset at which the group resumes reading. This is the committed offset, if there is one. Otherwise, it
-    /// is the partition's first offset if the partition was added after the group started reading the topic. In
-    /// all other cases, it is `None`, and the consumer decides where to start.
+    /// can be the partition's first offset if the partition was added after the group started reading the topic;
+    /// see [`OffsetReader`]. In all other cases, it is `None`, and the consumer decides where to start.
     pub offset: Option<Offset>,
     /// Committed offset, if any.
     pub committed: Option<CommittedOffset>,
+}
+
+/// Who asks for a group's offsets. This decides whether a partition that was added to a topic starts at its first
+/// record although nobody has committed an offset for it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum OffsetReader {
+    /// A client of the gRPC API, which can tell such a start from a committed offset.
+    Api,
+    /// A client that uses Kafka's protocol, in which every offset looks committed.
+    Kafka {
+        /// The client's id.
+        client_id: String,
+        /// The client's address, as in the description of a member.
+        host: String,
+    },
+}
+
+impl OffsetReader {
+    /// Returns whether the reader is told to start added partitions at their first record. With Kafka's protocol, this
+    /// is right only for the consumers of a group that commits. Without commits, they would read the whole partition
+    /// after each restart, and a tool would report an offset that does not exist.
+    fn gets_first_records(&self, group: &Group) -> bool {
+        let Self::Kafka { client_id, host } = self else { return true };
+        let is_member = group.members().any(|member| {
+            member.description.client_id == *client_id && member.description.client_host == *host
+        });
+        // Consumers that choose their partitions themselves never join their group.
+        let only_stores_offsets = group.epoch() == Epoch::default();
+        group.offsets().len() > 0 && (is_member || only_stores_offsets)
+    }
 }
 
 impl FetchedOffset {
@@ -147,8 +177,8 @@ impl ConsumerGroups {
     }
 
     /// Returns a group's offsets for `partitions`, in the same order. If `partitions` is empty, returns all
-    /// offsets of the group, sorted by topic name and partition. They include the start offsets of partitions
-    /// that were added to a topic after the group started reading it.
+    /// offsets of the group, sorted by topic name and partition. For the gRPC API, they include the start
+    /// offsets of partitions that were added to a topic after the group started reading it.
     ///
     /// The result reflects every commit that was acknowledged before this call. A nonexistent group has no
     /// offsets.
@@ -159,6 +189,7 @@ impl ConsumerGroups {
         &self,
         group: GroupName,
         partitions: Vec<PartitionRef>,
+        reader: OffsetReader,
     ) -> Result<Vec<Result<FetchedOffset, BrokerError>>, BrokerError> {
         let image = self.cluster.image();
         let wanted: Vec<Result<PartitionId, BrokerError>> =
@@ -172,11 +203,18 @@ impl ConsumerGroups {
                 let look = move |state: &GroupsState| {
                     let found = state.group(&group);
                     let wanted = match found {
-                        Some(group) if all => partitions_with_start(&image, group).into_iter().collect(),
+                        Some(group) if all && reader == OffsetReader::Api => {
+                            partitions_with_start(&image, group).into_iter().collect()
+                        }
+                        Some(group) if all => group.offsets().map(|(partition, _)| partition).collect(),
                         _ => known,
                     };
-                    let fetched =
-                        wanted.into_iter().map(|partition| FetchedOffset::of(&image, found, partition));
+                    let gets_first_records = found.is_some_and(|group| reader.gets_first_records(group));
+                    let fetched = wanted.into_iter().map(|partition| {
+                        let mut fetched = FetchedOffset::of(&image, found, partition);
+                        fetched.offset.take_if(|_| fetched.committed.is_none() && !gets_first_records);
+                        fetched
+                    });
                     Ok(fetched.collect())
                 };
                 shard.read(look).await.map_err(|error| self.explain(error))?

@@ -10,6 +10,7 @@ use highwater_group_coordinator::{Catalog, CoordinatorError, Topics};
 use highwater_routing::Overflow;
 use highwater_types::dynamic_settings::{
     CONSUMER_ASSIGNMENT_INTERVAL, CONSUMER_HEARTBEAT_INTERVAL, CONSUMER_SESSION_TIMEOUT,
+    SHARE_AUTO_OFFSET_RESET,
 };
 use highwater_types::{TopicId, TopicName};
 use tokio::sync::watch;
@@ -43,6 +44,12 @@ pub(crate) fn topic_catalog(image: MetadataImage) -> Catalog {
 #[derive(Debug)]
 struct ImageCatalog(MetadataImage);
 
+impl ImageCatalog {
+    fn has(&self, level: FeatureLevel) -> bool {
+        self.0.cluster().is_some_and(|cluster| cluster.feature_level >= level)
+    }
+}
+
 impl TopicCatalog for ImageCatalog {
     fn by_name(&self, name: &TopicName) -> Option<TopicPartitions> {
         self.0.topic_by_name(name.as_str()).and_then(|topic| partitions(topic))
@@ -74,15 +81,23 @@ impl TopicCatalog for ImageCatalog {
     }
 
     fn is_topic_begun_known(&self) -> bool {
-        self.0.cluster().is_some_and(|cluster| cluster.feature_level >= FeatureLevel::GROUP_TOPICS_BEGUN)
+        self.has(FeatureLevel::GROUP_TOPICS_BEGUN)
     }
 
     fn is_classic_known(&self) -> bool {
-        self.0.cluster().is_some_and(|cluster| cluster.feature_level >= FeatureLevel::CLASSIC_GROUPS)
+        self.has(FeatureLevel::CLASSIC_GROUPS)
     }
 
     fn is_share_known(&self) -> bool {
-        self.0.cluster().is_some_and(|cluster| cluster.feature_level >= FeatureLevel::QUEUES)
+        self.has(FeatureLevel::QUEUES)
+    }
+
+    fn are_large_groups_known(&self) -> bool {
+        self.has(FeatureLevel::LARGE_GROUPS)
+    }
+
+    fn starts_at_end(&self, group: &GroupName) -> bool {
+        self.0.settings().of_group(group.as_str(), SHARE_AUTO_OFFSET_RESET) == Some("latest")
     }
 }
 

@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use highwater_partition::{Appended, NewAppend, PartitionError, PendingAppend};
 use highwater_records::{Batch, RecordsError};
 use highwater_types::ErrorCode;
+use highwater_types::limits::BATCH_BYTES_MAX;
 use tokio::time::Instant;
 
 use super::request_metrics::Operation;
@@ -101,9 +102,14 @@ impl Partitions {
             return Err(about(BrokerError::new(ErrorCode::InvalidRequest, message)));
         }
         let (count, append) = match data {
-            ProduceData::Batch(bytes) => {
+            // The parser would take its length for corrupt, and clients retry that error until they time out.
+            ProduceData::Batch(bytes, _) if bytes.len() > BATCH_BYTES_MAX => {
+                let error = PartitionError::BatchTooLarge { bytes: bytes.len(), max: BATCH_BYTES_MAX };
+                return Err(self.explain(&error, &route));
+            }
+            ProduceData::Batch(bytes, first) => {
                 let batch = Batch::parse(bytes).map_err(|error| about(invalid_batch(&error)))?;
-                (i64::from(batch.record_count()), route.partition.new_append(batch, deadline))
+                (i64::from(batch.record_count()), route.partition.new_append(batch, first, deadline))
             }
             ProduceData::Records(records) => {
                 let count = i64::try_from(records.len()).unwrap_or(i64::MAX);

@@ -5,12 +5,15 @@ use std::sync::Arc;
 
 use highwater_controller::{MetadataImage, TopicRecord};
 use highwater_partition::{Partition, PartitionError};
-use highwater_types::{ErrorCode, NodeId, PartitionId, PartitionIndex, TopicName};
+use highwater_types::{ErrorCode, NodeId, PartitionId, PartitionIndex, ProducerId, Term, TopicName};
 
 use super::Partitions;
 use crate::cluster::{find_topic, leader_hint, no_such_partition};
 use crate::error::{BrokerError, LeaderHint};
 use crate::request::TopicRef;
+
+/// Term of a partition's first leader.
+const FIRST_TERM: Term = Term(1);
 
 /// A running partition. Includes the topic record for error messages.
 #[derive(Clone)]
@@ -32,6 +35,21 @@ pub struct Location {
     pub is_internal: bool,
     /// Replica on this node, or the reason why there is none.
     pub(super) local: Result<Route, BrokerError>,
+}
+
+impl Location {
+    /// Returns whether the replica on this node knows the producer's last committed sequence.
+    pub fn knows_producer(&self, producer: ProducerId) -> bool {
+        self.local.as_ref().is_ok_and(|route| route.partition.knows_producer(producer))
+    }
+
+    /// Returns whether another node may have led the partition, and may still have to reject batches for it.
+    pub fn may_have_had_other_leader(&self) -> bool {
+        self.local.as_ref().is_ok_and(|route| {
+            let status = route.partition.status();
+            status.term > FIRST_TERM && status.voters.iter().flatten().nth(1).is_some()
+        })
+    }
 }
 
 impl From<BrokerError> for Location {

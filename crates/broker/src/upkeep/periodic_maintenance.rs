@@ -1,6 +1,6 @@
-//! Periodic maintenance of this node's partitions: enforces retention, frees segments, and removes the data of
-//! deleted topics and moved replicas. A single task handles all partitions. Not to be confused with a node's
-//! maintenance mode.
+//! Periodic maintenance of this node's partitions: enforces retention, forgets idle producers, frees segments,
+//! and removes the data of deleted topics and moved replicas. A single task handles all partitions. Not to be
+//! confused with a node's maintenance mode.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,6 +52,7 @@ impl Maintenance {
     async fn run_round(&mut self) {
         for partition in self.replicas.partitions() {
             self.enforce_retention(&partition).await;
+            partition.forget_idle_producers();
         }
         // Freeing segments takes two checkpoints. The first one persists the new log start, so that older
         // segments can be detached from the log. The second one no longer references the detached segments, so

@@ -7,7 +7,9 @@
 //! For example, if a single member leaves, its partitions move without delay. If a thousand members join within
 //! a second, there are about twenty computations instead of a thousand.
 
-use highwater_types::{TopicName, mutant};
+use std::collections::BTreeMap;
+
+use highwater_types::{TopicId, TopicName, mutant};
 
 use super::decision_builder::DecisionBuilder;
 use crate::assignor::GroupSpec;
@@ -70,10 +72,11 @@ impl DecisionBuilder<'_> {
         if !self.topics.is_topic_begun_known() {
             return Vec::new();
         }
-        let read = |topic| group.head().topics.iter().find(|(_, known)| known.topic == topic);
+        let read: BTreeMap<TopicId, TopicPartitions> =
+            group.head().topics.iter().map(|(_, known)| (known.topic, *known)).collect();
         let unknown = topics.iter().filter(|(_, now)| group.first_count(now.topic).is_none());
-        let first = unknown.map(|(_, now)| match read(now.topic) {
-            Some((_, before)) => *before,
+        let first = unknown.map(|(_, now)| match read.get(&now.topic) {
+            Some(before) => *before,
             None if members_changed => *now,
             None => TopicPartitions { count: 0, ..*now },
         });

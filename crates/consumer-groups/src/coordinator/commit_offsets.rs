@@ -22,8 +22,8 @@ impl DecisionBuilder<'_> {
         match committer {
             _ if mutant!(CommitUnfenced) => {}
             Committer::Member { member, epoch } => self.check_committer(name, member, *epoch, None)?,
-            Committer::StaticMember { instance, member, epoch } => {
-                self.check_committer(name, member, *epoch, Some(instance))?;
+            Committer::KafkaMember { instance, member, epoch } => {
+                self.check_committer(name, member, *epoch, instance.as_ref())?;
             }
             Committer::Outsider => self.check_is_empty(name)?,
         }
@@ -94,8 +94,12 @@ impl DecisionBuilder<'_> {
         let Some(group) = self.group(name) else {
             return Err(GroupsError::UnknownGroup { group: name.clone() });
         };
+        let is_current = |member, epoch| group.member(member).is_some_and(|found| found.current.epoch == epoch);
         match committer {
-            Committer::Member { member, epoch } | Committer::StaticMember { member, epoch, .. }
+            Committer::KafkaMember { member, epoch, .. } if is_current(member, *epoch) => {
+                self.check_exists(partition)?
+            }
+            Committer::Member { member, epoch } | Committer::KafkaMember { member, epoch, .. }
                 if !group.is_classic() =>
             {
                 check_holder(group, member, *epoch, partition)?;

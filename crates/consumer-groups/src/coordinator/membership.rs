@@ -1,6 +1,9 @@
 //! Handles joins, heartbeats and departures of members (KIP-848).
 
-use highwater_types::limits::{GROUP_MEMBERS_MAX, MEMBER_TEXT_BYTES_MAX, REBALANCE_TIMEOUT_MS_MAX};
+use highwater_types::limits::{
+    GROUP_MEMBERS_MAX, GROUP_SUBSCRIPTION_TOPICS_MAX_IN_UPGRADE, MEMBER_TEXT_BYTES_MAX,
+    REBALANCE_TIMEOUT_MS_MAX,
+};
 
 use super::decision_builder::DecisionBuilder;
 use crate::current_assignment::{CurrentAssignment, MemberState};
@@ -47,8 +50,12 @@ impl DecisionBuilder<'_> {
     }
 
     /// Checks that all nodes can store the subscription. Nodes running older builds cannot store a subscription
-    /// without topics.
+    /// without topics, or with very many.
     fn check_subscription(&self, subscription: &Subscription) -> Result<(), GroupsError> {
+        let (topics, max) = (subscription.names().len(), GROUP_SUBSCRIPTION_TOPICS_MAX_IN_UPGRADE);
+        if topics > max && !self.topics.are_large_groups_known() {
+            return Err(GroupsError::SubscriptionSize { topics, max });
+        }
         match subscription.is_empty() && !self.topics.is_classic_known() {
             true => Err(GroupsError::NoTopicYet),
             false => Ok(()),

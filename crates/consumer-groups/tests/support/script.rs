@@ -384,7 +384,7 @@ impl Script {
                 let heard = self.members.get(member).map(|heard| heard.epoch).unwrap_or_default();
                 let (member, epoch) = (words.member(), words.number("epoch").map_or(heard, Epoch));
                 match words.instance() {
-                    Some(instance) => Committer::StaticMember { instance, member, epoch },
+                    Some(instance) => Committer::KafkaMember { instance: Some(instance), member, epoch },
                     None => Committer::Member { member, epoch },
                 }
             }

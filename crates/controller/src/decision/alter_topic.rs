@@ -6,7 +6,7 @@ use std::sync::Arc;
 use highwater_types::TopicId;
 use highwater_types::topic_config::Setting;
 
-use super::create_topic::{check_level, settle_config};
+use super::create_topic::{check_level, checked_value, settle_config};
 use super::{Decision, Effect};
 use crate::command::ConfigChange;
 use crate::delta::MetadataChange;
@@ -30,8 +30,7 @@ pub(super) fn alter_configs(
         }
         match change {
             ConfigChange::Set { value, .. } => {
-                let value = setting.canonical(value)?;
-                check_level(image, setting, Some(&value))?;
+                let value = checked_value(image, setting, value)?;
                 changed.overrides.insert(setting.name.to_owned(), value);
             }
             ConfigChange::Delete { .. } => {

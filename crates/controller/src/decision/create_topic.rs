@@ -61,9 +61,7 @@ pub(super) fn create(image: &MetadataImage, new: NewTopic<'_>) -> Result<Decisio
     };
     for (name, value) in new.overrides {
         let setting = Setting::find(name)?;
-        let value = setting.canonical(value)?;
-        check_level(image, setting, Some(&value))?;
-        topic.overrides.insert(name.clone(), value);
+        topic.overrides.insert(name.clone(), checked_value(image, setting, value)?);
     }
     settle_config(image, &mut topic)?;
     Ok(Decision::change(
@@ -73,14 +71,28 @@ pub(super) fn create(image: &MetadataImage, new: NewTopic<'_>) -> Result<Decisio
     ))
 }
 
+/// Returns the canonical form of a value that all nodes accept.
+pub(super) fn checked_value(
+    image: &MetadataImage,
+    setting: &Setting,
+    text: &str,
+) -> Result<String, MetadataError> {
+    let value = setting.canonical(text)?;
+    check_level(image, setting, Some(text))?;
+    Ok(value)
+}
+
 /// Rejects a setting that older builds would reject, if the cluster's feature level still permits nodes with
-/// such builds. `value` is in canonical form, or `None` if the setting is reset.
+/// such builds. `text` is the value as the client wrote it, or `None` if the setting is reset.
 pub(super) fn check_level(
     image: &MetadataImage,
     setting: &Setting,
-    value: Option<&str>,
+    text: Option<&str>,
 ) -> Result<(), MetadataError> {
-    match setting.is_rejected_by_first_releases(value) {
+    if setting.is_rejected_by_second_release(text) {
+        return image.require(FeatureLevel::KAFKA_TOOL_SETTINGS);
+    }
+    match setting.is_rejected_by_first_releases(text.map(str::trim)) {
         true => image.require(FeatureLevel::KAFKA_TOPIC_SETTINGS),
         false => Ok(()),
     }

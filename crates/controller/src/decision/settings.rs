@@ -6,6 +6,7 @@ use std::sync::Arc;
 use highwater_types::limits::{GROUP_NAME_BYTES_MAX, GROUPS_WITH_SETTINGS_MAX};
 use highwater_types::{ConfigOverrides, NodeId};
 
+use super::create_topic::{check_level, checked_value};
 use super::{Decision, Effect};
 use crate::command::ConfigChange;
 use crate::delta::MetadataChange;
@@ -29,9 +30,12 @@ pub(super) fn alter(
         }
         match change {
             ConfigChange::Set { value, .. } => {
-                changed.insert(setting.name.to_owned(), setting.canonical(value)?);
+                changed.insert(setting.name.to_owned(), checked_value(image, setting, value)?);
             }
-            ConfigChange::Delete { .. } => drop(changed.remove(setting.name)),
+            ConfigChange::Delete { .. } => {
+                check_level(image, setting, None)?;
+                changed.remove(setting.name);
+            }
         }
     }
     if changed == *image.settings().get(scope) {

@@ -161,9 +161,9 @@ impl<R: Replica> Appender<R> {
                 continue;
             }
             let admitted = match &head.work {
-                Work::Batch(batch) => {
-                    let batch = batch.clone();
-                    self.admit_batch(batch, &config, &mut round)
+                Work::Batch(batch, first) => {
+                    let (batch, first) = (batch.clone(), *first);
+                    self.admit_batch(batch, first, &config, &mut round)
                 }
                 Work::Records(_) => self.admit_run(&config, &mut round),
             };

@@ -12,7 +12,7 @@ use super::appender::{Appender, Proposed, Round, respond};
 use super::coalesce::{Run, build_batch};
 use super::{Appended, Reply, Request, Work};
 use crate::error::PartitionError;
-use crate::producer_state::Verdict;
+use crate::producer_state::{FirstSequence, Verdict};
 use crate::replica::{NoRoom, Proposal, Replica};
 use crate::validation::check_size;
 
@@ -26,12 +26,13 @@ impl<R: Replica> Appender<R> {
     pub(super) fn admit_batch(
         &mut self,
         batch: Batch,
+        first: FirstSequence,
         config: &TopicConfig,
         round: &mut Round<R>,
     ) -> ControlFlow<()> {
         let is_sequenced = batch.producer_id().is_some();
         if is_sequenced {
-            match self.check_sequence(&batch) {
+            match self.check_sequence(&batch, first) {
                 Ok(Verdict::New) => {}
                 Ok(Verdict::Duplicate { base_offset, timestamp }) => {
                     self.answer_duplicate(base_offset, timestamp, config);
@@ -84,7 +85,7 @@ impl<R: Replica> Appender<R> {
         let requests: Vec<Request> = self.waiting.drain(..run.requests).collect();
         let records = requests.iter().flat_map(|request| match &request.work {
             Work::Records(records) => records.as_slice(),
-            Work::Batch(_) => &[],
+            Work::Batch(..) => &[],
         });
         let built = build_batch(records, self.partition.clock.now())
             .map_err(PartitionError::from)
@@ -116,9 +117,9 @@ impl<R: Replica> Appender<R> {
     }
 
     /// Checks a batch against its producer's most recent batches.
-    fn check_sequence(&self, batch: &Batch) -> Result<Verdict, PartitionError> {
+    fn check_sequence(&self, batch: &Batch, first: FirstSequence) -> Result<Verdict, PartitionError> {
         let producers = self.partition.applied.producers.lock();
-        Ok(self.in_flight.check(&producers, batch.header())?)
+        Ok(self.in_flight.check(&producers, batch.header(), first)?)
     }
 
     /// Reserves log space for the request at the head of the queue. Returns `None` if the request was rejected,
@@ -187,7 +188,7 @@ fn record_count(batch: &Batch) -> u64 {
 /// Returns the idempotent producer of a request, if any.
 fn producer_of(request: &Request) -> Option<ProducerId> {
     match &request.work {
-        Work::Batch(batch) => Some(batch.producer_id()).filter(|producer| producer.is_some()),
+        Work::Batch(batch, _) => Some(batch.producer_id()).filter(|producer| producer.is_some()),
         Work::Records(_) => None,
     }
 }

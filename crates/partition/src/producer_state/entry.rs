@@ -21,16 +21,14 @@ pub(super) struct Written {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ProducerEntry {
     pub(super) epoch: ProducerEpoch,
-    /// Log time (the largest timestamp in the log so far) at which the producer's last batch was applied.
-    pub(super) last_seen: TimestampMs,
     /// The producer's most recent batches in `epoch`, sorted by offset. `1 ≤ len ≤ PRODUCER_WINDOW_BATCHES`.
     batches: VecDeque<Written>,
 }
 
 impl ProducerEntry {
     /// Creates an entry from a producer's first batch, or from its first batch in a new epoch.
-    pub(super) fn new(epoch: ProducerEpoch, last_seen: TimestampMs, batch: Written) -> Self {
-        Self { epoch, last_seen, batches: VecDeque::from([batch]) }
+    pub(super) fn new(epoch: ProducerEpoch, batch: Written) -> Self {
+        Self { epoch, batches: VecDeque::from([batch]) }
     }
 
     /// Adds a batch. If the window is full, removes the oldest batch first.

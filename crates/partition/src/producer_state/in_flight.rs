@@ -13,7 +13,7 @@ use highwater_records::BatchHeader;
 use highwater_types::{Offset, ProducerId, TimestampMs};
 
 use super::error::SequenceError;
-use super::sequenced::{Position, Sequenced};
+use super::sequenced::{FirstSequence, Position, Sequenced};
 use super::state::ProducerState;
 
 /// Result of checking a batch against its producer's most recent batches.
@@ -57,7 +57,12 @@ impl InFlight {
     ///
     /// # Errors
     /// Returns a [`SequenceError`] if the batch does not continue the producer's sequence.
-    pub fn check(&self, applied: &ProducerState, header: &BatchHeader) -> Result<Verdict, SequenceError> {
+    pub fn check(
+        &self,
+        applied: &ProducerState,
+        header: &BatchHeader,
+        first: FirstSequence,
+    ) -> Result<Verdict, SequenceError> {
         let Some(batch) = Sequenced::of(header)? else {
             return Ok(Verdict::New);
         };
@@ -73,7 +78,7 @@ impl InFlight {
         let newest = proposed
             .and_then(VecDeque::back)
             .map(|newest| Position { epoch: newest.batch.epoch, last: newest.batch.last });
-        batch.follow(newest.or_else(|| applied.position(batch.producer)))?;
+        batch.follow(newest.or_else(|| applied.position(batch.producer)), first)?;
         Ok(Verdict::New)
     }
 

@@ -24,6 +24,16 @@ pub(super) struct Position {
     pub(super) last: Sequence,
 }
 
+/// The sequence at which a producer may start if the partition does not know it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FirstSequence {
+    /// Only 0. A pipelined batch therefore cannot overtake the producer's first one.
+    Zero,
+    /// Any sequence, as in Kafka: the topic may have been created again, or the partition may have forgotten the
+    /// producer. The caller must know that the producer will not retry an earlier batch.
+    Any,
+}
+
 impl Sequenced {
     /// Extracts the sequences from a batch header. Returns `None` for a batch without a producer id.
     pub(super) fn of(header: &BatchHeader) -> Result<Option<Self>, SequenceError> {
@@ -40,9 +50,9 @@ impl Sequenced {
 
     /// Checks that the batch continues the sequence after `position`, which is `None` for an unknown
     /// producer.
-    pub(super) fn follow(&self, position: Option<Position>) -> Result<(), SequenceError> {
+    pub(super) fn follow(&self, position: Option<Position>, first: FirstSequence) -> Result<(), SequenceError> {
         let Some(position) = position else {
-            if self.first == Sequence(0) || mutant!(FirstSequenceUnchecked) {
+            if self.first == Sequence(0) || first == FirstSequence::Any || mutant!(FirstSequenceUnchecked) {
                 return Ok(());
             }
             return Err(SequenceError::Unknown {

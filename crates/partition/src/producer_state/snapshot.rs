@@ -14,6 +14,8 @@ use super::sequenced::Position;
 
 /// Current version of the format.
 const VERSION: u32 = 1;
+/// Value of the fields by which versions up to 0.2.0 expire producers. With it, they expire none of them.
+const NEVER_EXPIRES_MS: i64 = i64::MAX;
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Snapshot {
@@ -64,12 +66,8 @@ struct Batch {
     timestamp_ms: i64,
 }
 
-/// Encodes the log time, the known producers and the forgotten ones.
-pub(super) fn encode(
-    log_time: TimestampMs,
-    producers: &BTreeMap<ProducerId, ProducerEntry>,
-    forgotten: &ForgottenProducers,
-) -> Bytes {
+/// Encodes the known producers and the forgotten ones.
+pub(super) fn encode(producers: &BTreeMap<ProducerId, ProducerEntry>, forgotten: &ForgottenProducers) -> Bytes {
     let producers = producers.iter().map(|(id, entry)| write(*id, entry)).collect();
     let forgotten = forgotten.iter().map(|(id, position)| Forgotten {
         id: id.0,
@@ -77,11 +75,11 @@ pub(super) fn encode(
         last_sequence: position.last.0,
     });
     let forgotten = forgotten.collect();
-    Snapshot { version: VERSION, log_time_ms: log_time.0, producers, forgotten }.encode_to_vec().into()
+    Snapshot { version: VERSION, log_time_ms: NEVER_EXPIRES_MS, producers, forgotten }.encode_to_vec().into()
 }
 
-/// The log time, the known producers and the forgotten ones.
-type Decoded = (TimestampMs, BTreeMap<ProducerId, ProducerEntry>, ForgottenProducers);
+/// The known producers and the forgotten ones.
+type Decoded = (BTreeMap<ProducerId, ProducerEntry>, ForgottenProducers);
 
 /// Decodes and validates the output of [`encode`].
 pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, ProducerSnapshotError> {
@@ -96,7 +94,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, ProducerSnapshotError> {
     let mut producers = BTreeMap::new();
     let mut offsets = BTreeSet::new();
     for producer in &snapshot.producers {
-        let (id, entry) = read(producer, snapshot.log_time_ms)?;
+        let (id, entry) = read(producer)?;
         if !entry.batches().all(|batch| offsets.insert(batch.base_offset)) {
             return Err(malformed(format!("producer {id} has a batch at another's offset")));
         }
@@ -112,7 +110,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, ProducerSnapshotError> {
         }
         forgotten.push(id, position);
     }
-    Ok((TimestampMs(snapshot.log_time_ms), producers, forgotten))
+    Ok((producers, forgotten))
 }
 
 fn read_forgotten(producer: &Forgotten) -> Result<(ProducerId, Position), ProducerSnapshotError> {
@@ -136,16 +134,16 @@ fn write(id: ProducerId, entry: &ProducerEntry) -> Producer {
     Producer {
         id: id.0,
         epoch: entry.epoch.0.into(),
-        last_seen_ms: entry.last_seen.0,
+        last_seen_ms: NEVER_EXPIRES_MS,
         batches: entry.batches().map(batch).collect(),
     }
 }
 
-fn read(producer: &Producer, log_time_ms: i64) -> Result<(ProducerId, ProducerEntry), ProducerSnapshotError> {
+fn read(producer: &Producer) -> Result<(ProducerId, ProducerEntry), ProducerSnapshotError> {
     let id = producer.id;
     let epoch = i16::try_from(producer.epoch).ok().filter(|epoch| *epoch >= 0);
-    let Some(epoch) = epoch.filter(|_| id >= 0 && producer.last_seen_ms <= log_time_ms) else {
-        return Err(malformed(format!("producer {id} has an impossible epoch or time")));
+    let Some(epoch) = epoch.filter(|_| id >= 0) else {
+        return Err(malformed(format!("producer {id} has an impossible id or epoch")));
     };
     let in_order = producer.batches.is_sorted_by(|a, b| a.base_offset < b.base_offset);
     let [first, rest @ ..] = producer.batches.as_slice() else {
@@ -154,8 +152,8 @@ fn read(producer: &Producer, log_time_ms: i64) -> Result<(ProducerId, ProducerEn
     if rest.len() >= PRODUCER_WINDOW_BATCHES || !in_order {
         return Err(malformed(format!("producer {id} has too many batches, or not in order")));
     }
-    let last_seen = TimestampMs(producer.last_seen_ms);
-    let mut entry = ProducerEntry::new(ProducerEpoch(epoch), last_seen, read_batch(first)?);
+
+    let mut entry = ProducerEntry::new(ProducerEpoch(epoch), read_batch(first)?);
     for batch in rest {
         entry.push(read_batch(batch)?);
     }

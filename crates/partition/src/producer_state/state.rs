@@ -1,19 +1,17 @@
-//! [`ProducerState`]: the most recent committed batches from each producer. The state depends only on the
-//! committed batches and their order.
+//! [`ProducerState`]: the most recent committed batches from each producer.
 //!
-//! Producers expire by *log time*, the largest timestamp of any batch so far. Log time never decreases, so old
-//! timestamps from a producer cannot make it expire early. `message.timestamp.after.max.ms` limits how far a
-//! single batch can advance the log time.
+//! The timestamps of records never decide whether a producer is idle. They are the producers' own, and jump by
+//! years during a backfill.
 //!
-//! Invariant: `by_age` contains every producer exactly once, with the offset of its newest batch. Offsets and
-//! log time only increase, so the first element is the producer that has been idle the longest.
+//! Invariant: `by_age` contains every producer exactly once, with the offset of its newest batch. Offsets only
+//! increase, so the first element is the producer that has been idle the longest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use highwater_records::BatchHeader;
-use highwater_types::limits::{PRODUCER_EXPIRY_MS, PRODUCERS_PER_PARTITION_MAX};
-use highwater_types::{Offset, ProducerId, TimestampMs};
+use highwater_types::limits::PRODUCERS_PER_PARTITION_MAX;
+use highwater_types::{Offset, ProducerId};
 
 use super::entry::{ProducerEntry, Written};
 use super::error::ProducerSnapshotError;
@@ -25,7 +23,6 @@ use crate::active_producers::ActiveProducer;
 /// The most recent batches from each of a partition's producers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProducerState {
-    log_time: TimestampMs,
     producers: BTreeMap<ProducerId, ProducerEntry>,
     by_age: BTreeSet<(Offset, ProducerId)>,
     forgotten: ForgottenProducers,
@@ -43,7 +40,6 @@ impl ProducerState {
     /// Creates an empty state for at most `producers_max` producers.
     pub(super) fn with_producers_max(producers_max: usize) -> Self {
         Self {
-            log_time: TimestampMs::NONE,
             producers: BTreeMap::new(),
             by_age: BTreeSet::new(),
             forgotten: ForgottenProducers::default(),
@@ -54,12 +50,25 @@ impl ProducerState {
     /// Applies a committed batch, with or without a producer id. Call this for every batch, in offset order.
     /// The batch is not validated again.
     pub fn apply(&mut self, header: &BatchHeader) {
-        self.log_time = self.log_time.max(header.max_timestamp);
         // Ignore control batches. They have a producer id, but no sequence.
         if let Ok(Some(batch)) = Sequenced::of(header) {
             self.remember(&batch, header);
         }
-        self.forget();
+        while self.producers.len() > self.producers_max {
+            self.forget_longest_idle();
+        }
+    }
+
+    /// Forgets the producers whose newest batch is below an offset.
+    pub fn forget_before(&mut self, offset: Offset) {
+        while self.by_age.first().is_some_and(|(newest, _)| *newest < offset) {
+            self.forget_longest_idle();
+        }
+    }
+
+    /// Returns whether the producer's last sequence is known.
+    pub fn knows(&self, producer: ProducerId) -> bool {
+        self.position(producer).is_some()
     }
 
     /// Returns the number of known producers.
@@ -80,7 +89,7 @@ impl ProducerState {
 
     /// Encodes the state as versioned protobuf. Equal states have equal encodings.
     pub fn snapshot(&self) -> Bytes {
-        snapshot::encode(self.log_time, &self.producers, &self.forgotten)
+        snapshot::encode(&self.producers, &self.forgotten)
     }
 
     /// Decodes a snapshot.
@@ -93,10 +102,10 @@ impl ProducerState {
     }
 
     pub(super) fn restore_with(snapshot: &[u8], producers_max: usize) -> Result<Self, ProducerSnapshotError> {
-        let (log_time, producers, forgotten) = snapshot::decode(snapshot)?;
+        let (producers, forgotten) = snapshot::decode(snapshot)?;
         let age = |(id, entry): (&ProducerId, &ProducerEntry)| (entry.newest().base_offset, *id);
         let by_age = producers.iter().map(age).collect();
-        Ok(Self { log_time, producers, by_age, forgotten, producers_max })
+        Ok(Self { producers, by_age, forgotten, producers_max })
     }
 
     /// Returns the entry for a producer, if the producer is known.
@@ -127,30 +136,18 @@ impl ProducerState {
             None => self.forgotten.remove(batch.producer),
         }
         match self.producers.get_mut(&batch.producer) {
-            Some(entry) if entry.epoch == batch.epoch => {
-                entry.push(written);
-                entry.last_seen = self.log_time;
-            }
+            Some(entry) if entry.epoch == batch.epoch => entry.push(written),
             _ => {
-                let entry = ProducerEntry::new(batch.epoch, self.log_time, written);
+                let entry = ProducerEntry::new(batch.epoch, written);
                 self.producers.insert(batch.producer, entry);
             }
         }
         self.by_age.insert((written.base_offset, batch.producer));
     }
 
-    /// Forgets producers that have been idle for too long. If too many producers remain, also forgets those
-    /// that have been idle the longest.
-    fn forget(&mut self) {
-        while let Some((_, producer)) = self.by_age.first() {
-            let entry = &self.producers[producer];
-            let idle_ms = self.log_time.0.saturating_sub(entry.last_seen.0);
-            if idle_ms <= PRODUCER_EXPIRY_MS && self.producers.len() <= self.producers_max {
-                break;
-            }
-            self.forgotten.push(*producer, entry.position());
-            self.producers.remove(producer);
-            self.by_age.pop_first();
-        }
+    fn forget_longest_idle(&mut self) {
+        let (_, producer) = self.by_age.pop_first().expect("there is a producer");
+        let entry = self.producers.remove(&producer).expect("`by_age` contains only known producers");
+        self.forgotten.push(producer, entry.position());
     }
 }

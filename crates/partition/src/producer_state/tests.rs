@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use highwater_records::{Attributes, BatchHeader, Compression};
-use highwater_types::limits::{FORGOTTEN_PRODUCERS_MAX, PRODUCER_EXPIRY_MS, PRODUCER_WINDOW_BATCHES};
+use highwater_types::limits::{FORGOTTEN_PRODUCERS_MAX, PRODUCER_WINDOW_BATCHES};
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
 use super::*;
@@ -41,7 +41,7 @@ fn after(batches: &[BatchHeader]) -> ProducerState {
 }
 
 fn verdict(state: &ProducerState, batch: BatchHeader) -> Result<Verdict, ErrorCode> {
-    InFlight::default().check(state, &batch).map_err(|error| error.code())
+    InFlight::default().check(state, &batch, FirstSequence::Zero).map_err(|error| error.code())
 }
 
 fn duplicate(offset: i64) -> Result<Verdict, ErrorCode> {
@@ -122,12 +122,11 @@ fn a_negative_epoch_or_sequence_of_a_producer_is_refused() {
 }
 
 #[test]
-fn an_idle_producer_expires_by_log_time() {
-    let mut state = ProducerState::default();
-    state.apply(&at(0, 1000, header(1, 0, 0, 1)));
-    state.apply(&at(1, 1000 + PRODUCER_EXPIRY_MS, header(-1, -1, -1, 1)));
+fn an_idle_producer_is_forgotten_and_can_continue_its_sequence() {
+    let mut state = after(&[header(1, 0, 0, 1)]);
+    state.forget_before(Offset(0));
     assert_eq!(state.producer_count(), 1);
-    state.apply(&at(2, 1001 + PRODUCER_EXPIRY_MS, header(-1, -1, -1, 1)));
+    state.forget_before(Offset(1));
     assert_eq!(state.producer_count(), 0);
     assert_eq!(verdict(&state, header(1, 0, 0, 1)), OUT_OF_ORDER, "a late duplicate");
     assert_eq!(verdict(&state, header(1, 0, 1, 1)), NEW, "the producer returns");
@@ -147,12 +146,18 @@ fn a_producer_that_was_idle_before_many_others_starts_a_new_epoch() {
 }
 
 #[test]
-fn an_active_producer_with_old_timestamps_does_not_expire() {
-    let mut state = ProducerState::default();
-    state.apply(&at(0, 10 * PRODUCER_EXPIRY_MS, header(-1, -1, -1, 1)));
-    state.apply(&at(1, 5, header(1, 0, 0, 1)));
-    state.apply(&at(2, 10 * PRODUCER_EXPIRY_MS + 1, header(-1, -1, -1, 1)));
-    assert_eq!(state.producer_count(), 1);
+fn a_retry_is_recognized_whatever_the_timestamps_of_other_records() {
+    let mut state = after(&[header(1, 0, 0, 1)]);
+    state.apply(&at(1, i64::MAX, header(2, 0, 0, 1)));
+    assert_eq!(verdict(&state, header(1, 0, 0, 1)), duplicate(0));
+}
+
+#[test]
+fn only_an_unknown_producer_may_start_at_any_sequence() {
+    let state = after(&[header(1, 0, 0, 1)]);
+    let check =
+        |batch| InFlight::default().check(&state, &batch, FirstSequence::Any).map_err(|error| error.code());
+    assert_eq!((check(header(2, 0, 70, 1)), check(header(1, 0, 70, 1))), (NEW, OUT_OF_ORDER));
 }
 
 #[test]
@@ -176,7 +181,7 @@ fn a_batch_in_flight_is_found_and_the_next_one_follows_it() {
     in_flight.insert(&header(-1, -1, -1, 2), 11);
     in_flight.insert(&header(1, 0, 3, 1), 12);
     assert_eq!(in_flight.len(), 2);
-    let check = |batch| in_flight.check(&state, &batch).map_err(|error| error.code());
+    let check = |batch| in_flight.check(&state, &batch, FirstSequence::Zero).map_err(|error| error.code());
     assert_eq!(check(header(1, 0, 1, 2)), Ok(Verdict::InFlight { number: 10 }));
     assert_eq!(check(header(1, 0, 3, 1)), Ok(Verdict::InFlight { number: 12 }));
     assert_eq!(check(header(1, 0, 0, 1)), duplicate(0));
@@ -191,7 +196,7 @@ fn an_epoch_in_flight_fences_the_applied_one() {
     let state = after(&[header(1, 0, 0, 1)]);
     let mut in_flight = InFlight::default();
     in_flight.insert(&header(1, 1, 0, 1), 1);
-    let check = |batch| in_flight.check(&state, &batch).map_err(|error| error.code());
+    let check = |batch| in_flight.check(&state, &batch, FirstSequence::Zero).map_err(|error| error.code());
     assert_eq!(check(header(1, 0, 1, 1)), FENCED);
     assert_eq!(check(header(1, 1, 1, 1)), NEW);
 }
@@ -203,7 +208,7 @@ fn a_batch_is_recognized_from_its_proposal_until_it_is_applied() {
     let batch = header(1, 0, 0, 1);
     in_flight.insert(&batch, 1);
     state.apply(&at(0, 0, batch));
-    assert_eq!(in_flight.check(&state, &batch), Ok(Verdict::InFlight { number: 1 }));
+    assert_eq!(in_flight.check(&state, &batch, FirstSequence::Zero), Ok(Verdict::InFlight { number: 1 }));
     in_flight.remove(1);
     assert!(in_flight.is_empty());
     assert_eq!(verdict(&state, batch), duplicate(0));
@@ -218,8 +223,8 @@ fn after_a_lost_leadership_only_committed_batches_count() {
     in_flight.insert(&header(1, 0, 2, 1), 2);
     in_flight.clear();
     assert!(in_flight.is_empty());
-    assert_eq!(in_flight.check(&state, &header(1, 0, 1, 1)), Ok(Verdict::New));
-    assert!(in_flight.check(&state, &header(1, 0, 2, 1)).is_err());
+    assert_eq!(in_flight.check(&state, &header(1, 0, 1, 1), FirstSequence::Zero), Ok(Verdict::New));
+    assert!(in_flight.check(&state, &header(1, 0, 2, 1), FirstSequence::Zero).is_err());
     in_flight.remove(2);
 }
 
@@ -302,7 +307,7 @@ impl Leader {
                 if batch.producer_id.is_some() {
                     self.sent.push(batch);
                 }
-                if self.in_flight.check(&self.state, &batch) == Ok(Verdict::New) {
+                if self.in_flight.check(&self.state, &batch, FirstSequence::Zero) == Ok(Verdict::New) {
                     self.in_flight.insert(&batch, self.next_number);
                     self.proposed.push((self.next_number, batch));
                     self.next_number += 1;
@@ -322,9 +327,7 @@ impl Leader {
 
     fn commit(&mut self, batch: BatchHeader) {
         let offset = self.log.last().map_or(0, |last| last.next_offset().0);
-        let now = self.log.len() as i64 * (PRODUCER_EXPIRY_MS / 40);
-        let skew = self.random.below(1_000_000) as i64;
-        let batch = at(offset, now + skew, batch);
+        let batch = at(offset, self.random.below(1 << 40) as i64, batch);
         self.log.push(batch);
         self.state.apply(&batch);
     }
@@ -380,22 +383,19 @@ fn no_sequence_of_a_remembered_producer_is_in_the_log_twice_or_out_of_order() {
         for _ in 0..300 {
             leader.step();
         }
-        // For each producer: epoch, next sequence, and log time of the last batch.
-        let mut model: BTreeMap<i64, (i16, i32, i64)> = BTreeMap::new();
-        let mut log_time = 0;
+        // For each producer: epoch and next sequence.
+        let mut model: BTreeMap<i64, (i16, i32)> = BTreeMap::new();
         for batch in leader.log {
-            log_time = log_time.max(batch.max_timestamp.0);
-            model.retain(|_, (_, _, seen)| log_time - *seen <= PRODUCER_EXPIRY_MS * 9 / 10);
             if !batch.producer_id.is_some() {
                 continue;
             }
             let (epoch, first) = (batch.producer_epoch.0, batch.base_sequence.0);
-            if let Some((known_epoch, next, _)) = model.get(&batch.producer_id.0) {
+            if let Some((known_epoch, next)) = model.get(&batch.producer_id.0) {
                 let expected = if epoch == *known_epoch { *next } else { 0 };
                 assert!(epoch >= *known_epoch && first == expected, "{batch:?}");
             }
             let next = batch.base_sequence.plus(batch.record_count).0;
-            model.insert(batch.producer_id.0, (epoch, next, log_time));
+            model.insert(batch.producer_id.0, (epoch, next));
         }
     }
 }

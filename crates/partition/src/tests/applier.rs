@@ -33,7 +33,7 @@ fn a_restored_applier_knows_every_producer_and_writes_the_same_snapshot() {
     assert_eq!(restored.snapshot(), snapshot);
     let again = sequenced(7, 0, 2, 2);
     let producers = state.producers.lock();
-    let verdict = InFlight::default().check(&producers, again.header());
+    let verdict = InFlight::default().check(&producers, again.header(), crate::FirstSequence::Zero);
     assert!(
         matches!(
             verdict,

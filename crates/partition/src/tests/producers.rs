@@ -144,3 +144,20 @@ async fn a_batch_without_space_fails_the_later_batches_of_its_producer() {
     let appended = outcome_within(other).await.unwrap().unwrap();
     assert_eq!(appended.base_offset, Offset(0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_producer_is_forgotten_after_a_day_without_batches() {
+    let day = std::time::Duration::from_millis(highwater_types::limits::PRODUCER_EXPIRY_MS.unsigned_abs());
+    let scenario = Scenario::new(&[]);
+    let known = || {
+        scenario.partition.forget_idle_producers();
+        scenario.partition.active_producers().unwrap().iter().map(|producer| producer.id.0).collect::<Vec<_>>()
+    };
+    scenario.append(sequenced(1, 0, 0, 1)).await.unwrap();
+    assert_eq!(known(), [1]);
+    tokio::time::advance(day / 2).await;
+    scenario.append(sequenced(2, 0, 0, 1)).await.unwrap();
+    assert_eq!(known(), [1, 2]);
+    tokio::time::advance(day / 2).await;
+    assert_eq!(known(), [2]);
+}

@@ -191,6 +191,51 @@ pub struct LedPartition {
     #[prost(uint64, tag = "3")]
     pub term: u64,
 }
+/// A version of the metadata.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AwaitMetadataRequest {
+    /// The version, which the sender has applied.
+    #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+}
+/// The node has applied the version.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AwaitMetadataResponse {}
+/// Requests the state of the metadata's replicas.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeMetadataQuorumRequest {}
+/// The replicas of the metadata, as seen by their leader.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DescribeMetadataQuorumResponse {
+    /// Id of the leader.
+    #[prost(uint64, tag = "1")]
+    pub leader_node_id: u64,
+    /// Epoch of the leader.
+    #[prost(int32, tag = "2")]
+    pub leader_epoch: i32,
+    /// End of the log prefix that a majority of the voters has, exclusive.
+    #[prost(uint64, tag = "3")]
+    pub high_watermark: u64,
+    /// All replicas, ordered by node.
+    #[prost(message, repeated, tag = "4")]
+    pub replicas: ::prost::alloc::vec::Vec<MetadataReplica>,
+}
+/// A node's replica of the metadata.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MetadataReplica {
+    /// Id of the node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Whether the node votes.
+    #[prost(bool, tag = "2")]
+    pub is_voter: bool,
+    /// End of the replica's log, exclusive.
+    #[prost(uint64, tag = "3")]
+    pub log_end: u64,
+    /// When the leader last heard from the node, in milliseconds since 1970.
+    #[prost(int64, optional, tag = "4")]
+    pub last_heard_ms: ::core::option::Option<i64>,
+}
 /// Startup state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -492,6 +537,67 @@ pub mod cluster_service_client {
                 );
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Returns when the node has applied a version of the metadata.
+        pub async fn await_metadata(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AwaitMetadataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AwaitMetadataResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.internal.v1.ClusterService/AwaitMetadata",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.internal.v1.ClusterService",
+                        "AwaitMetadata",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns how much of the metadata log each node has. Never forwarded: a node that does not lead the metadata
+        /// responds with NOT_LEADER.
+        pub async fn describe_metadata_quorum(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DescribeMetadataQuorumRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeMetadataQuorumResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.internal.v1.ClusterService/DescribeMetadataQuorum",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.internal.v1.ClusterService",
+                        "DescribeMetadataQuorum",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -558,6 +664,23 @@ pub mod cluster_service_server {
             request: tonic::Request<super::FollowLeadersRequest>,
         ) -> std::result::Result<
             tonic::Response<Self::FollowLeadersStream>,
+            tonic::Status,
+        >;
+        /// Returns when the node has applied a version of the metadata.
+        async fn await_metadata(
+            &self,
+            request: tonic::Request<super::AwaitMetadataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AwaitMetadataResponse>,
+            tonic::Status,
+        >;
+        /// Returns how much of the metadata log each node has. Never forwarded: a node that does not lead the metadata
+        /// responds with NOT_LEADER.
+        async fn describe_metadata_quorum(
+            &self,
+            request: tonic::Request<super::DescribeMetadataQuorumRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeMetadataQuorumResponse>,
             tonic::Status,
         >;
     }
@@ -904,6 +1027,100 @@ pub mod cluster_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.internal.v1.ClusterService/AwaitMetadata" => {
+                    #[allow(non_camel_case_types)]
+                    struct AwaitMetadataSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::AwaitMetadataRequest>
+                    for AwaitMetadataSvc<T> {
+                        type Response = super::AwaitMetadataResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AwaitMetadataRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::await_metadata(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AwaitMetadataSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.internal.v1.ClusterService/DescribeMetadataQuorum" => {
+                    #[allow(non_camel_case_types)]
+                    struct DescribeMetadataQuorumSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::DescribeMetadataQuorumRequest>
+                    for DescribeMetadataQuorumSvc<T> {
+                        type Response = super::DescribeMetadataQuorumResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DescribeMetadataQuorumRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::describe_metadata_quorum(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DescribeMetadataQuorumSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
 use super::convert;
+use super::convert::metadata_quorum::write_quorum;
 use super::convert::node_report::{full_report, topic_bytes};
 use super::login_layer::StartingNode;
 use crate::bootstrap::Bootstrap;
@@ -78,6 +79,21 @@ impl ClusterService for Cluster {
     ) -> Result<Response<v1::ReportNodeResponse>, Status> {
         let (_, node) = self.broker.cluster().identity();
         Ok(Response::new(full_report(node, &self.broker.admin().node_report().await)))
+    }
+
+    async fn await_metadata(
+        &self,
+        request: Request<v1::AwaitMetadataRequest>,
+    ) -> Result<Response<v1::AwaitMetadataResponse>, Status> {
+        self.broker.cluster().wait_for_version(request.get_ref().metadata_version).await.map_err(status)?;
+        Ok(Response::new(v1::AwaitMetadataResponse {}))
+    }
+
+    async fn describe_metadata_quorum(
+        &self,
+        _request: Request<v1::DescribeMetadataQuorumRequest>,
+    ) -> Result<Response<v1::DescribeMetadataQuorumResponse>, Status> {
+        Ok(Response::new(write_quorum(self.broker.admin().own_metadata_quorum().map_err(status)?)))
     }
 
     type FollowLeadersStream = BoxStream<'static, Result<v1::FollowLeadersResponse, Status>>;

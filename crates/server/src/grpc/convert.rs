@@ -4,6 +4,7 @@
 
 pub(crate) mod broker_error;
 pub(crate) mod cluster_admin;
+pub(crate) mod metadata_quorum;
 pub(crate) mod node_report;
 pub(crate) mod quotas;
 pub(crate) mod share_groups;
@@ -11,7 +12,9 @@ pub(crate) mod share_groups;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_broker::{BrokerError, Fetched, NewRecord, PartitionRef, ProduceData, Produced, TopicRef};
+use highwater_broker::{
+    BrokerError, Fetched, FirstSequence, NewRecord, PartitionRef, ProduceData, Produced, TopicRef,
+};
 use highwater_proto::v1;
 use highwater_records::Header;
 use highwater_types::{
@@ -118,7 +121,7 @@ pub(crate) fn check_partition_count(count: usize) -> Result<(), BrokerError> {
 /// Converts the batch or records in a produce request.
 pub(crate) fn produce_data(data: Option<v1::produce_request::Data>) -> Result<ProduceData, BrokerError> {
     match data {
-        Some(v1::produce_request::Data::Batch(batch)) => Ok(ProduceData::Batch(batch)),
+        Some(v1::produce_request::Data::Batch(batch)) => Ok(ProduceData::Batch(batch, FirstSequence::Zero)),
         Some(v1::produce_request::Data::Records(list)) => {
             if list.records.is_empty() {
                 return Err(BrokerError::invalid_request("the request holds no records"));

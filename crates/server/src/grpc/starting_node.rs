@@ -146,6 +146,20 @@ impl ClusterService for StartingNode {
         Err(unavailable(&self.bootstrap))
     }
 
+    async fn await_metadata(
+        &self,
+        _request: Request<v1::AwaitMetadataRequest>,
+    ) -> Result<Response<v1::AwaitMetadataResponse>, Status> {
+        Err(unavailable(&self.bootstrap))
+    }
+
+    async fn describe_metadata_quorum(
+        &self,
+        _request: Request<v1::DescribeMetadataQuorumRequest>,
+    ) -> Result<Response<v1::DescribeMetadataQuorumResponse>, Status> {
+        Err(unavailable(&self.bootstrap))
+    }
+
     type FollowLeadersStream = BoxStream<'static, Result<v1::FollowLeadersResponse, Status>>;
 
     async fn follow_leaders(

@@ -172,6 +172,7 @@ fn edit_list(
         let new = given.into_iter().filter(|word| !current.split(',').any(|known| known == *word));
         words.extend(new);
     }
+    words.retain(|word| !word.is_empty());
     Ok(words.join(","))
 }
 

@@ -12,6 +12,10 @@ use super::handler::Handler;
 /// clients have to retry.
 const CREATION_WAIT: Duration = Duration::from_secs(1);
 
+/// Topics that only Kafka's brokers write. A monitoring tool that found one of them empty would report that all is well.
+const KAFKAS_INTERNAL_TOPICS: [&str; 4] =
+    ["__cluster_metadata", "__consumer_offsets", "__share_group_state", "__transaction_state"];
+
 impl Handler {
     /// Describes a topic. If the topic does not exist, creates it first, provided that the request and the
     /// node's settings allow it.
@@ -23,7 +27,9 @@ impl Handler {
         let described = self.broker.topics().describe(name, false);
         let is_unknown =
             described.as_ref().is_err_and(|error| error.code == ErrorCode::UnknownTopicOrPartition);
-        if !(is_unknown && may_create && self.options.auto_create_topics) {
+        if !(is_unknown && may_create && self.options.auto_create_topics)
+            || KAFKAS_INTERNAL_TOPICS.contains(&name)
+        {
             return described;
         }
         self.create_topic(name).await?;

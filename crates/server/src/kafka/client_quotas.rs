@@ -102,6 +102,8 @@ fn read_change(ops: &[OpData]) -> Result<Quota, Rejection> {
         let limit = match key.as_str() {
             PRODUCE => &mut change.produce,
             CONSUME => &mut change.consume,
+            // Strimzi removes these with each change, and nobody can have them.
+            "request_percentage" | "controller_mutation_rate" if *remove => continue,
             _ => {
                 let message = format!("quota '{key}' is not supported, only {PRODUCE} and {CONSUME}");
                 return Err(Rejection::new(Kafka::InvalidRequest, message));

@@ -23,16 +23,16 @@ impl ConfigType {
             SettingType::Number { max, .. } if i32::try_from(max).is_ok() => Self::Int,
             SettingType::Number { .. } => Self::Long,
             SettingType::Ratio => Self::Double,
-            SettingType::Choice { supported, .. } if supported.contains(&"false") => Self::Boolean,
-            SettingType::Choice { .. } if is_list(setting) => Self::List,
-            SettingType::Choice { .. } => Self::String,
+            _ if setting.is_boolean() => Self::Boolean,
+            _ if is_list(setting) => Self::List,
+            SettingType::Choice { .. } | SettingType::Replicas => Self::String,
         }
     }
 }
 
 /// Returns whether a setting is a list. Clients can add and remove individual items of a list.
 pub(super) fn is_list(setting: &Setting) -> bool {
-    setting.name == "cleanup.policy"
+    setting.name == "cleanup.policy" || setting.kind == SettingType::Replicas
 }
 
 /// Where a value comes from. The discriminants are the values in Kafka's protocol.

@@ -13,7 +13,11 @@
 //!
 //! Produce requests are pipelined: each starts as soon as all batches of the previous one have been queued by
 //! their partitions. All other requests run one at a time, as in Kafka.
+//!
+//! A request that has arrived whole is executed, even if the client does not wait for the response. Programs
+//! commit their offsets or leave their group, and exit at once.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +34,7 @@ use tokio::io::{AsyncRead, AsyncWrite, split};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected as _;
 
 use super::Budgets;
@@ -39,9 +44,9 @@ use super::frame_reader::{FrameError, FrameReader, ReceivedFrame};
 use super::group_members::GroupMembers;
 use super::handler::{Call, Handler};
 use super::in_progress::InProgress;
-use super::login::SaslLogin;
+use super::login::{SaslLogin, TRY_AGAIN};
 use super::produce;
-use super::rejected_producers::RejectedProducers;
+
 use super::request_stats::RequestStats;
 use super::response_writer::ResponseWriter;
 use super::share_session::ShareSession;
@@ -121,33 +126,58 @@ async fn run<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     stopping: CancellationToken,
 ) -> Result<(), ConnectionError> {
     let started = InProgress::new(KAFKA_PIPELINED_REQUESTS_MAX);
-    let mut respond = std::pin::pin!(respond(&started, writer, stats));
-    tokio::select! {
+    let client_left = CancellationToken::new();
+    let mut respond = std::pin::pin!(respond(&started, writer, stats, &client_left));
+    let received = tokio::select! {
         // Poll `receive` before `respond`, as `InProgress` requires.
         biased;
-        // A client that has closed the connection expects no more responses, so drop the requests in progress.
-        received = requests.receive(&started) => return received,
+        received = requests.receive(&started) => {
+            client_left.cancel();
+            received
+        }
         responded = &mut respond => return responded,
-        () = stopping.cancelled() => {}
-    }
+        () = stopping.cancelled() => Ok(()),
+    };
     started.close();
-    respond.await
+    received.and(respond.await)
 }
 
-/// Sends the responses in order. Returns when `started` is closed and its last response has been sent.
+/// Executes the requests and sends the responses in order. Returns when `started` is closed and its last request is
+/// complete. `client_left` is cancelled when no more requests can arrive.
 async fn respond<W: AsyncWrite + Unpin>(
     started: &InProgress<Started>,
     mut writer: ResponseWriter<W>,
     stats: &RequestStats,
+    client_left: &CancellationToken,
 ) -> Result<(), ConnectionError> {
+    let mut is_client_reading = true;
     while let Some(Started { api, received_at, response, _turn, _memory }) = started.next().await {
-        let frame = response.await?;
+        let frame = tokio::select! {
+            biased;
+            frame = response => frame?,
+            () = client_left.cancelled(), if is_long_poll(api) => {
+                // The client would take a later response for this one.
+                is_client_reading = false;
+                continue;
+            }
+        };
         stats.record(api, received_at.elapsed());
-        if let Some(frame) = frame {
-            writer.write(frame).await.map_err(FrameError::Io)?;
+        let Some(frame) = frame.filter(|_| is_client_reading) else { continue };
+        match writer.write(frame).await {
+            // The client has closed the connection, but further requests may have arrived before that.
+            Err(error) if matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset) => {
+                is_client_reading = false;
+            }
+            written => written.map_err(FrameError::Io)?,
         }
     }
     Ok(())
+}
+
+/// Returns whether a request can wait for minutes, for something that only its client needs. A waiting `JoinGroup`
+/// would even keep a dead member in its group.
+fn is_long_poll(api: Api) -> bool {
+    matches!(api, Api::Fetch | Api::ShareFetch | Api::JoinGroup | Api::SyncGroup)
 }
 
 /// Receives the requests from one connection.
@@ -170,7 +200,7 @@ struct Requests<R> {
     fetch_session: Arc<Mutex<Option<FetchSession>>>,
     share_session: Arc<Mutex<Option<ShareSession>>>,
     group_members: Arc<Mutex<GroupMembers>>,
-    rejected_producers: Arc<parking_lot::Mutex<RejectedProducers>>,
+    produces: TaskTracker,
     /// Semaphore with one permit, so that only one request runs at a time. A produce request releases the
     /// permit as soon as its batches are queued.
     turn: Arc<Semaphore>,
@@ -196,7 +226,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             fetch_session: Arc::default(),
             share_session: Arc::default(),
             group_members: Arc::default(),
-            rejected_producers: Arc::default(),
+            produces: TaskTracker::new(),
             turn,
             pause: Duration::ZERO,
         }
@@ -252,13 +282,15 @@ impl<R: AsyncRead + Unpin> Requests<R> {
         let request = Request::read(api, version, reader)?;
         match &request {
             Request::SaslHandshake(request) => {
-                let chosen = self.login.choose(request, &self.handler.access, self.info.owner.is_encrypted());
+                let may_send_secret =
+                    self.info.owner.is_encrypted() || self.handler.options.allows_plaintext_passwords;
+                let chosen = self.login.choose(request, &self.handler.access, may_send_secret);
                 self.is_bare_login = version.number == 0 && chosen.error_code == 0;
                 let answer = Frame::response(api, version, header.correlation_id, &chosen);
                 return Ok(Started::answered(api, received_at, answer));
             }
             Request::SaslAuthenticate(request) => {
-                let answer = self.continue_login(request).await;
+                let answer = self.continue_login(request).await?;
                 let answer = Frame::response(api, version, header.correlation_id, &answer);
                 return Ok(Started::answered(api, received_at, answer));
             }
@@ -278,7 +310,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             fetch_session: Arc::clone(&self.fetch_session),
             share_session: Arc::clone(&self.share_session),
             group_members: Arc::clone(&self.group_members),
-            rejected_producers: Arc::clone(&self.rejected_producers),
+            produces: self.produces.clone(),
         };
         let handler = Arc::clone(&self.handler);
         if let Request::Produce(request) = request {
@@ -304,8 +336,15 @@ impl<R: AsyncRead + Unpin> Requests<R> {
         Ok(Started { api, received_at, response, _turn: Some(turn), _memory: permit })
     }
 
-    async fn continue_login(&mut self, request: &SaslAuthenticateRequest) -> SaslAuthenticateResponse {
+    async fn continue_login(
+        &mut self,
+        request: &SaslAuthenticateRequest,
+    ) -> Result<SaslAuthenticateResponse, ConnectionError> {
         let (mut answer, principal) = self.login.advance(request, &self.handler.access, self.caller.host).await;
+        // Clients take every error in a login's response as final. After a closed connection, they try again.
+        if answer.error_code == TRY_AGAIN.code() {
+            return Err(ConnectionError::LoginFailed(answer.error_message.unwrap_or_default()));
+        }
         let user = principal.as_ref().and_then(Principal::user);
         if user.is_some() && self.user.is_some() && user != self.user.as_deref() {
             let error_message = Some("a connection cannot change its user".to_owned());
@@ -322,13 +361,13 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             // many partitions.
             self.frames.set_known();
         }
-        answer
+        Ok(answer)
     }
 
     /// Handles a SASL message without a request header. The response has no field for an error, so a failed
     /// login closes the connection.
     async fn continue_bare_login(&mut self, message: Bytes) -> Result<Frame, ConnectionError> {
-        let answer = self.continue_login(&SaslAuthenticateRequest { auth_bytes: message }).await;
+        let answer = self.continue_login(&SaslAuthenticateRequest { auth_bytes: message }).await?;
         match answer.error_message {
             Some(reason) => Err(ConnectionError::LoginFailed(reason)),
             None => Ok(Frame::login_message(answer.auth_bytes)),
@@ -355,8 +394,10 @@ async fn start_produce(
 ) -> Response {
     let is_answered = request.acks != 0;
     let submitted = handler.submit_produce(&call, request).await;
+    let in_progress = call.produces.token();
     async move {
-        let mut response = handler.produce_response(&call, submitted).await;
+        let mut response = handler.produce_response(submitted).await;
+        drop(in_progress);
         response.throttle_time_ms = throttle_time_ms(pause);
         match is_answered {
             true => Ok(Some(call.respond(&response))),

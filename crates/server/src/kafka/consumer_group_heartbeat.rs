@@ -19,7 +19,7 @@ use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-use highwater_types::limits::REBALANCE_TIMEOUT_MS_MAX;
+
 use highwater_types::{PartitionId, TopicId};
 
 use super::errors;
@@ -121,7 +121,7 @@ impl Handler {
             client_host: call.caller.host_text(),
             subscription: topics.resolve(&self.broker, &call.rights)?,
             assignor: assignor(request.server_assignor.as_deref())?,
-            rebalance_timeout: Duration::from_millis(timeout_ms.min(REBALANCE_TIMEOUT_MS_MAX)),
+            rebalance_timeout: Duration::from_millis(timeout_ms),
         };
         let groups = self.broker.groups();
         let joined = async {

@@ -17,14 +17,14 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 const LISTENER: &str = "PLAINTEXT";
 
 impl Handler {
-    pub(super) fn describe_quorum(&self, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
-        let Some(quorum) = self.broker.admin().metadata_quorum() else {
-            // On this error, clients send the request to another node.
-            return DescribeQuorumResponse {
-                error_code: Kafka::NotController.code(),
-                error_message: Some("only the metadata leader knows how far the others are".to_owned()),
-                ..Default::default()
-            };
+    pub(super) async fn describe_quorum(&self, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
+        let quorum = match self.broker.admin().find_metadata_quorum().await {
+            Ok(quorum) => quorum,
+            Err(error) => {
+                // On this error, clients send the request again.
+                let (error_code, error_message) = (Kafka::NotController.code(), Some(error.to_string()));
+                return DescribeQuorumResponse { error_code, error_message, ..Default::default() };
+            }
         };
         let brokers = self.broker.cluster().kafka_brokers().into_iter();
         let nodes = brokers.map(|broker| Node {

@@ -9,7 +9,7 @@ use highwater_kafka::ErrorCode as Kafka;
 use highwater_types::ConfigOverrides;
 use highwater_types::dynamic_settings::{
     CONSUMER_ASSIGNMENT_INTERVAL, CONSUMER_HEARTBEAT_INTERVAL, CONSUMER_SESSION_TIMEOUT, GROUP_SETTINGS,
-    NODE_SETTINGS_WITHOUT_EFFECT, SHARE_HEARTBEAT_INTERVAL, SHARE_SESSION_TIMEOUT,
+    SHARE_HEARTBEAT_INTERVAL, SHARE_SESSION_TIMEOUT, settings_of_nodes_only,
 };
 use highwater_types::topic_config::Setting;
 
@@ -84,10 +84,6 @@ impl Handler {
                 let message =
                     format!("'{name}' cannot change while the node runs: it is in the node's settings file");
                 (Kafka::InvalidRequest, message)
-            }
-            (None, None) if name.ends_with(".replication.throttled.rate") => {
-                let message = "replication.catch_up_rate in the node's settings file limits replication";
-                (Kafka::InvalidConfig, message.to_owned())
             }
             (None, None) => (Kafka::InvalidConfig, format!("nodes have no setting '{name}'")),
         };
@@ -168,8 +164,8 @@ fn wire_name(stored: &str) -> &str {
 
 /// Returns the name in the metadata of a Kafka broker setting, or `None` if the setting cannot be changed.
 fn stored_name(name: &str) -> Option<&'static str> {
-    let without_effect = || NODE_SETTINGS_WITHOUT_EFFECT.iter().find(|setting| setting.name == name);
-    topic_setting(name).or_else(without_effect).map(|setting| setting.name)
+    let of_nodes = || settings_of_nodes_only().find(|setting| setting.name == name);
+    topic_setting(name).or_else(of_nodes).map(|setting| setting.name)
 }
 
 /// Overrides entries with settings from the metadata.

@@ -65,6 +65,8 @@ pub(super) fn admin_code(error: &BrokerError) -> Kafka {
 pub(super) fn produce_code(error: &BrokerError) -> Kafka {
     match error.code {
         ErrorCode::Throttled => Kafka::NotEnoughReplicas,
+        // The retry will be accepted. On `UNKNOWN_PRODUCER_ID`, aiokafka, KafkaJS and librdkafka give up.
+        ErrorCode::UnknownProducerId => Kafka::NotEnoughReplicas,
         ErrorCode::Timeout if mutant!(TimeoutAsRejected) => Kafka::NotEnoughReplicas,
         // On `OFFSET_NOT_AVAILABLE`, librdkafka gives up.
         ErrorCode::OffsetNotAvailable => Kafka::LeaderNotAvailable,

@@ -31,9 +31,10 @@ pub(super) struct SessionPartition {
     pub(super) wanted: FetchPartition,
     /// High watermark and log start offset last sent to the client.
     sent: Option<(i64, i64)>,
-    /// Sequence number of the last request that returned records from this partition. Partitions that have
-    /// waited longest are read first, so that none starves.
-    served_in: u64,
+    /// Partitions are read in ascending order of this number, until the response is full (KIP-74). At first, this is
+    /// the order of the request, which clients without a session rotate. In a session, a partition that has returned
+    /// records moves to the end, so that none starves.
+    turn: usize,
 }
 
 /// Limits the total number of partitions in the fetch sessions of a node.
@@ -54,7 +55,8 @@ pub(super) struct FetchSession {
     /// Epoch of the next request.
     epoch: i32,
     partitions: BTreeMap<(SessionTopic, i32), SessionPartition>,
-    requests: u64,
+    /// The turn after those of all partitions.
+    next_turn: usize,
     /// The session's share of the budget: one permit per partition. `None` if there is no session.
     reserved: Option<OwnedSemaphorePermit>,
 }
@@ -74,7 +76,10 @@ impl FetchSession {
             topic.partitions.into_iter().map(move |wanted| (key.clone(), wanted))
         });
         if let FINAL_EPOCH | INITIAL_EPOCH = request.session_epoch {
-            let partitions: BTreeMap<_, _> = named.map(SessionPartition::new).collect();
+            let named =
+                named.enumerate().map(|(turn, (topic, wanted))| SessionPartition::new(topic, wanted, turn));
+            let partitions: BTreeMap<_, _> = named.collect();
+            let next_turn = partitions.values().map(|partition| partition.turn + 1).max().unwrap_or(0);
             let reserved = match request.session_epoch {
                 INITIAL_EPOCH => budget.reserve(partitions.len()),
                 _ => None,
@@ -82,7 +87,7 @@ impl FetchSession {
             // If the budget has no room, do not create a session. The client still gets its records, but must
             // list all of its partitions in every request.
             let id = if reserved.is_some() { new_id } else { 0 };
-            let started = Self { id, epoch: 1, partitions, requests: 0, reserved };
+            let started = Self { id, epoch: 1, partitions, next_turn, reserved };
             return Ok(session.insert(started));
         }
         let found = session.as_mut().filter(|session| session.id != 0 && session.id == request.session_id);
@@ -109,7 +114,7 @@ impl FetchSession {
         wanted: FetchPartition,
         budget: &SessionBudget,
     ) -> Result<(), Kafka> {
-        let (key, partition) = SessionPartition::new((topic, wanted));
+        let (key, partition) = SessionPartition::new(topic, wanted, self.next_turn);
         if let Some(known) = self.partitions.get_mut(&key) {
             known.wanted = partition.wanted;
             return Ok(());
@@ -120,6 +125,7 @@ impl FetchSession {
             reserved.merge(more);
         }
         self.partitions.insert(key, partition);
+        self.next_turn += 1;
         Ok(())
     }
 
@@ -136,10 +142,10 @@ impl FetchSession {
         }
     }
 
-    /// Returns up to `max` partitions. Those that have waited longest for records come first.
+    /// Returns up to `max` partitions. They are in the order in which they are read.
     pub(super) fn partitions(&self, max: usize) -> Vec<SessionPartition> {
         let mut partitions: Vec<&SessionPartition> = self.partitions.values().collect();
-        partitions.sort_by_key(|partition| partition.served_in);
+        partitions.sort_unstable_by_key(|partition| partition.turn);
         partitions.into_iter().take(max).cloned().collect()
     }
 
@@ -151,7 +157,8 @@ impl FetchSession {
         let Some(known) = self.partitions.get_mut(&key) else { return true };
         let has_records = data.records.as_ref().is_some_and(|records| !records.0.is_empty());
         if has_records {
-            known.served_in = self.requests;
+            known.turn = self.next_turn;
+            self.next_turn += 1;
         }
         let watermarks = Some((data.high_watermark, data.log_start_offset));
         let is_news = has_records || data.error_code != 0 || known.sent != watermarks;
@@ -159,17 +166,12 @@ impl FetchSession {
         known.sent = watermarks.filter(|_| data.error_code == 0);
         is_news || self.id == 0
     }
-
-    /// Counts a request. Call this before [`FetchSession::note_sent`].
-    pub(super) fn begin_response(&mut self) {
-        self.requests += 1;
-    }
 }
 
 impl SessionPartition {
-    fn new((topic, wanted): (SessionTopic, FetchPartition)) -> ((SessionTopic, i32), Self) {
+    fn new(topic: SessionTopic, wanted: FetchPartition, turn: usize) -> ((SessionTopic, i32), Self) {
         let key = (topic.clone(), wanted.partition);
-        (key, Self { topic, wanted, sent: None, served_in: 0 })
+        (key, Self { topic, wanted, sent: None, turn })
     }
 }
 

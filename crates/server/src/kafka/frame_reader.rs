@@ -8,9 +8,7 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use highwater_broker::BytesPermit;
-use highwater_types::limits::{
-    INBOUND_BYTES_PER_SECOND_MIN, INBOUND_STALL_MS, KAFKA_FIRST_REQUEST_BYTES_MAX, KAFKA_REQUEST_BYTES_MAX,
-};
+use highwater_types::limits::{INBOUND_BYTES_PER_SECOND_MIN, INBOUND_STALL_MS, KAFKA_REQUEST_BYTES_MAX};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::time::Instant;
 
@@ -75,8 +73,8 @@ pub(super) struct FrameReader<R> {
     budget: InboundBudget,
     /// Maximum size of a frame.
     bytes_max: usize,
-    /// Whether the client has sent a valid request and, if required, logged in. Until then, the size limit for
-    /// frames is lower.
+    /// Whether the client has sent a valid request and, if required, logged in. Until it has logged in, the size
+    /// limit for frames is lower.
     is_known: bool,
 }
 
@@ -84,13 +82,14 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub(super) fn new(io: R, budget: InboundBudget, login: Login) -> Self {
         let bytes_max = match login {
             Login::Required => SMALL_BYTES,
-            Login::NotRequired => KAFKA_FIRST_REQUEST_BYTES_MAX,
+            // KafkaJS begins a connection with a produce request of any size.
+            Login::NotRequired => KAFKA_REQUEST_BYTES_MAX,
         };
         let (buffer, expected_bytes) = (BytesMut::new(), BUFFER_BYTES);
         Self { io, buffer, expected_bytes, budget, bytes_max, is_known: false }
     }
 
-    /// Returns whether large frames are allowed.
+    /// Returns whether the client has sent a valid request and, if required, logged in.
     pub(super) fn is_known(&self) -> bool {
         self.is_known
     }

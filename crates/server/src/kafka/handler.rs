@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use highwater_broker::Broker;
 use highwater_kafka::{Frame, Message, Request, RequestHeader, Version};
 use tokio::sync::Mutex;
+use tokio_util::task::TaskTracker;
 
 use super::RequestStats;
 use super::fetch_session::{FetchSession, SessionBudget};
@@ -29,6 +30,7 @@ pub(super) struct Handler {
     pub(super) share_calls: CoordinatorCalls,
     pub(super) share_members: ShareMembers,
     pub(super) reported_logs: Arc<ReportedLogs>,
+    pub(super) rejected_producers: parking_lot::Mutex<RejectedProducers>,
     /// Id of the newest fetch session.
     session_ids: AtomicI32,
 }
@@ -45,11 +47,18 @@ pub(super) struct Call {
     pub(super) share_session: Arc<Mutex<Option<ShareSession>>>,
     /// Consumer group members that use the connection.
     pub(super) group_members: Arc<Mutex<GroupMembers>>,
-    /// Idempotent producers whose last batch on the connection was rejected.
-    pub(super) rejected_producers: Arc<parking_lot::Mutex<RejectedProducers>>,
+    /// Tracks the connection's produce requests from when their batches are queued until all outcomes are known.
+    pub(super) produces: TaskTracker,
 }
 
 impl Call {
+    /// Waits until the batches of all earlier requests on the connection have their outcomes.
+    pub(super) async fn wait_for_earlier_produces(&self) {
+        self.produces.close();
+        self.produces.wait().await;
+        self.produces.reopen();
+    }
+
     /// Encodes the response.
     pub(super) fn respond(&self, response: &impl Message) -> Frame {
         Frame::response(self.header.api, self.version, self.header.correlation_id, response)
@@ -68,6 +77,7 @@ impl Handler {
             share_calls,
             share_members: ShareMembers::default(),
             reported_logs: Arc::default(),
+            rejected_producers: parking_lot::Mutex::default(),
             session_ids: AtomicI32::new(0),
         }
     }
@@ -81,7 +91,7 @@ impl Handler {
     /// [`Handler::submit_produce`].
     pub(super) async fn handle(&self, call: &Call, request: Request) -> Frame {
         match request {
-            Request::ApiVersions(request) => call.respond(&self.api_versions(&request)),
+            Request::ApiVersions(request) => call.respond(&self.api_versions(call, &request)),
             Request::Metadata(request) => call.respond(&self.metadata(call, request).await),
             Request::ListOffsets(request) => call.respond(&self.list_offsets(call, request).await),
             Request::OffsetForLeaderEpoch(request) => call.respond(&self.offset_for_leader_epoch(request)),
@@ -127,7 +137,7 @@ impl Handler {
             Request::AlterReplicaLogDirs(request) => call.respond(&self.alter_replica_log_dirs(request).await),
             Request::DescribeLogDirs(request) => call.respond(&self.describe_log_dirs(request).await),
             Request::DescribeProducers(request) => call.respond(&self.describe_producers(request)),
-            Request::DescribeQuorum(request) => call.respond(&self.describe_quorum(request)),
+            Request::DescribeQuorum(request) => call.respond(&self.describe_quorum(request).await),
             Request::ElectLeaders(request) => call.respond(&self.elect_leaders(request).await),
             Request::AlterPartitionReassignments(request) => {
                 call.respond(&self.alter_partition_reassignments(request).await)

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use highwater_types::dynamic_settings::{self, NODE_SETTINGS_WITHOUT_EFFECT};
+use highwater_types::dynamic_settings::{self, settings_of_nodes_only};
 use highwater_types::limits;
 use highwater_types::topic_config::{SETTINGS, SETTINGS_WITHOUT_EFFECT};
 
@@ -33,11 +33,8 @@ pub(super) fn node_configs(config: &NodeConfig, listening: SocketAddr) -> Vec<Co
     let rows = rows(config, listening).into_iter().zip(defaults);
     let mut entries: Vec<ConfigEntry> = rows.map(|(row, default)| entry(row, default.value)).collect();
     entries.extend(topic_defaults());
-    entries.extend(
-        NODE_SETTINGS_WITHOUT_EFFECT
-            .iter()
-            .map(|setting| ConfigEntry::with_default(setting, Some(setting.name))),
-    );
+    entries
+        .extend(settings_of_nodes_only().map(|setting| ConfigEntry::with_default(setting, Some(setting.name))));
     entries.sort_unstable_by_key(|entry| entry.name);
     entries
 }

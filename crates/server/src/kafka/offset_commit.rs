@@ -84,14 +84,11 @@ fn committer(request: &OffsetCommitRequest) -> Result<(GroupName, Committer), Ka
     };
     let (epoch, member) =
         (Epoch(epoch), MemberId::new(&request.member_id).map_err(|_| Kafka::UnknownMemberId)?);
-    let committer = match &request.group_instance_id {
-        Some(instance) => {
-            let instance = InstanceId::new(instance).map_err(|_| Kafka::InvalidRequest)?;
-            Committer::StaticMember { instance, member, epoch }
-        }
-        None => Committer::Member { member, epoch },
-    };
-    Ok((group, committer))
+    let instance = request.group_instance_id.as_deref().map(InstanceId::new).transpose();
+    Ok((
+        group,
+        Committer::KafkaMember { instance: instance.map_err(|_| Kafka::InvalidRequest)?, member, epoch },
+    ))
 }
 
 fn has_valid_metadata(partition: &OffsetCommitRequestPartition) -> bool {

@@ -1,11 +1,10 @@
 //! `OffsetFetch`: returns the offsets at which groups resume reading.
 //!
-//! For a partition that was added after the group started to read the topic, this API returns offset 0 until
-//! the group commits an offset. Otherwise, a consumer with `auto.offset.reset=latest` would skip the
-//! partition's first records, as happens in Kafka.
+//! If a partition is added to a topic of a group that commits, its consumers get offset 0 until the first commit.
+//! Otherwise, `auto.offset.reset=latest` would skip the partition's first records, as happens in Kafka.
 
 use futures_util::future::join_all;
-use highwater_broker::{BrokerError, FetchedOffset, PartitionRef};
+use highwater_broker::{BrokerError, FetchedOffset, OffsetReader, PartitionRef};
 use highwater_consumer_groups::{Epoch, GroupName, MemberId};
 use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::offset_fetch::{
@@ -29,13 +28,13 @@ const BATCHED_SINCE: i16 = 8;
 impl Handler {
     pub(super) async fn offset_fetch(&self, call: &Call, request: OffsetFetchRequest) -> OffsetFetchResponse {
         if call.version.number >= BATCHED_SINCE {
-            let groups = request.groups.into_iter().map(|group| self.offsets_of_group(group));
+            let groups = request.groups.into_iter().map(|group| self.offsets_of_group(call, group));
             return OffsetFetchResponse { groups: join_all(groups).await, ..Default::default() };
         }
         let topics = request.topics.map(|topics| topics.into_iter().map(current_format).collect::<Vec<_>>());
         let wanted = topics.clone().unwrap_or_default();
         let group = OffsetFetchRequestGroup { group_id: request.group_id, topics, ..Default::default() };
-        let mut group = self.offsets_of_group(group).await;
+        let mut group = self.offsets_of_group(call, group).await;
         if call.version.number < GROUP_ERROR_SINCE && group.error_code != Kafka::None.code() {
             let error = group.error_code;
             group.topics = wanted.into_iter().map(|topic| without_offsets(topic, error)).collect();
@@ -47,9 +46,9 @@ impl Handler {
         }
     }
 
-    async fn offsets_of_group(&self, group: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
+    async fn offsets_of_group(&self, call: &Call, group: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
         let group_id = group.group_id.clone();
-        match self.read_offsets(group).await {
+        match self.read_offsets(call, group).await {
             Ok(topics) => OffsetFetchResponseGroup { group_id, topics, ..Default::default() },
             Err(error) => OffsetFetchResponseGroup { group_id, error_code: error.code(), ..Default::default() },
         }
@@ -57,6 +56,7 @@ impl Handler {
 
     async fn read_offsets(
         &self,
+        call: &Call,
         group: OffsetFetchRequestGroup,
     ) -> Result<Vec<OffsetFetchResponseTopics>, Kafka> {
         let name = GroupName::new(&group.group_id).map_err(|_| Kafka::InvalidGroupId)?;
@@ -65,14 +65,20 @@ impl Handler {
             let checked = self.broker.groups().check_member(name.clone(), member, Epoch(epoch)).await;
             checked.map_err(|error| errors::commit_code(&error))?;
         }
+        let reader =
+            OffsetReader::Kafka { client_id: call.caller.client_id.clone(), host: call.caller.host_text() };
         match group.topics {
-            Some(topics) => self.read_offsets_of(name, topics).await,
-            None => self.read_all_offsets(name).await,
+            Some(topics) => self.read_offsets_of(name, topics, reader).await,
+            None => self.read_all_offsets(name, reader).await,
         }
     }
 
-    async fn read_all_offsets(&self, group: GroupName) -> Result<Vec<OffsetFetchResponseTopics>, Kafka> {
-        let fetched = self.broker.groups().fetch_offsets(group, Vec::new()).await;
+    async fn read_all_offsets(
+        &self,
+        group: GroupName,
+        reader: OffsetReader,
+    ) -> Result<Vec<OffsetFetchResponseTopics>, Kafka> {
+        let fetched = self.broker.groups().fetch_offsets(group, Vec::new(), reader).await;
         let fetched = fetched.map_err(|error| errors::group_code(&error))?;
         let mut topics: Vec<OffsetFetchResponseTopics> = Vec::new();
         for offset in fetched.into_iter().flatten() {
@@ -92,6 +98,7 @@ impl Handler {
         &self,
         group: GroupName,
         topics: Vec<OffsetFetchRequestTopics>,
+        reader: OffsetReader,
     ) -> Result<Vec<OffsetFetchResponseTopics>, Kafka> {
         let mut responses = Vec::with_capacity(topics.len());
         let (mut known, mut partitions) = (Vec::new(), Vec::new());
@@ -117,7 +124,7 @@ impl Handler {
         if partitions.is_empty() {
             return Ok(responses);
         }
-        let fetched = self.broker.groups().fetch_offsets(group, partitions).await;
+        let fetched = self.broker.groups().fetch_offsets(group, partitions, reader).await;
         let mut fetched = fetched.map_err(|error| errors::group_code(&error))?.into_iter();
         for (place, indexes) in known {
             let topic = &mut responses[place];

@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_access::{Operation, Resource};
-use highwater_broker::{BrokerError, PendingProduce, ProduceData, Produced, TopicRef};
+use highwater_broker::{BrokerError, FirstSequence, PendingProduce, ProduceData, Produced, TopicRef};
 use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse,
     ProduceRequest, ProduceResponse, TopicProduceData, TopicProduceResponse,
 };
-use highwater_records::BatchHeader;
-use highwater_types::limits::PRODUCE_TIMEOUT_MS_MAX;
-use highwater_types::{ProducerId, TimestampMs, TopicId};
+
+use highwater_types::limits::{PRODUCE_TIMEOUT_MS_DEFAULT, PRODUCE_TIMEOUT_MS_MAX};
+use highwater_types::{ErrorCode, Sequence, TimestampMs, TopicId};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -24,6 +24,14 @@ use super::handler::{Call, Handler};
 use super::leader_hint::CurrentLeader;
 use super::list_offsets::partition_index;
 use super::metadata::wire_index;
+use super::rejected_producers::{ProducerBatch, UNKNOWN_TOPIC};
+
+/// Value of `acks` with which a client waits for the replicas.
+const ACKS_ALL: i16 = -1;
+/// Time that such a batch has to reach the log, even if the request has a shorter timeout.
+const APPEND_TIMEOUT_MS_MIN: u64 = 1000;
+/// Reason for rejecting a batch that is not allowed to be its producer's first one.
+const NOT_FIRST: &str = "the partition does not know this producer, and an earlier batch may still be missing; send the batches again, in order";
 
 /// A request's batches, queued in their partitions.
 pub(super) struct SubmittedProduce(Vec<SubmittedTopic>);
@@ -36,8 +44,8 @@ struct SubmittedTopic {
 
 struct SubmittedBatch {
     index: i32,
-    /// Id of the idempotent producer, or [`ProducerId::NONE`].
-    producer: ProducerId,
+    /// `None` unless the producer is idempotent.
+    producer: Option<ProducerBatch>,
     state: BatchState,
 }
 
@@ -53,8 +61,7 @@ impl Handler {
     /// Queues the batches in a request. When this function returns, their order in the log is fixed.
     pub(super) async fn submit_produce(&self, call: &Call, request: ProduceRequest) -> SubmittedProduce {
         let rejected = reject_all(&request);
-        let timeout = u64::try_from(request.timeout_ms).unwrap_or(0).min(PRODUCE_TIMEOUT_MS_MAX);
-        let deadline = Instant::now() + Duration::from_millis(timeout);
+        let deadline = Instant::now() + timeout_of(&request);
         let mut topics = Vec::with_capacity(request.topic_data.len());
         for TopicProduceData { name, topic_id, partition_data } in request.topic_data {
             let topic = match self.topic_ref(&name, topic_id) {
@@ -67,14 +74,16 @@ impl Handler {
             let mut partitions = Vec::with_capacity(partition_data.len());
             for PartitionProduceData { index, records } in partition_data {
                 let batch = records.unwrap_or_default();
-                let producer = BatchHeader::parse(&batch).map_or(ProducerId::NONE, |header| header.producer_id);
+                let producer = ProducerBatch::of(&batch);
                 let state = match (rejected, &topic) {
                     (Some((code, reason)), _) => BatchState::Invalid(code, reason),
                     (None, Err((code, reason))) => BatchState::Invalid(*code, reason),
-                    (None, Ok(topic)) => match self.submit_batch(topic, index, batch, deadline).await {
-                        Ok(pending) => BatchState::Queued(topic.clone(), pending),
-                        Err(error) => BatchState::Failed(topic.clone(), error),
-                    },
+                    (None, Ok(topic)) => {
+                        match self.submit_batch(call, topic, index, batch, producer, deadline).await {
+                            Ok(pending) => BatchState::Queued(topic.clone(), pending),
+                            Err(error) => BatchState::Failed(topic.clone(), error),
+                        }
+                    }
                 };
                 partitions.push(SubmittedBatch { index, producer, state });
             }
@@ -86,24 +95,36 @@ impl Handler {
     /// Queues a batch in its partition.
     async fn submit_batch(
         &self,
+        call: &Call,
         topic: &TopicRef,
         index: i32,
         batch: Bytes,
+        producer: Option<ProducerBatch>,
         deadline: Instant,
     ) -> Result<PendingProduce, BrokerError> {
         let partitions = self.broker.partitions();
         let location = partitions.locate_here(topic, partition_index(index));
-        partitions.submit(location, ProduceData::Batch(batch), deadline)?.queued().await
+        let resumes =
+            |batch: &ProducerBatch| batch.sequence != Sequence(0) && !location.knows_producer(batch.producer);
+        let first = match producer.filter(resumes) {
+            None => FirstSequence::Zero,
+            Some(producer) => {
+                call.wait_for_earlier_produces().await;
+                let had_other_leader = location.may_have_had_other_leader();
+                self.rejected_producers.lock().first_sequence(producer, &topic.name, index, had_other_leader)
+            }
+        };
+        partitions.submit(location, ProduceData::Batch(batch, first), deadline)?.queued().await
     }
 
     /// Waits until every batch in a request is committed or has failed. Call this for one request at a time,
     /// in the order in which the requests were submitted.
-    pub(super) async fn produce_response(&self, call: &Call, submitted: SubmittedProduce) -> ProduceResponse {
+    pub(super) async fn produce_response(&self, submitted: SubmittedProduce) -> ProduceResponse {
         let mut response = ProduceResponse::default();
         for SubmittedTopic { name, id, partitions } in submitted.0 {
             let mut partition_responses = Vec::with_capacity(partitions.len());
             for batch in partitions {
-                partition_responses.push(self.batch_response(call, batch, &mut response.node_endpoints).await);
+                partition_responses.push(self.batch_response(&name, batch, &mut response.node_endpoints).await);
             }
             response.responses.push(TopicProduceResponse { name, topic_id: id, partition_responses });
         }
@@ -112,34 +133,37 @@ impl Handler {
 
     async fn batch_response(
         &self,
-        call: &Call,
+        name: &str,
         batch: SubmittedBatch,
         endpoints: &mut Vec<NodeEndpoint>,
     ) -> PartitionProduceResponse {
         let SubmittedBatch { index, producer, state } = batch;
-        let (topic, outcome) = match state {
-            BatchState::Queued(topic, pending) => (topic, pending.await),
-            BatchState::Failed(topic, error) => (topic, Err(error)),
-            BatchState::Invalid(code, reason) => return failed(index, code, reason.to_owned()),
+        let note_rejection = |topic: &str| {
+            producer
+                .into_iter()
+                .for_each(|producer| self.rejected_producers.lock().add(producer, topic, index));
         };
-        let mut rejected = call.rejected_producers.lock();
-        match outcome {
-            Ok(produced) => {
-                rejected.note_success(producer, &topic.name, index);
-                succeeded(index, &produced)
+        let (topic, error) = match state {
+            BatchState::Queued(topic, pending) => match pending.await {
+                Ok(produced) => return succeeded(index, &produced),
+                Err(error) => (topic, error),
+            },
+            BatchState::Failed(topic, error) => (topic, error),
+            BatchState::Invalid(code, reason) => {
+                note_rejection(if code == Kafka::UnknownTopicId { UNKNOWN_TOPIC } else { name });
+                return failed(index, code, reason.to_owned());
             }
-            Err(error) => {
-                let code = rejected.code_of(producer, &topic.name, index, errors::produce_code(&error));
-                // On `UNKNOWN_PRODUCER_ID`, the Java producer would retry the batch forever if the response
-                // contained no log start offset.
-                let log_start = self.broker.partitions().log_start(&topic, partition_index(index));
-                PartitionProduceResponse {
-                    log_start_offset: log_start.map_or(-1, |offset| offset.0),
-                    current_leader: self.producer_leader(&error, endpoints),
-                    record_errors: record_errors(&error),
-                    ..failed(index, code, error.to_string())
-                }
-            }
+        };
+        note_rejection(&topic.name);
+        let reason =
+            if error.code == ErrorCode::UnknownProducerId { NOT_FIRST.to_owned() } else { error.to_string() };
+        // After a sequence error, clients use the log start to find out whether retention has caused it.
+        let log_start = self.broker.partitions().log_start(&topic, partition_index(index));
+        PartitionProduceResponse {
+            log_start_offset: log_start.map_or(-1, |offset| offset.0),
+            current_leader: self.producer_leader(&error, endpoints),
+            record_errors: record_errors(&error),
+            ..failed(index, errors::produce_code(&error), reason)
         }
     }
 
@@ -166,6 +190,13 @@ impl Handler {
         let name = self.broker.cluster().topic_name(id).ok_or(Kafka::UnknownTopicId)?;
         Ok(TopicRef { name, id: Some(id) })
     }
+}
+
+/// Returns the time after which the batches of a request fail. Kafka always appends a batch, and uses the request's
+/// timeout only to wait for the followers.
+fn timeout_of(request: &ProduceRequest) -> Duration {
+    let min = if request.acks == ACKS_ALL { APPEND_TIMEOUT_MS_MIN } else { PRODUCE_TIMEOUT_MS_DEFAULT };
+    Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0).clamp(min, PRODUCE_TIMEOUT_MS_MAX))
 }
 
 /// Returns the error for a request that must be rejected as a whole.

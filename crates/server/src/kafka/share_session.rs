@@ -24,7 +24,7 @@ use std::time::Duration;
 use highwater_broker::Broker;
 use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_kafka::ErrorCode as Kafka;
-use highwater_types::dynamic_settings::SHARE_RECORD_LOCK_DURATION;
+use highwater_types::dynamic_settings::{SHARE_DELIVERY_COUNT_LIMIT, SHARE_RECORD_LOCK_DURATION};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -55,6 +55,11 @@ impl ShareContext {
     /// Returns the time that a client has to acknowledge a record. After that, the record is delivered again.
     fn lock_duration(&self) -> Duration {
         self.broker.groups().duration(&self.group, SHARE_RECORD_LOCK_DURATION)
+    }
+
+    /// Returns the number of deliveries after which the group gives a record up, if one is set.
+    fn delivery_limit(&self) -> Option<u32> {
+        self.broker.cluster().settings().of_group(self.group.as_str(), SHARE_DELIVERY_COUNT_LIMIT)?.parse().ok()
     }
 }
 

@@ -3,16 +3,16 @@
 
 use highwater_broker::ChangedDefaults;
 use highwater_types::ConfigOverrides;
-use highwater_types::limits::BATCH_DECOMPRESSED_BYTES_MAX;
+
 use highwater_types::topic_config::{SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting};
 
-use super::config_entry::{ConfigEntry, ConfigSource, ConfigType};
+use super::config_entry::{ConfigEntry, ConfigSource};
 
 /// Returns the configuration of a topic, ordered by name. `defaults` contains the defaults that were changed.
 pub(super) fn topic_configs(overrides: &ConfigOverrides, defaults: &ChangedDefaults) -> Vec<ConfigEntry> {
     let settings = SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT);
     let mut entries: Vec<ConfigEntry> = settings.map(|setting| entry(setting, overrides, defaults)).collect();
-    entries.extend(fixed());
+
     entries.sort_unstable_by_key(|entry| entry.name);
     entries
 }
@@ -81,39 +81,6 @@ pub(super) fn node_setting(name: &str) -> Option<&'static str> {
 pub(super) fn topic_setting(node_setting_name: &str) -> Option<&'static Setting> {
     let mut settings = SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT);
     settings.find(|setting| node_setting(setting.name) == Some(node_setting_name))
-}
-
-/// Returns the topic settings that exist in Kafka but cannot be changed in Highwater.
-fn fixed() -> impl Iterator<Item = ConfigEntry> {
-    let no_throttle = "Replicas whose traffic is throttled. Replication is not throttled per topic.";
-    let no_tiers = "Has no effect: tiered storage is not supported.";
-    let rows = [
-        (
-            "errors.deadletterqueue.group.enable",
-            "false".to_owned(),
-            ConfigType::Boolean,
-            "Whether share groups can use the topic for undeliverable records. They never do.",
-        ),
-        ("follower.replication.throttled.replicas", String::new(), ConfigType::List, no_throttle),
-        ("leader.replication.throttled.replicas", String::new(), ConfigType::List, no_throttle),
-        (
-            "max.decompressed.message.bytes",
-            BATCH_DECOMPRESSED_BYTES_MAX.to_string(),
-            ConfigType::Int,
-            "Maximum size of a batch after decompression. The same for all topics.",
-        ),
-        ("remote.copy.lag.bytes", "-1".to_owned(), ConfigType::Long, no_tiers),
-        ("remote.copy.lag.ms", "0".to_owned(), ConfigType::Long, no_tiers),
-    ];
-    rows.into_iter().map(|(name, value, value_type, documentation)| ConfigEntry {
-        name,
-        value: Some(value),
-        source: ConfigSource::Default,
-        value_type,
-        is_read_only: true,
-        synonyms: Vec::new(),
-        documentation,
-    })
 }
 
 #[cfg(test)]

@@ -107,6 +107,11 @@ impl KafkaClient {
         self.0.flush().await.expect("sent");
     }
 
+    /// Closes the client's half of the connection.
+    pub(crate) async fn stop_sending(&mut self) {
+        self.0.shutdown().await.expect("closed");
+    }
+
     /// Receives a response without decoding it. Returns `None` if the node closed the connection instead.
     pub(crate) async fn receive_encoded(&mut self) -> Option<Vec<u8>> {
         let length = soon("the node responds or closes the connection", self.0.read_i32()).await.ok()?;

@@ -64,6 +64,14 @@ pub enum ConfigError {
         /// The value as entered.
         value: String,
     },
+    /// The value is not a list of replicas.
+    #[error("{name}='{value}' is neither '*' nor a list of partitions and brokers, such as '0:1,0:2'")]
+    NotReplicas {
+        /// Name of the setting.
+        name: &'static str,
+        /// The value as entered.
+        value: String,
+    },
     /// The value is out of range.
     #[error("{name}={value} is out of range: it must be from {min} to {max}")]
     OutOfRange {
@@ -77,7 +85,7 @@ pub enum ConfigError {
         max: i64,
     },
     /// The value is not one of the allowed values.
-    #[error("{name}='{value}' is not possible: it must be one of {}", allowed.join(", "))]
+    #[error("{name}='{value}' is not possible: it must be one of {}", words(allowed))]
     NotAChoice {
         /// Name of the setting.
         name: &'static str,
@@ -104,4 +112,9 @@ pub enum ConfigError {
 /// Formats the suggestion that is appended to the error message for an unknown name.
 fn suggest(nearest: Option<&str>) -> String {
     nearest.map(|name| format!("; did you mean '{name}'?")).unwrap_or_default()
+}
+
+/// Lists the allowed values of a setting. One of them may be empty.
+fn words(allowed: &[&str]) -> String {
+    allowed.iter().map(|word| if word.is_empty() { "''" } else { word }).collect::<Vec<_>>().join(", ")
 }

@@ -18,11 +18,25 @@ pub const SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
     without_effect("compression.lz4.level", number(1, 17), "9", PRODUCERS_LEVEL),
     without_effect("compression.zstd.level", number(-131_072, 22), "3", PRODUCERS_LEVEL),
     without_effect("delete.retention.ms", number(0, i64::MAX), "86400000", COMPACTION),
+    without_effect(
+        "errors.deadletterqueue.group.enable",
+        ALWAYS_OFF,
+        "false",
+        "Whether share groups can use the topic for undeliverable records. Only 'false' is possible.",
+    ),
     without_effect("flush.messages", number(1, i64::MAX), "9223372036854775807", FLUSHING),
     without_effect("flush.ms", number(0, i64::MAX), "9223372036854775807", FLUSHING),
+    without_effect("follower.replication.throttled.replicas", SettingType::Replicas, "", THROTTLED_REPLICAS),
+    without_effect("leader.replication.throttled.replicas", SettingType::Replicas, "", THROTTLED_REPLICAS),
     without_effect("local.retention.bytes", number(-2, i64::MAX), "-2", TIERING),
     without_effect("local.retention.ms", number(-2, i64::MAX), "-2", TIERING),
     without_effect("max.compaction.lag.ms", number(1, i64::MAX), "9223372036854775807", COMPACTION),
+    without_effect(
+        "max.decompressed.message.bytes",
+        number(0, i32::MAX as i64),
+        "67108864",
+        "Has no effect: in all topics, a batch can have 64 MiB after decompression.",
+    ),
     without_effect("min.cleanable.dirty.ratio", SettingType::Ratio, "0.5", COMPACTION),
     without_effect("min.compaction.lag.ms", number(0, i64::MAX), "0", COMPACTION),
     without_effect(
@@ -31,6 +45,8 @@ pub const SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
         "false",
         "Has no effect: space for records is always allocated before they are written.",
     ),
+    without_effect("remote.copy.lag.bytes", number(-1, i64::MAX), "-1", TIERING),
+    without_effect("remote.copy.lag.ms", number(-1, i64::MAX), "0", TIERING),
     without_effect("remote.log.copy.disable", ON_OR_OFF, "false", TIERING),
     without_effect("remote.log.delete.on.disable", ON_OR_OFF, "false", TIERING),
     without_effect(
@@ -62,6 +78,8 @@ pub const SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
 const PRODUCERS_LEVEL: &str = "Has no effect: every batch keeps the producer's compression.";
 const COMPACTION: &str = "Has no effect yet: compaction does not run. See cleanup.policy.";
 const FLUSHING: &str = "Has no effect: 'durability' decides when records are synced to disk.";
+const THROTTLED_REPLICAS: &str =
+    "Has no effect: a node's throttled rate applies to all replicas that catch up.";
 const TIERING: &str = "Has no effect: tiered storage is not supported.";
 
 const fn number(min: i64, max: i64) -> SettingType {
@@ -86,22 +104,10 @@ pub struct UnsupportedSetting {
     pub reason: &'static str,
 }
 
-const THROTTLING: &str = "replication is throttled per node, by its setting replication.catch_up_rate";
-const TIERED_COPIES: &str = "tiered storage is not supported yet";
 const REMOVED: &str = "Kafka 4 removed it";
 
 /// Rejected Kafka topic settings, ordered by name.
 pub const UNSUPPORTED_SETTINGS: &[UnsupportedSetting] = &[
-    UnsupportedSetting {
-        name: "errors.deadletterqueue.group.enable",
-        reason: "share groups are not supported yet",
-    },
-    UnsupportedSetting { name: "follower.replication.throttled.replicas", reason: THROTTLING },
-    UnsupportedSetting { name: "leader.replication.throttled.replicas", reason: THROTTLING },
-    UnsupportedSetting {
-        name: "max.decompressed.message.bytes",
-        reason: "the limit is the same for all topics",
-    },
     UnsupportedSetting { name: "message.downconversion.enable", reason: REMOVED },
     UnsupportedSetting { name: "message.format.version", reason: REMOVED },
     UnsupportedSetting {
@@ -109,6 +115,4 @@ pub const UNSUPPORTED_SETTINGS: &[UnsupportedSetting] = &[
         reason: "Kafka 4 removed it; use message.timestamp.before.max.ms and \
                  message.timestamp.after.max.ms",
     },
-    UnsupportedSetting { name: "remote.copy.lag.bytes", reason: TIERED_COPIES },
-    UnsupportedSetting { name: "remote.copy.lag.ms", reason: TIERED_COPIES },
 ];

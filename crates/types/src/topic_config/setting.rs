@@ -4,6 +4,7 @@ use super::suggestion::nearest;
 use super::{
     ConfigError, ConfigOverrides, SETTINGS, SETTINGS_WITHOUT_EFFECT, TopicConfig, UNSUPPORTED_SETTINGS,
 };
+use crate::limits::BATCH_BYTES_MAX;
 
 /// Type of a setting, including its valid values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,6 +18,8 @@ pub enum SettingType {
     },
     /// A number from 0 to 1.
     Ratio,
+    /// Replicas as in Kafka's throttles: `*`, or a list of `partition:broker` that may be empty.
+    Replicas,
     /// One of a fixed set of words.
     Choice {
         /// Valid words.
@@ -27,12 +30,14 @@ pub enum SettingType {
 }
 
 /// A parsed and validated value.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) enum Value {
     /// Value of a [`SettingType::Number`].
     Number(i64),
     /// Value of a [`SettingType::Ratio`].
     Ratio(f64),
+    /// Value of a [`SettingType::Replicas`].
+    Replicas(String),
     /// Value of a [`SettingType::Choice`].
     Choice(&'static str),
 }
@@ -120,7 +125,7 @@ impl Setting {
     }
 
     /// Returns whether the first releases of Highwater reject this setting or, if `value` is given, this
-    /// canonical value of it. Those releases reject compaction, and all settings and values that have no
+    /// value of it. Those releases reject compaction, and all settings and values that have no
     /// effect.
     pub fn is_rejected_by_first_releases(&self, value: Option<&str>) -> bool {
         match self.name {
@@ -128,6 +133,32 @@ impl Setting {
             "compression.type" => value.is_some_and(|value| value != "producer"),
             name => SETTINGS_WITHOUT_EFFECT.iter().any(|setting| setting.name == name),
         }
+    }
+
+    /// Returns whether version 0.2.0 rejects this setting or, if `text` is given, this value as the client wrote it.
+    pub fn is_rejected_by_second_release(&self, text: Option<&str>) -> bool {
+        let text = text.map(str::trim);
+        match self.name {
+            "cleanup.policy" => text == Some(""),
+            "share.auto.offset.reset" => text == Some("latest"),
+            "max.message.bytes" => text.and_then(|text| text.parse().ok()) > Some(BATCH_BYTES_MAX),
+            "errors.deadletterqueue.group.enable"
+            | "max.decompressed.message.bytes"
+            | "remote.copy.lag.bytes"
+            | "remote.copy.lag.ms"
+            | "replica.alter.log.dirs.io.max.bytes.per.second"
+            | "share.delivery.count.limit" => true,
+            name if name.contains(".replication.throttled.") => true,
+            _ => {
+                self.is_boolean()
+                    && text.is_some_and(|text| text.chars().any(|letter| letter.is_ascii_uppercase()))
+            }
+        }
+    }
+
+    /// Returns whether the setting is either on or off.
+    pub fn is_boolean(&self) -> bool {
+        matches!(self.kind, SettingType::Choice { supported, .. } if supported.contains(&"false"))
     }
 
     /// Returns the canonical form of a value, without surrounding whitespace or leading zeros.
@@ -138,6 +169,7 @@ impl Setting {
         Ok(match self.parse(text)? {
             Value::Number(number) => number.to_string(),
             Value::Ratio(ratio) => ratio.to_string(),
+            Value::Replicas(list) => list,
             Value::Choice(word) => word.to_owned(),
         })
     }
@@ -166,15 +198,24 @@ impl Setting {
                 Ok(ratio) if (0.0..=1.0).contains(&ratio) => Ok(Value::Ratio(ratio)),
                 _ => Err(ConfigError::NotARatio { name: self.name, value: text.to_owned() }),
             },
+            SettingType::Replicas => {
+                let is_number = |text: &str| text.parse::<u32>().is_ok();
+                let is_replica =
+                    |item: &str| item.split_once(':').is_some_and(|(a, b)| is_number(a) && is_number(b));
+                let list = without_spaces(text);
+                match list.is_empty() || list == "*" || list.split(',').all(is_replica) {
+                    true => Ok(Value::Replicas(list)),
+                    false => Err(ConfigError::NotReplicas { name: self.name, value: text.to_owned() }),
+                }
+            }
             SettingType::Choice { supported, unsupported } => {
-                // Kafka allows spaces in lists such as `cleanup.policy=compact, delete`.
-                let words: Vec<&str> = text.split(',').map(str::trim).collect();
-                let listed = words.join(",");
+                // Kafka ignores the case of booleans, and Python writes `False`.
+                let listed = if self.is_boolean() { text.to_ascii_lowercase() } else { without_spaces(text) };
                 if let Some(word) = supported.iter().find(|word| **word == listed) {
                     return Ok(Value::Choice(word));
                 }
                 match supported {
-                    [only] if unsupported.contains(&text) => Err(ConfigError::UnsupportedValue {
+                    [only] if unsupported.contains(&listed.as_str()) => Err(ConfigError::UnsupportedValue {
                         name: self.name,
                         value: text.to_owned(),
                         supported: only,
@@ -188,6 +229,11 @@ impl Setting {
             }
         }
     }
+}
+
+/// Removes the spaces that Kafka allows in lists, such as `cleanup.policy=compact, delete`.
+fn without_spaces(list: &str) -> String {
+    list.split(',').map(str::trim).collect::<Vec<_>>().join(",")
 }
 
 impl Value {

@@ -14,18 +14,20 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "cleanup.policy",
         kind: SettingType::Choice {
-            supported: &["delete", "compact", "compact,delete", "delete,compact"],
+            supported: &["delete", "compact", "compact,delete", "delete,compact", ""],
             unsupported: &[],
         },
         default: "delete",
         documentation: "What happens to old records. 'delete' removes old segments by retention.ms \
                         and retention.bytes. 'compact' accepts only records with a key, and will \
                         keep the newest record of each key. Compaction does not run yet, so a topic \
-                        with 'compact' alone keeps all records. With both, old segments are removed.",
+                        with 'compact' alone keeps all records. With both, old segments are removed. \
+                        With neither, all records are kept.",
         store: |config, value| {
             config.cleanup_policy = match value.word() {
                 "delete" => CleanupPolicy::Delete,
                 "compact" => CleanupPolicy::Compact,
+                "" => CleanupPolicy::Keep,
                 _ => CleanupPolicy::CompactAndDelete,
             };
         },
@@ -73,11 +75,13 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "max.message.bytes",
-        kind: SettingType::Number { min: 0, max: BATCH_BYTES_MAX as i64 },
+        kind: SettingType::Number { min: 0, max: i32::MAX as i64 },
         default: "1048588",
-        documentation: "Size of the largest batch, after compression, in bytes.",
+        documentation: "Size of the largest batch, after compression, in bytes. A batch never has more \
+                        than 16 MiB, even if this value is higher.",
         store: |config, value| {
-            config.max_message_bytes = usize::try_from(value.number()).expect("the largest batch fits memory");
+            config.max_message_bytes =
+                usize::try_from(value.number()).expect("31 bits fit").min(BATCH_BYTES_MAX);
         },
     },
     Setting {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use highwater_broker::{BrokerError, CommitOffsets, FetchedOffset, NewOffset, PartitionRef};
+use highwater_broker::{BrokerError, CommitOffsets, FetchedOffset, NewOffset, OffsetReader, PartitionRef};
 use highwater_consumer_groups::{Committer, Epoch, GroupName};
 use highwater_proto::v1;
 use highwater_proto::v1::offset_query::Query;
@@ -60,7 +60,7 @@ impl Groups {
         let is_for_all = request.topics.is_empty();
         let partitions = convert::partitions(request.topics)?;
         let names: Vec<_> = partitions.iter().map(named).collect();
-        let fetched = self.broker.groups().fetch_offsets(group, partitions).await?;
+        let fetched = self.broker.groups().fetch_offsets(group, partitions, OffsetReader::Api).await?;
         let mut names = names.into_iter();
         let offsets = fetched.into_iter().map(|fetched| committed(names.next(), fetched));
         let offsets = offsets.filter(|offset| !is_for_all || self.rights.lists_topic(&offset.topic)).collect();

@@ -375,13 +375,16 @@ impl SharedPartition {
             let message = "the member does not hold all of these records: their locks may have expired";
             return Err(Rejection::new(Kafka::InvalidRecordState, message));
         }
+        let limit = context.delivery_limit();
         let (mut outcomes, locked_until) = (Vec::new(), Instant::now() + context.lock_duration());
         for (range, acknowledgement) in acknowledged {
             for (offset, record) in self.held.range_mut(range.clone()) {
                 let epoch = record.epoch;
                 match acknowledgement {
                     Acknowledgement::Finish => outcomes.push((*offset, (epoch, Outcome::Finished))),
-                    Acknowledgement::Release => outcomes.push((*offset, (epoch, returned(record.returns)))),
+                    Acknowledgement::Release => {
+                        outcomes.push((*offset, (epoch, returned(record.returns, limit))))
+                    }
                     Acknowledgement::Renew => record.locked_until = locked_until,
                 }
             }
@@ -430,9 +433,10 @@ impl SharedPartition {
 
     /// Returns the records whose locks have expired, and keeps the consumer in its group.
     pub(super) async fn look_after(&mut self, context: &ShareContext) -> Result<(), BrokerError> {
-        let now = Instant::now();
+        let (now, limit) = (Instant::now(), context.delivery_limit());
         let expired = self.held.iter().filter(|(_, record)| record.locked_until <= now);
-        let expired = expired.map(|(offset, record)| (*offset, (record.epoch, returned(record.returns))));
+        let expired =
+            expired.map(|(offset, record)| (*offset, (record.epoch, returned(record.returns, limit))));
         let expired: Vec<_> = expired.collect();
         self.settle(context, runs(expired.iter().copied())).await?;
         for (offset, _) in &expired {
@@ -451,7 +455,9 @@ impl SharedPartition {
     /// Returns all records to the group, and leaves it. Gives up at the deadline. The coordinator then ends the
     /// consumer's session after a timeout.
     pub(super) async fn close(self, context: &ShareContext, deadline: Instant) {
-        let held = self.held.iter().map(|(offset, record)| (*offset, (record.epoch, returned(record.returns))));
+        let limit = context.delivery_limit();
+        let held =
+            self.held.iter().map(|(offset, record)| (*offset, (record.epoch, returned(record.returns, limit))));
         let held = runs(held);
         let leave = async || {
             self.settle(context, held.clone()).await?;
@@ -473,8 +479,12 @@ fn batch_of(record: &Record, epoch: Option<LeaderEpoch>) -> Result<Bytes, Broker
     Ok(batch.stamp(record.offset, epoch.unwrap_or(LeaderEpoch(0))).to_bytes())
 }
 
-/// Returns the outcome for a record that must be delivered again. `returns` is the number of its earlier returns.
-fn returned(returns: u32) -> Outcome {
+/// Returns the outcome for a record that a client has not finished. `returns` is the number of its earlier returns, and
+/// `limit` the maximum number of deliveries.
+fn returned(returns: u32, limit: Option<u32>) -> Outcome {
+    if limit.is_some_and(|limit| returns.saturating_add(1) >= limit) {
+        return Outcome::Finished;
+    }
     let doublings = returns.checked_sub(RETURNS_WITHOUT_DELAY);
     let delay = doublings.map(|doublings| DELAY_MIN.saturating_mul(1 << doublings.min(16)).min(DELAY_MAX));
     Outcome::Returned { delay: delay.unwrap_or_default() }
@@ -486,7 +496,7 @@ mod tests {
 
     #[test]
     fn a_record_that_is_returned_often_comes_again_later_each_time() {
-        let delay = |returns| match returned(returns) {
+        let delay = |returns| match returned(returns, None) {
             Outcome::Returned { delay } => delay.as_millis(),
             other => panic!("{other:?}"),
         };

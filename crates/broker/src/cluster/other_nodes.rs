@@ -1,0 +1,98 @@
+//! Waits for other nodes: until they have this node's metadata, or until it is clear whether they are alive.
+//!
+//! A node that has failed or lags behind delays a caller once, for a short time. It never makes a call fail.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use highwater_types::{NodeId, ProcessEpoch};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Cluster;
+
+/// Maximum time that a node has to apply a committed change. It normally needs a millisecond.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for which nobody waits for a node that has missed this timeout, for example because its disk hangs.
+const LAGGING_FOR: Duration = Duration::from_secs(60);
+/// Interval between two looks at a node's liveness. Nodes ping each other every 75 ms.
+const LIVENESS_INTERVAL: Duration = Duration::from_millis(25);
+
+/// What this node knows about the metadata of the other nodes.
+#[derive(Default)]
+pub(super) struct OtherNodes(Mutex<BTreeMap<NodeId, Progress>>);
+
+#[derive(Clone, Copy)]
+enum Progress {
+    Applied { version: u64 },
+    Lagging { since: Instant },
+}
+
+impl Cluster {
+    /// Waits until all reachable nodes have applied the metadata that this node has now. Cancel-safe.
+    pub(crate) async fn wait_for_other_nodes(&self) {
+        let image = self.image();
+        join_all(image.nodes().map(|node| self.wait_for_node(node.id, image.version().0))).await;
+    }
+
+    async fn wait_for_node(&self, node: NodeId, wanted: u64) {
+        let is_needless = self.other_nodes.0.lock().get(&node).is_some_and(|progress| match progress {
+            Progress::Applied { version } => *version >= wanted,
+            Progress::Lagging { since } => since.elapsed() < LAGGING_FOR,
+        });
+        let Some(other) = self.reachable_node(node).filter(|_| !is_needless) else { return };
+        let has_failed = async {
+            while self.is_reachable(node) {
+                sleep(LIVENESS_INTERVAL).await;
+            }
+        };
+        let progress = tokio::select! {
+            biased;
+            applied = timeout(APPLY_TIMEOUT, self.remote.await_metadata(&other.address, wanted)) => match applied {
+                Ok(Ok(())) => Progress::Applied { version: wanted },
+                Ok(Err(_)) => return,
+                Err(_) => {
+                    tracing::warn!(%node, "a node lags behind the cluster's metadata, so it may route messages by old bindings");
+                    Progress::Lagging { since: Instant::now() }
+                }
+            },
+            () = has_failed => return,
+        };
+        self.other_nodes.0.lock().insert(node, progress);
+    }
+
+    /// Returns the epoch of the process that runs on a node now, or `None` if the node has failed. A node counts as
+    /// reachable for a moment after its failure, so this waits until it answers a ping or that moment is over.
+    /// Cancel-safe.
+    pub(crate) async fn probe(&self, node: NodeId) -> Option<ProcessEpoch> {
+        let began = Instant::now();
+        loop {
+            let epoch = self.process_epoch(node);
+            let has_answered =
+                node == self.node() || self.host.last_heard(node).is_some_and(|age| age < began.elapsed());
+            match (epoch, has_answered) {
+                (Some(_), true) => return epoch,
+                (None, _) if !self.is_reachable(node) => return None,
+                _ => sleep(LIVENESS_INTERVAL).await,
+            }
+        }
+    }
+
+    /// Returns whether another node has failed within the given time. Waits like [`Cluster::probe`].
+    pub async fn has_lost_node(&self, within: Duration) -> bool {
+        let is_lost = async |node| {
+            self.probe(node).await.is_none() && self.host.last_heard(node).is_some_and(|age| age < within)
+        };
+        let nodes: Vec<NodeId> = self.image().nodes().map(|node| node.id).collect();
+        join_all(nodes.into_iter().map(is_lost)).await.contains(&true)
+    }
+
+    /// Returns whether other nodes may have changed the metadata without waiting for this node: because it has
+    /// just started, or is out of touch with the metadata leader.
+    pub(crate) fn may_have_missed_changes(&self) -> bool {
+        let leader = self.metadata_group.live_leader();
+        !self.is_registered.load(Ordering::Relaxed) || leader.is_none_or(|leader| !self.is_reachable(leader))
+    }
+}

@@ -1,0 +1,25 @@
+//! Frees the name of an exclusive queue as soon as a client asks for it after the owner's node has failed.
+//!
+//! Frameworks connect to another node within milliseconds, and take a locked queue for a second copy of themselves.
+//! Queues that nobody asks for are kept for longer, in case their node was only cut off; see
+//! `upkeep::delete_exclusive_queues`.
+
+use super::{QueueError, Queues};
+
+impl Queues {
+    /// Deletes a queue if it is exclusive to a client of a process that has ended. Takes up to a second to find out.
+    pub(super) async fn delete_if_abandoned(&self, name: &str) -> Result<(), QueueError> {
+        let Some(queue) = self.routing().queue(name).cloned() else { return Ok(()) };
+        let Some(owner) = queue.properties.exclusive_to.map(|owner| owner.process) else { return Ok(()) };
+        if self.cluster.probe(owner.node).await == Some(owner.epoch) {
+            return Ok(());
+        }
+        // This node may be the one that was cut off. It has to reach a majority, and then still not the owner's node.
+        self.cluster.refresh().await?;
+        if self.cluster.probe(owner.node).await != Some(owner.epoch) {
+            self.delete_queue(&queue).await?;
+            tracing::info!(queue = name, node = %owner.node, "deleted an exclusive queue whose client has lost its node");
+        }
+        Ok(())
+    }
+}
