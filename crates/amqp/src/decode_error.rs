@@ -147,9 +147,6 @@ pub enum Malformed {
         /// Number of bytes.
         bytes: usize,
     },
-    /// A short string is not valid UTF-8.
-    #[error("a short string is not valid UTF-8")]
-    NotUtf8,
     /// A field table has a value of an unknown type.
     #[error("a field table has a value of the unknown type {:?}", char::from(*.tag))]
     UnknownValueType {

@@ -1,11 +1,13 @@
 //! Encodings of the values in methods and message properties.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use crate::cursor::Cursor;
 use crate::decode_error::Malformed;
+use crate::name_text::{name_of_text, text_of_name};
 use crate::table::Table;
 
 /// Maximum length of a short string.
@@ -142,13 +144,16 @@ impl Field for bool {
 /// A short string in a method.
 impl Field for String {
     fn read(reader: &mut FieldReader<'_>) -> Result<Self, Malformed> {
-        let bytes = reader.values().short_string()?;
-        std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| Malformed::NotUtf8)
+        reader.values().short_string().map(text_of_name)
     }
 
     fn write(&self, writer: &mut FieldWriter<'_>) {
-        let end = self.floor_char_boundary(SHORT_STRING_BYTES_MAX);
-        put_short_string(writer.values(), &self.as_bytes()[..end]);
+        match name_of_text(self) {
+            Cow::Borrowed(text) => {
+                put_short_string(writer.values(), &text[..self.floor_char_boundary(SHORT_STRING_BYTES_MAX)])
+            }
+            Cow::Owned(name) => put_short_string(writer.values(), &name),
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_proto::v1::{DescribeQueueRequest, PutMessagesRequest, TakeMessagesStart};
+use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::Instant;
 use tonic::{Response, Status};
@@ -43,11 +44,12 @@ pub use worker::{MessageHandler, QueueWorker, QueueWorkerConfig};
 pub struct Queue {
     cluster: Arc<Cluster>,
     name: Arc<str>,
+    last_error: Arc<Mutex<Option<ClientError>>>,
 }
 
 impl Queue {
     pub(crate) fn new(cluster: Arc<Cluster>, name: &str) -> Self {
-        Self { cluster, name: name.into() }
+        Self { cluster, name: name.into(), last_error: Arc::default() }
     }
 
     /// Returns the name of the queue.
@@ -115,7 +117,15 @@ impl Queue {
         };
         let deadline = Instant::now() + self.cluster.config.request_timeout;
         let client = CoordinatorClient::new(Arc::clone(&self.cluster));
-        client.send_until(deadline, bytes, call).await.map(drop)
+        let put = client.send_until(deadline, bytes, call, |error| *self.last_error.lock() = Some(error)).await;
+        *self.last_error.lock() = None;
+        put.map(drop)
+    }
+
+    /// Returns the error because of which messages are being put again, for example a full disk. Returns `None` once a
+    /// call that puts messages has ended. Clones share this state.
+    pub fn last_error(&self) -> Option<ClientError> {
+        self.last_error.lock().clone()
     }
 
     /// Takes a message if there is one, without waiting for new ones. The message stays in the queue until

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use highwater_client::ClientError;
+use highwater_types::ErrorCode;
 use tokio::time::{Instant, timeout};
 
 use crate::output::say;
@@ -10,7 +11,7 @@ use crate::output::say;
 /// How long an error must last before it is reported.
 const NOTICE_DELAY: Duration = Duration::from_secs(2);
 /// Interval at which [`RetryNotice::poll`] checks for errors while it waits.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(crate) struct RetryNotice {
@@ -45,7 +46,9 @@ impl RetryNotice {
             return std::mem::take(&mut self.is_shown).then(|| "working again".to_owned());
         };
         let failing_since = *self.failing_since.get_or_insert_with(Instant::now);
-        if self.is_shown || failing_since.elapsed() < NOTICE_DELAY {
+        // Unlike an election, a full disk does not pass by itself.
+        let may_pass = error.code() != Some(ErrorCode::NoSpace) && failing_since.elapsed() < NOTICE_DELAY;
+        if self.is_shown || may_pass {
             return None;
         }
         self.is_shown = true;
@@ -68,5 +71,9 @@ mod tests {
         assert_eq!(notice.update(error()), None);
         assert!(notice.update(None).is_some());
         assert_eq!(notice.update(None), None);
+        let full = ClientError::Api(
+            highwater_proto::v1::ErrorDetail::new(ErrorCode::NoSpace, "the disk is full").into(),
+        );
+        assert!(notice.update(Some(full)).is_some_and(|message| message.contains("the disk is full")));
     }
 }

@@ -9,6 +9,7 @@
 
 pub(crate) mod api_messages;
 mod arguments;
+mod blocking;
 mod carbon_copies;
 mod channel;
 mod confirms;

@@ -197,7 +197,11 @@ impl Grpc {
                 bootstrap,
                 stopping: stopping.clone(),
             }))
-            .add_service(ShareGroupServiceServer::new(ShareGroups(Arc::clone(&broker))))
+            // A consumer lists all records that it holds when it joins a new coordinator.
+            .add_service(
+                ShareGroupServiceServer::new(ShareGroups(Arc::clone(&broker)))
+                    .max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX),
+            )
             .add_service(AccessServiceServer::new(Accesses {
                 broker: Arc::clone(&broker),
                 access: access.clone(),

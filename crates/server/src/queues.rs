@@ -52,6 +52,7 @@ use self::growth_reports::GrowthReports;
 pub(crate) use self::inspect::Inspected;
 pub(crate) use self::message_sizes::MessageSizes;
 pub(crate) use self::oldest_messages::{OldestMessage, OldestMessages};
+pub(crate) use self::places::SharedPlaces;
 pub(crate) use self::publisher::{PublishResults, Published, Publisher};
 use self::queue_log::QueueLog;
 pub(crate) use self::queue_log::{read_records, stored};
@@ -234,6 +235,7 @@ impl Messaging {
     ) -> Result<Option<Message>, BrokerError> {
         let options = ConsumerOptions {
             capacity: 1,
+            shared_places: Arc::default(),
             priority: 0,
             is_exclusive: false,
             takes_one: true,
@@ -246,7 +248,7 @@ impl Messaging {
         let mut is_current = properties.priority_max.is_some();
         let mut ends = if is_current { self.find_ends(queue).await? } else { log.ends() };
         loop {
-            let mut consumer = self.start_consumer(Arc::clone(&log), ends, options).await?;
+            let mut consumer = self.start_consumer(Arc::clone(&log), ends, options.clone()).await?;
             if consumer.has_messages() {
                 match consumer.next().await {
                     // The message was deleted from the log. Report the new start of the log, so that the next attempt

@@ -262,9 +262,9 @@ async fn the_prefetch_limit_of_a_channel_applies_to_its_consumers_together() {
         client.publish(queue, queue).await;
     }
     let first = client.delivery().await;
-    // Both messages have left their queues, but the client gets the second one only after it has answered the first.
-    client.until_count("a", 0, 1).await;
-    client.until_count("b", 0, 1).await;
+    // The other message stays in its queue until the client has answered the first one.
+    client.until_count(&first.body, 0, 1).await;
+    client.until_count(if first.body == "a" { "b" } else { "a" }, 1, 1).await;
     assert!(!client.has_delivery());
     client.acknowledge(&first).await;
     assert_ne!(client.delivery().await.body, first.body);
@@ -340,4 +340,174 @@ async fn invalid_declarations_and_messages_get_the_reply_codes_of_rabbitmq() {
     let properties = Properties { user_id: Some("guest".into()), ..Properties::default() };
     client.publish_with(to("linebreak"), properties, "mine").await;
     assert_eq!(client.get("linebreak").await.expect("the message").body, "mine");
+}
+
+#[test]
+fn a_shared_prefetch_limit_is_used_up_by_one_queue_and_starves_no_other() {
+    live(async {
+        let simulated = Simulated::start(&SimDisk::new(1), seeded(1)).await;
+        let mut client = connect_simulated(&simulated).await;
+        client
+            .call(BasicQos { prefetch_count: 12, global: true, ..Default::default() })
+            .await
+            .expect("a limit");
+        for queue in ["busy", "quiet", "empty"] {
+            client.declare(queue, Table::default()).await;
+            client
+                .call(BasicConsume { queue: queue.to_owned(), ..Default::default() })
+                .await
+                .expect("a consumer");
+        }
+        client.publish_together(&[("busy", "busy"); 100]).await;
+        let mut held = Vec::new();
+        for _ in 0..12 {
+            held.push(client.delivery().await);
+        }
+        client.publish("quiet", "quiet").await;
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!((client.count("busy").await, client.count("quiet").await), (Ok((88, 1)), Ok((1, 1))));
+        assert!(!client.has_delivery());
+
+        let mut next = Vec::new();
+        for delivery in &held[..2] {
+            client.acknowledge(delivery).await;
+            next.push(client.delivery().await.body);
+        }
+        next.sort_unstable();
+        assert_eq!(next, ["busy", "quiet"]);
+        for delivery in &held[2..] {
+            client.acknowledge(delivery).await;
+        }
+        for _ in 0..87 {
+            let delivery = client.delivery().await;
+            client.acknowledge(&delivery).await;
+        }
+        assert_eq!(client.count("busy").await, Ok((0, 1)));
+    });
+}
+
+#[tokio::test]
+async fn the_messages_that_a_cancelled_consumer_has_not_received_are_back_at_once() {
+    let node = start().await;
+    let mut client = AmqpClient::connect(&node).await;
+    for round in 0..5 {
+        let queue = client.declare("", Table::default()).await;
+        client.publish_together(&[(queue.as_str(), "job"); 2000]).await;
+        client.until_count(&queue, 2000, 0).await;
+        let consumer_tag = "worker".to_owned();
+        client
+            .send(BasicConsume {
+                queue: queue.clone(),
+                consumer_tag: consumer_tag.clone(),
+                nowait: true,
+                ..Default::default()
+            })
+            .await;
+        client.call(BasicCancel { consumer_tag, nowait: false }).await.expect("cancelled");
+        let mut received = 0;
+        while client.has_delivery() {
+            client.delivery().await;
+            received += 1;
+        }
+        assert_eq!(client.count(&queue).await, Ok((2000 - received, 0)), "round {round}");
+    }
+}
+
+#[tokio::test]
+async fn a_message_that_a_client_retries_through_a_waiting_queue_is_no_cycle() {
+    let node = start().await;
+    let mut client = AmqpClient::connect(&node).await;
+    let to_other = |queue| {
+        [
+            ("x-dead-letter-exchange", text("")),
+            ("x-dead-letter-routing-key", text(queue)),
+            ("x-message-ttl", Value::I32(1)),
+        ]
+    };
+    client.declare("wait", to_other("work").into_iter().collect()).await;
+    client.declare("work", to_other("failed").into_iter().take(2).collect()).await;
+    client.consume("work", 0).await.expect("a consumer");
+    // The message has left "work" before, by the header that the client has copied.
+    let earlier: Table =
+        [("queue", text("work")), ("reason", text("expired")), ("count", Value::I64(1))].into_iter().collect();
+    let deaths: Array = [Value::Table(earlier.fields())].into_iter().collect();
+    let headers = [("x-death", Value::Array(deaths.items()))].into_iter().collect();
+    let mut properties = Properties { headers: Some(headers), ..Properties::default() };
+    for attempt in 1..=3 {
+        client.publish_with(to("wait"), properties, "job").await;
+        let delivery = client.delivery().await;
+        client.acknowledge(&delivery).await;
+        properties = delivery.properties;
+        let headers = properties.headers.as_ref().expect("headers");
+        let Some(Value::Array(mut deaths)) = headers.get("x-death") else { panic!("{headers:?}") };
+        let Some(Value::Table(newest)) = deaths.next() else { panic!("{headers:?}") };
+        assert_eq!(newest.get("count"), Some(Value::I64(attempt)));
+    }
+}
+
+#[tokio::test]
+async fn a_quorum_queue_with_dead_letters_has_rabbitmqs_delivery_limit_unless_it_is_turned_off() {
+    let node = start().await;
+    let mut client = AmqpClient::connect(&node).await;
+    client.declare("dead", Table::default()).await;
+    let quorum = [
+        ("x-queue-type", text("quorum")),
+        ("x-dead-letter-exchange", text("")),
+        ("x-dead-letter-routing-key", text("dead")),
+    ];
+    for (queue, limit, expected) in
+        [("default", None, 21), ("unlimited", Some(("x-delivery-limit", Value::I32(-1))), 30)]
+    {
+        for _ in 0..2 {
+            client.declare(queue, quorum.into_iter().chain(limit).collect()).await;
+        }
+        client.publish(queue, "poison").await;
+        let mut deliveries = 0;
+        while deliveries < 30
+            && let Some(delivery) = client.get(queue).await
+        {
+            client.reject(&delivery, true).await;
+            deliveries += 1;
+        }
+        assert_eq!(deliveries, expected, "{queue}");
+    }
+    client.until_count("dead", 1, 0).await;
+    client
+        .declare("nsb.v2.verify-stream-flag-enabled", [("x-queue-type", text("stream"))].into_iter().collect())
+        .await;
+}
+
+#[tokio::test]
+async fn a_routing_key_that_is_not_utf_8_is_matched_and_delivered_byte_for_byte() {
+    let node = start().await;
+    let mut client = AmqpClient::connect(&node).await;
+    let (queue, exchange) = (client.declare("jobs", Table::default()).await, "amq.direct".to_owned());
+    let [bound, other] = [b"id.\xff", b"id.\xfe"].map(|key| highwater_amqp::text_of_name(key));
+    let bind =
+        QueueBind { queue, exchange: exchange.clone(), routing_key: bound.clone(), ..Default::default() };
+    client.call(bind).await.expect("bound");
+    for routing_key in [other, bound.clone()] {
+        let publish = BasicPublish { exchange: exchange.clone(), routing_key, ..Default::default() };
+        client.publish_with(publish, Properties::default(), "job").await;
+    }
+    assert_eq!(client.get("jobs").await.expect("the message").routing_key, bound);
+    assert!(client.get("jobs").await.is_none());
+}
+
+/// Celery and Dramatiq hold each delayed task unacknowledged until it is due.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_delivers_while_a_consumer_holds_very_many_messages() {
+    let node = start().await;
+    let (mut holder, mut worker) = (AmqpClient::connect(&node).await, AmqpClient::connect(&node).await);
+    worker.declare("jobs", Table::default()).await;
+    holder.consume("jobs", 0).await.expect("a consumer");
+    for _ in 0..20 {
+        worker.publish_together(&[("jobs", "later"); 1000]).await;
+        for _ in 0..1000 {
+            holder.delivery().await;
+        }
+    }
+    worker.consume("jobs", 1).await.expect("a consumer");
+    worker.publish("jobs", "due").await;
+    assert_eq!(worker.delivery().await.body, "due");
 }

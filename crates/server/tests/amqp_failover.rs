@@ -10,7 +10,9 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use amqp_client::{AmqpClient, with_amqp};
-use highwater_amqp::methods::{BasicConsume, BasicPublish, QueueDelete};
+use highwater_amqp::methods::{
+    BasicConsume, BasicPublish, ExchangeDeclare, QueueBind, QueueDeclare, QueueDelete,
+};
 use highwater_amqp::{Properties, ReplyCode, Table, Value};
 use highwater_consumer_groups::GroupName;
 use highwater_server::{NodeConfig, NodeEnvironment};
@@ -319,4 +321,60 @@ async fn delayed_messages_survive_the_node_on_which_they_wait() {
         assert!(published_at.elapsed() >= Duration::from_millis(delay_ms), "{delay_ms} ms were not over");
         received.insert(delay_ms);
     }
+}
+
+#[tokio::test]
+async fn a_client_whose_node_has_died_gets_its_exclusive_queue_and_consumer_again_at_the_first_try() {
+    let mut nodes = cluster().await;
+    let declare = || QueueDeclare { queue: "mailbox".to_owned(), exclusive: true, ..Default::default() };
+    let consume = || BasicConsume { queue: QUEUE.to_owned(), exclusive: true, ..Default::default() };
+    let mut client = AmqpClient::connect(&nodes[2].node).await;
+    client.call(declare()).await.expect("declared");
+    client.call(consume()).await.expect("a consumer");
+    let mut other = AmqpClient::connect(&nodes[1].node).await;
+    assert_eq!(other.call(declare()).await.err(), Some(ReplyCode::ResourceLocked.code()), "its owner is alive");
+
+    drop(nodes.pop());
+    let mut reconnected = AmqpClient::connect(&nodes[1].node).await;
+    reconnected.call(declare()).await.expect("the queue of the dead node is gone");
+    reconnected.call(consume()).await.expect("the consumer of the dead node is gone");
+}
+
+#[tokio::test]
+async fn a_declaration_that_was_answered_holds_on_every_node() {
+    let nodes = cluster().await;
+    let mut declaring = AmqpClient::connect(&nodes[0].node).await;
+    let mut publishers = [AmqpClient::connect(&nodes[1].node).await, AmqpClient::connect(&nodes[2].node).await];
+    for round in 0..30 {
+        let exchange = format!("exchange-{round}");
+        let declare =
+            ExchangeDeclare { exchange: exchange.clone(), r#type: "fanout".to_owned(), ..Default::default() };
+        declaring.call(declare).await.expect("declared");
+        let bind = QueueBind { queue: QUEUE.to_owned(), exchange: exchange.clone(), ..Default::default() };
+        declaring.call(bind).await.expect("bound");
+        for publisher in &mut publishers {
+            publisher
+                .publish_with(
+                    BasicPublish { exchange: exchange.clone(), ..Default::default() },
+                    Properties::default(),
+                    "job",
+                )
+                .await;
+        }
+    }
+    for publisher in &mut publishers {
+        publisher.count(QUEUE).await.expect("the channel is open");
+    }
+    assert_eq!(declaring.count(QUEUE).await, Ok((60, 0)));
+}
+
+#[tokio::test]
+async fn a_publisher_without_confirms_is_told_if_its_message_cannot_be_stored() {
+    let mut nodes = cluster().await;
+    let mut publisher = AmqpClient::connect(&nodes[0].node).await;
+    nodes.truncate(1);
+    publisher.publish(QUEUE, "job").await;
+
+    let code = publisher.closed().await;
+    assert!([ReplyCode::ResourceError.code(), ReplyCode::ConnectionForced.code()].contains(&code), "{code}");
 }

@@ -283,8 +283,16 @@ pub const CLASSIC_GROUP_BYTES_MAX: usize = 4 << 20;
 /// Maximum number of issued but unused member ids per classic group.
 pub const ISSUED_MEMBER_IDS_MAX: usize = GROUP_MEMBERS_MAX;
 /// Maximum number of records that a share group tracks per partition: those held by consumers and those
-/// returned for redelivery. This limits memory use regardless of the backlog.
-pub const SHARE_WINDOW_RECORDS: usize = 16_384;
+/// returned for redelivery. Celery and Dramatiq hold all delayed tasks. If all these records return at once, they still
+/// fit into one Raft entry.
+pub const SHARE_WINDOW_RECORDS: usize = 1 << 20;
+/// The same, while the cluster may have nodes of version 0.2.0.
+pub const SHARE_WINDOW_RECORDS_IN_UPGRADE: usize = 16_384;
+/// Maximum number of records that are assigned to a consumer and that it has not received yet. Otherwise, the first
+/// consumer without a prefetch limit would keep a whole backlog from all others.
+pub const SHARE_UNRECEIVED_RECORDS_MAX: usize = 16_384;
+/// Maximum number of outcomes in one report. Each one can take 300 bytes of the Raft entry.
+pub const SHARE_REPORTED_OUTCOMES_MAX: usize = 65_536;
 /// Maximum number of waiting records per partition that the coordinator of a queue sorts by priority. Later ones have to
 /// wait until some of these are delivered, whatever their priority.
 pub const SHARE_RANKED_RECORDS_MAX: usize = 262_144;
@@ -297,7 +305,7 @@ pub const SHARE_REACH_STEP: i64 = 1024;
 pub const SHARE_EPOCHS_MAX: usize = 16;
 /// Maximum number of unfinished records of a queue that have a copy outside of its log. Further ones keep the log from
 /// being deleted.
-pub const SHARE_COPIES_MAX: usize = SHARE_WINDOW_RECORDS;
+pub const SHARE_COPIES_MAX: usize = 16_384;
 /// Maximum number of records that a queue's upkeep holds until they are stored as dead letters.
 pub const SHARE_WITHDRAWN_RECORDS_MAX: usize = 1024;
 /// Maximum number of records in a response to a consumer of a share group.
@@ -315,10 +323,9 @@ pub const DELAY_MS_MAX: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 pub const DELAY_LEVELS: u32 = 24;
 /// Maximum size of the delayed messages that a node keeps in memory because they are due within the next second.
 pub const DELAYED_AHEAD_BYTES_MAX: usize = 8 << 20;
-/// Maximum number of direct replies that wait for an AMQP client's channel. Further ones are dropped.
-pub const REPLIES_WAITING_MAX: usize = 1024;
-/// Maximum total size of the direct replies that wait for an AMQP client's channel. Fits one message of any size.
-pub const REPLIES_WAITING_BYTES_MAX: usize = 32 << 20;
+/// Maximum total size of the direct replies that wait for an AMQP client's channel. Further ones are dropped. A client
+/// with thousands of calls in flight gets all replies, even if it pauses.
+pub const REPLIES_WAITING_BYTES_MAX: usize = 128 << 20;
 /// Maximum size of the messages in a transaction of an AMQP client. Each message counts 1 KiB more than its body.
 pub const AMQP_TRANSACTION_BYTES_MAX: usize = 64 << 20;
 /// Maximum size of the messages in all open transactions on a node, counted in the same way. They do not count towards

@@ -102,7 +102,6 @@ fn methods_with_invalid_arguments_name_the_method_and_the_reason() {
     let prefix = "the arguments of queue.purge are not valid: ";
     assert_eq!(reason(b"\0\x32\0\x1e\0\0\x05abc"), format!("{prefix}5 bytes expected, but only 3 are left"));
     assert_eq!(reason(b"\0\x32\0\x1e\0\0\x01a\0\0"), format!("{prefix}1 bytes follow the last value"));
-    assert_eq!(reason(b"\0\x32\0\x1e\0\0\x01\xff\0"), format!("{prefix}a short string is not valid UTF-8"));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_routing::ConnectionId;
-use highwater_types::limits::{REPLIES_WAITING_BYTES_MAX, REPLIES_WAITING_MAX};
+use highwater_types::limits::REPLIES_WAITING_BYTES_MAX;
 use highwater_types::{NodeId, Random};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -20,12 +20,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 /// Prefix of all addresses for direct replies.
 pub const REPLY_ADDRESS_PREFIX: &str = "amq.rabbitmq.reply-to.";
 
+/// Size that each reply counts in addition to its content, so that the number of empty replies has a limit too.
+const REPLY_OVERHEAD_BYTES: usize = 128;
+
 /// Mailboxes of this node's clients, by address.
 type Mailboxes = Arc<Mutex<BTreeMap<String, Mailbox>>>;
 
 /// Sending half of a mailbox.
 struct Mailbox {
-    replies: mpsc::Sender<Reply>,
+    replies: mpsc::UnboundedSender<Reply>,
     /// Room for further replies, in bytes.
     room: Arc<Semaphore>,
 }
@@ -39,7 +42,7 @@ struct Reply {
 /// Receives the replies for one client. Dropping it closes the address.
 pub struct ReplyMailbox {
     address: String,
-    replies: mpsc::Receiver<Reply>,
+    replies: mpsc::UnboundedReceiver<Reply>,
     mailboxes: Mailboxes,
 }
 
@@ -75,7 +78,7 @@ impl Replies {
         let (node, connection) = (owner.process.node, owner.number);
         let secret = u128::from(random.next_u64()) << 64 | u128::from(random.next_u64());
         let address = format!("{REPLY_ADDRESS_PREFIX}{node}.{connection}.{channel}.{secret:032x}");
-        let (sender, replies) = mpsc::channel(REPLIES_WAITING_MAX);
+        let (sender, replies) = mpsc::unbounded_channel();
         let mailbox = Mailbox { replies: sender, room: Arc::new(Semaphore::new(REPLIES_WAITING_BYTES_MAX)) };
         self.0.lock().insert(address.clone(), mailbox);
         ReplyMailbox { address, replies, mailboxes: Arc::clone(&self.0) }
@@ -90,9 +93,9 @@ impl Replies {
     pub(super) fn deliver(&self, address: &str, content: Bytes) -> bool {
         let mailboxes = self.0.lock();
         let Some(mailbox) = mailboxes.get(address) else { return false };
-        let bytes = u32::try_from(content.len()).unwrap_or(u32::MAX);
+        let bytes = u32::try_from(content.len() + REPLY_OVERHEAD_BYTES).unwrap_or(u32::MAX);
         let room = Arc::clone(&mailbox.room).try_acquire_many_owned(bytes);
-        let sent = room.is_ok_and(|room| mailbox.replies.try_send(Reply { content, _room: room }).is_ok());
+        let sent = room.is_ok_and(|room| mailbox.replies.send(Reply { content, _room: room }).is_ok());
         if !sent {
             tracing::warn!("dropped a direct reply, because its client does not receive the earlier ones");
         }
@@ -122,6 +125,8 @@ mod tests {
         assert_eq!(node_of(first.address()), Some(NodeId(3)));
         assert!(replies.deliver(first.address(), "hello".into()));
         assert_eq!(first.next().await, "hello");
+        let small = Bytes::from(vec![0; 10_000]);
+        assert!((0..5000).all(|_| replies.deliver(second.address(), small.clone())), "a client may pause");
         let large = Bytes::from(vec![0; REPLIES_WAITING_BYTES_MAX / 2 + 1]);
         assert!(replies.deliver(second.address(), large.clone()));
         assert!(!replies.deliver(second.address(), large.clone()), "it receives nothing");

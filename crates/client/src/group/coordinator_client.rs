@@ -85,11 +85,11 @@ impl CoordinatorClient {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.send_until(deadline, 0, call).await
+        self.send_until(deadline, 0, call, |_| {}).await
     }
 
     /// Like [`CoordinatorClient::call_until`], for requests with this many bytes of data. Large requests get more time
-    /// for each attempt.
+    /// for each attempt. `on_retry` gets the error before each further attempt.
     ///
     /// # Errors
     /// Returns the error from the last attempt.
@@ -98,6 +98,7 @@ impl CoordinatorClient {
         deadline: Instant,
         bytes: usize,
         call: impl Fn(Server) -> F,
+        on_retry: impl Fn(ClientError),
     ) -> Result<T, ClientError>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -111,6 +112,7 @@ impl CoordinatorClient {
             match outcome {
                 Err(error) if error.is_retriable() && retry_at < deadline => {
                     tracing::debug!(%error, "a call to a group's coordinator failed; retrying");
+                    on_retry(error);
                 }
                 outcome => return outcome,
             }

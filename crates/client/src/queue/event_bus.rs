@@ -68,7 +68,7 @@ impl EventBus {
         };
         let deadline = Instant::now() + self.cluster.config.request_timeout;
         let client = CoordinatorClient::new(Arc::clone(&self.cluster));
-        client.send_until(deadline, bytes, call).await.map(|published| published.queues)
+        client.send_until(deadline, bytes, call, |_| {}).await.map(|published| published.queues)
     }
 
     /// Calls `handler` for each event that matches `events` and is emitted after this method has returned. Every program that

@@ -26,6 +26,8 @@ pub(super) struct DecisionBuilder<'a> {
     pub(super) now: Now,
     pub(super) topics: &'a dyn TopicCatalog,
     records: Vec<GroupRecord>,
+    /// Number of records that have returned to share groups.
+    pub(super) returned_records: usize,
     /// Members whose target assignments have changed.
     retargeted: BTreeSet<Wake>,
     /// Partitions released by members.
@@ -37,7 +39,16 @@ pub(super) struct DecisionBuilder<'a> {
 impl<'a> DecisionBuilder<'a> {
     pub(super) fn new(coordinator: &'a mut Coordinator, now: Now, topics: &'a dyn TopicCatalog) -> Self {
         let (records, retargeted, freed) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-        Self { coordinator, now, topics, records, retargeted, freed, answerable: BTreeSet::new() }
+        Self {
+            coordinator,
+            now,
+            topics,
+            records,
+            returned_records: 0,
+            retargeted,
+            freed,
+            answerable: BTreeSet::new(),
+        }
     }
 
     /// Wakes a member of a classic group.

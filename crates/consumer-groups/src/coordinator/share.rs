@@ -7,7 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use highwater_types::limits::{GROUP_MEMBERS_MAX, GROUPS_MAX, SHARE_WITHDRAWN_RECORDS_MAX};
+use highwater_types::limits::{
+    GROUP_MEMBERS_MAX, GROUPS_MAX, SHARE_WINDOW_RECORDS, SHARE_WINDOW_RECORDS_IN_UPGRADE,
+    SHARE_WITHDRAWN_RECORDS_MAX,
+};
 use highwater_types::{Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, TopicName};
 
 use super::Coordinator;
@@ -124,6 +127,7 @@ impl DecisionBuilder<'_> {
         let (group, consumer) = (&request.group, &request.consumer);
         self.check_joined(group, consumer)?;
         if let Some(dispatcher) = self.coordinator.shares.get_mut(group) {
+            dispatcher.confirm(consumer, request.received);
             dispatcher.set_capacity(consumer, request.capacity);
             dispatcher.set_paused(consumer, request.is_paused);
             dispatcher.note_use(consumer, self.now.uptime);
@@ -202,11 +206,13 @@ impl DecisionBuilder<'_> {
         self.update_logs(group, logs);
         let mut purged = 0;
         for log in logs {
-            let Some(ledger) = self.ledger(group, log.partition) else { continue };
-            let open = ledger.finished().missing_in(ledger.floor()..log.end.max(ledger.floor()));
-            let held =
-                self.coordinator.shares.get(group).map(|found| found.held(log.partition)).unwrap_or_default();
-            let waiting: Vec<_> = open.into_iter().flat_map(|range| held.missing_in(range)).collect();
+            let waiting: Vec<_> = match (self.ledger(group, log.partition), self.coordinator.shares.get(group))
+            {
+                (Some(ledger), Some(found)) => {
+                    found.unheld_in(log.partition, ledger, ledger.floor()..log.end).collect()
+                }
+                _ => continue,
+            };
             purged += waiting.iter().map(|range| range.end.0.abs_diff(range.start.0)).sum::<u64>();
             if !waiting.is_empty() {
                 self.log_share(group, log.partition, LedgerChange::Finished(waiting));
@@ -288,7 +294,7 @@ impl DecisionBuilder<'_> {
             // A new record counts only once its priority is known, because a consumer may receive it then.
             let unranked = if rules.has_priorities { dispatcher.unranked(queue) } else { 0 };
             let waiting = dispatcher.waiting(queue, ledger).saturating_sub(unranked);
-            let excess = waiting.saturating_sub(waiting_max);
+            let excess = waiting.saturating_sub(waiting_max).min(withdrawn_at_once(rules) as u64);
             if excess > 0 {
                 let oldest = dispatcher.oldest(queue, ledger, excess);
                 self.withdraw_records(group, rules, oldest);
@@ -314,12 +320,14 @@ impl DecisionBuilder<'_> {
             }
             return;
         }
-        let Some(dispatcher) = self.coordinator.shares.get_mut(group) else { return };
+        let Coordinator { state, shares, .. } = &mut *self.coordinator;
+        let (Some(found), Some(dispatcher)) = (state.share_group(group), shares.get_mut(group)) else { return };
         let before = dispatcher.withdrawn_count();
         for (partition, range) in records {
+            let Some(ledger) = found.ledger(partition) else { continue };
             let room = SHARE_WITHDRAWN_RECORDS_MAX.saturating_sub(dispatcher.withdrawn_count());
             let end = range.end.min(range.start.plus(room as i64));
-            dispatcher.withdraw(partition, range.start..end);
+            dispatcher.withdraw(partition, ledger, range.start..end);
         }
         if dispatcher.withdrawn_count() > before {
             self.wake(group, upkeep_member());
@@ -358,27 +366,19 @@ impl DecisionBuilder<'_> {
         self.check_current(group, logs)?;
         self.take_in(group, logs);
         let Some((queue, rules)) = self.queue(group) else { return Ok(Withdrawn::default()) };
-        let waiting_in = |builder: &Self, partition: PartitionId, end: Offset| {
-            let Coordinator { state, shares, .. } = &*builder.coordinator;
-            let (found, dispatcher) = (state.share_group(group)?, shares.get(group)?);
-            Some(dispatcher.waiting_in(partition, found.ledger(partition)?, end))
-        };
         for (partition, end) in expired {
-            let records = waiting_in(self, *partition, *end).unwrap_or_default();
-            let records = records.into_iter().map(|range| (*partition, range)).collect();
+            let records = self.waiting_in(group, *partition, Offset(0)..*end).take(withdrawn_at_once(rules));
+            let records = records.map(|range| (*partition, range)).collect();
             self.withdraw_records(group, rules, records);
         }
         if let Some((max, measured)) = waiting_max {
-            let count = |end| -> u64 {
-                let waiting = waiting_in(self, queue, end).unwrap_or_default();
-                waiting.iter().map(|range| range.end.0.abs_diff(range.start.0)).sum()
-            };
-            let newer = count(Offset(i64::MAX)) - count(*measured);
+            let newer = self.waiting_in(group, queue, *measured..Offset(i64::MAX));
+            let newer = newer.map(|range| range.end.0.abs_diff(range.start.0)).sum();
             self.withdraw_above(group, queue, rules, max.saturating_add(newer));
         }
         let first = |log: &PartitionLog| {
-            let waiting = waiting_in(self, log.partition, log.end).unwrap_or_default();
-            waiting.first().map(|range| (log.partition, range.start))
+            let first = self.waiting_in(group, log.partition, Offset(0)..log.end).next();
+            first.map(|range| (log.partition, range.start))
         };
         let oldest: Vec<_> = logs.iter().filter_map(first).collect();
         let dispatcher = self.coordinator.shares.get_mut(group);
@@ -389,14 +389,22 @@ impl DecisionBuilder<'_> {
         Ok(Withdrawn { dead_letters: dead_letters.unwrap_or_default(), oldest })
     }
 
+    fn waiting_in(
+        &self,
+        group: &GroupName,
+        id: PartitionId,
+        range: Range<Offset>,
+    ) -> impl Iterator<Item = Range<Offset>> {
+        let found = self.coordinator.shares.get(group).zip(self.ledger(group, id));
+        found.map(|(dispatcher, ledger)| dispatcher.waiting_in(id, ledger, range)).into_iter().flatten()
+    }
+
     /// Removes a consumer. `last` is the number of the last delivery that it has received, if it has said so.
     pub(super) fn remove_share_consumer(&mut self, group: &GroupName, consumer: &MemberId, last: Option<u64>) {
         let Some(dispatcher) = self.coordinator.shares.get_mut(group) else { return };
         dispatcher.note_use(consumer, self.now.uptime);
         let received = dispatcher.remove(consumer, last);
-        for (partition, offset) in &received {
-            dispatcher.release(*partition, *offset..offset.next(), None);
-        }
+
         self.coordinator.deadlines.clear(Due::ShareSession(group.clone(), consumer.clone()));
         self.give_back(group, received, Duration::ZERO);
         self.hand_out(group);
@@ -415,9 +423,14 @@ impl DecisionBuilder<'_> {
     /// Assigns available records to consumers that have capacity left, and wakes these consumers.
     pub(super) fn hand_out(&mut self, group: &GroupName) {
         let queue = self.queue(group);
+        let window = if self.topics.are_large_groups_known() {
+            SHARE_WINDOW_RECORDS
+        } else {
+            SHARE_WINDOW_RECORDS_IN_UPGRADE
+        };
         let Coordinator { state, shares, .. } = &mut *self.coordinator;
         let (Some(found), Some(dispatcher)) = (state.share_group(group), shares.get_mut(group)) else { return };
-        let handed_out = dispatcher.hand_out(found, self.now, queue);
+        let handed_out = dispatcher.hand_out(found, self.now, queue, window);
         for (partition, reach) in handed_out.reached {
             self.log_share(group, partition, LedgerChange::Reached(reach));
         }
@@ -475,7 +488,12 @@ impl DecisionBuilder<'_> {
         for log in logs {
             let partition = log.partition;
             if self.ledger(group, partition).is_none() {
-                self.log_share(group, partition, LedgerChange::Started(log.start));
+                let skips = self.topics.starts_at_end(group) && self.queue(group).is_none();
+                self.log_share(
+                    group,
+                    partition,
+                    LedgerChange::Started(if skips { log.end } else { log.start }),
+                );
             }
             let known = self.ledger(group, partition).and_then(Ledger::epoch);
             if let Some(epoch) = log.epoch.filter(|_| known.is_none()) {
@@ -521,14 +539,24 @@ impl DecisionBuilder<'_> {
                 (*offset, returned(before.saturating_add(1)))
             });
             let change = LedgerChange::Returned(records.collect());
+            self.returned_records += run.len();
             self.log_share(group, partition, change);
             if let Some(dispatcher) = self.coordinator.shares.get_mut(group) {
-                run.iter().for_each(|(_, offset)| dispatcher.redeliver(partition, *offset, due));
+                match delay.is_zero() {
+                    // A consumer may return a million records at once, and a timer for each would double the cost.
+                    true => run.iter().for_each(|(_, offset)| dispatcher.put_back(partition, *offset)),
+                    false => run.iter().for_each(|(_, offset)| dispatcher.redeliver(partition, *offset, due)),
+                }
             }
         }
     }
 
     fn log_share(&mut self, group: &GroupName, partition: PartitionId, change: LedgerChange) {
+        if let (LedgerChange::Finished(ranges), Some(dispatcher)) =
+            (&change, self.coordinator.shares.get_mut(group))
+        {
+            dispatcher.note_finished(partition, ranges);
+        }
         self.log(group, GroupChange::Ledger { partition, change });
     }
 
@@ -541,4 +569,9 @@ impl DecisionBuilder<'_> {
         let dispatcher = self.coordinator.shares.get_mut(group);
         dispatcher.map(|dispatcher| dispatcher.take(consumer, received)).unwrap_or_default()
     }
+}
+
+/// Returns how many records can leave a queue in one step.
+fn withdrawn_at_once(rules: QueueRules) -> usize {
+    if rules.has_dead_letters { SHARE_WITHDRAWN_RECORDS_MAX } else { usize::MAX }
 }

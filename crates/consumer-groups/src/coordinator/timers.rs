@@ -1,11 +1,16 @@
 //! Dispatches expired deadlines to the modules that handle them.
 
+use highwater_types::limits::SHARE_REPORTED_OUTCOMES_MAX;
+
 use super::decision_builder::DecisionBuilder;
 use crate::deadlines::Due;
 
 impl DecisionBuilder<'_> {
     pub(super) fn run_due_timers(&mut self) {
-        while let Some(due) = self.coordinator.deadlines.pop(self.now.uptime) {
+        // The records of many expired sessions would not fit into one Raft entry. The next tick follows at once.
+        while self.returned_records < SHARE_REPORTED_OUTCOMES_MAX
+            && let Some(due) = self.coordinator.deadlines.pop(self.now.uptime)
+        {
             match due {
                 Due::Session(group, member) => self.fence(&group, &member),
                 Due::Join(group) => self.check_join_phase(&group),

@@ -3,19 +3,21 @@
 mod backlog;
 mod deliveries;
 mod description;
+mod holdings;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
-use highwater_types::limits::{SHARE_REACH_STEP, SHARE_TAKE_RECORDS_MAX};
+use highwater_types::limits::{SHARE_REACH_STEP, SHARE_TAKE_RECORDS_MAX, SHARE_UNRECEIVED_RECORDS_MAX};
 use highwater_types::{Offset, PartitionId, mutant};
 
-use self::deliveries::{Deliveries, Holder};
+use self::deliveries::Deliveries;
+use self::holdings::Holder;
 use super::free_consumers::{FreeConsumers, Turn};
 use super::ledger::{Ledger, ShareGroup};
-use super::offset_ranges::OffsetRanges;
+
 use super::{DeliveredRecords, PartitionLog, QueueRules, ShareDelivery, ShareJoin};
 use crate::ids::MemberId;
 use crate::time::{Now, Uptime};
@@ -112,7 +114,7 @@ impl Dispatcher {
             let Some(ledger) = group.ledger(*partition) else { continue };
             deliveries.next = ledger.floor();
             for (offset, returned) in ledger.returned() {
-                if !deliveries.held.contains_key(offset) && !deliveries.ready.contains(offset) {
+                if !deliveries.held.contains(*offset) && !deliveries.ready.contains(offset) {
                     let delay =
                         if mutant!(DelayForgotten) { Duration::ZERO } else { returned.remaining(now.wall) };
                     deliveries.delayed.set_if_none(*offset, now.uptime.plus(delay));
@@ -164,17 +166,15 @@ impl Dispatcher {
 
     /// Returns whether a consumer holds a record.
     pub(crate) fn holds(&self, consumer: &MemberId, partition: PartitionId, offset: Offset) -> bool {
-        let holder = self.partitions.get(&partition).and_then(|found| found.held.get(&offset));
+        let holder = self.partitions.get(&partition).and_then(|found| found.held.holder(offset));
         holder.is_some_and(|holder| holder.consumer == *consumer)
     }
 
-    /// Returns the records of a partition that consumers hold.
-    pub(crate) fn held(&self, partition: PartitionId) -> OffsetRanges {
-        let mut held = OffsetRanges::default();
-        for offset in self.partitions.get(&partition).into_iter().flat_map(|found| found.held.keys()) {
-            held.insert(*offset..offset.next());
+    /// Notes records that the ledger now lists as finished.
+    pub(crate) fn note_finished(&mut self, partition: PartitionId, ranges: &[Range<Offset>]) {
+        if let Some(deliveries) = self.partitions.get_mut(&partition) {
+            ranges.iter().for_each(|range| deliveries.held.note_finished(range.clone()));
         }
-        held
     }
 
     /// Adds a consumer. The consumer keeps the records that it reports as held, unless another consumer holds
@@ -212,7 +212,7 @@ impl Dispatcher {
             let end = offsets.end.min(ledger.reach()).min(ledger.kept_since(*epoch));
             let out = offsets.start.max(ledger.floor())..end;
             for open in ledger.finished().missing_in(out) {
-                claimed += deliveries.claim(id, open);
+                claimed += deliveries.claim(ledger, id, open);
             }
         }
         self.change_held(id, |held| held + claimed);
@@ -240,21 +240,30 @@ impl Dispatcher {
         let Some(found) = self.consumers.get_mut(consumer) else { return Vec::new() };
         let partitions = &self.partitions;
         let is_held = |delivery: &ShareDelivery| {
-            let holder = partitions.get(&delivery.partition).and_then(|found| found.held.get(&delivery.offset));
+            let holder =
+                partitions.get(&delivery.partition).and_then(|found| found.held.holder(delivery.offset));
             holder.is_some_and(|holder| holder.number == delivery.number && holder.consumer == *consumer)
         };
-        if std::mem::take(&mut found.has_lost) {
+        let has_lost = std::mem::take(&mut found.has_lost);
+        if has_lost {
             found.unconfirmed.retain(is_held);
         }
         let records: Vec<_> = found.unconfirmed.iter().take(SHARE_TAKE_RECORDS_MAX).copied().collect();
         found.sent = records.last().map_or(found.sent, |last| found.sent.max(last.number));
+        if has_lost {
+            self.change_held(consumer, |held| held);
+        }
         records
     }
 
     /// Notes the number of the last delivery that a consumer has received.
     pub(crate) fn confirm(&mut self, consumer: &MemberId, received: u64) {
         if let Some(found) = self.consumers.get_mut(consumer) {
+            let had_room = found.has_room();
             while found.unconfirmed.pop_front_if(|delivery| delivery.number <= received).is_some() {}
+            if !had_room {
+                self.change_held(consumer, |held| held);
+            }
         }
     }
 
@@ -266,8 +275,8 @@ impl Dispatcher {
         let last = last.map_or(found.sent, |last| last.min(found.sent));
         let mut received = Vec::new();
         for (partition, deliveries) in &mut self.partitions {
-            let own = deliveries.held.extract_if(.., |_, holder| holder.consumer == *consumer);
-            for (offset, holder) in own {
+            let own = deliveries.held.of(consumer).into_iter();
+            for (offset, holder) in own.flat_map(|range| deliveries.held.release(range, None)) {
                 match holder.number > last {
                     true => drop(deliveries.ready.insert(offset)),
                     false => received.push((*partition, offset)),
@@ -286,8 +295,7 @@ impl Dispatcher {
         by: Option<&MemberId>,
     ) -> Vec<Offset> {
         let Some(deliveries) = self.partitions.get_mut(&partition) else { return Vec::new() };
-        let is_concerned = |_: &Offset, holder: &mut Holder| by.is_none_or(|by| holder.consumer == *by);
-        let released: Vec<_> = deliveries.held.extract_if(range, is_concerned).collect();
+        let released = deliveries.held.release(range, by);
         for same in released.chunk_by(|(_, a), (_, b)| a.consumer == b.consumer) {
             let holder = &same[0].1.consumer;
             match self.consumers.get_mut(holder) {
@@ -303,7 +311,7 @@ impl Dispatcher {
         released.into_iter().map(|(offset, _)| offset).collect()
     }
 
-    /// Makes a record that no client has received available for delivery again.
+    /// Makes a record available for delivery again.
     pub(crate) fn put_back(&mut self, partition: PartitionId, offset: Offset) {
         if let Some(deliveries) = self.partitions.get_mut(&partition) {
             deliveries.ready.insert(offset);
@@ -346,12 +354,14 @@ impl Dispatcher {
     }
 
     /// Assigns available records to consumers that have capacity left. If the group belongs to a queue, `queue` contains
-    /// the queue's partition and its rules, which apply only to this partition.
+    /// the queue's partition and its rules, which apply only to this partition. `window` limits the held and returned
+    /// records of each partition.
     pub(crate) fn hand_out(
         &mut self,
         group: &ShareGroup,
         now: Now,
         queue: Option<(PartitionId, QueueRules)>,
+        window: usize,
     ) -> HandedOut {
         let mut handed_out = HandedOut::default();
         for (partition, ledger) in group.ledgers() {
@@ -369,7 +379,7 @@ impl Dispatcher {
             let (mut reach, epoch) = (ledger.reach(), ledger.epoch());
             while let Some(turn) = self.free.next(partition, only.as_ref()).cloned()
                 && let Some(consumer) = self.consumers.get_mut(&turn.consumer)
-                && let Some(first) = deliveries.pop_next(ledger, rules.has_priorities)
+                && let Some(first) = deliveries.pop_next(ledger, rules.has_priorities, window)
             {
                 self.free.remove(&consumer.partitions, &turn);
                 let mut next = Some(first);
@@ -387,15 +397,17 @@ impl Dispatcher {
                         is_redelivered: returned.is_some() || offset < deliveries.redelivered_below,
                         epoch,
                     });
-                    let holder = Holder { consumer: turn.consumer.clone(), number, since: Some(now.wall) };
+                    let (since, was_returned) = (Some(now.wall), returned.is_some());
+                    let holder = Holder { consumer: turn.consumer.clone(), number, since, was_returned };
                     deliveries.held.insert(offset, holder);
                     // The consumer gets further records until it is another one's turn.
                     let other = self.free.next(partition, only.as_ref());
-                    let is_next = consumer.held < consumer.capacity
-                        && other.is_none_or(|other| consumer.turn(&turn.consumer) < *other);
-                    next = if is_next { deliveries.pop_next(ledger, rules.has_priorities) } else { None };
+                    let is_next =
+                        consumer.has_room() && other.is_none_or(|other| consumer.turn(&turn.consumer) < *other);
+                    next =
+                        if is_next { deliveries.pop_next(ledger, rules.has_priorities, window) } else { None };
                 }
-                if consumer.held < consumer.capacity {
+                if consumer.has_room() {
                     self.free.insert(&consumer.partitions, &consumer.turn(&turn.consumer));
                 }
                 handed_out.consumers.insert(turn.consumer);
@@ -468,7 +480,7 @@ impl Dispatcher {
         let Some(consumer) = self.consumers.get_mut(id) else { return };
         self.free.remove(&consumer.partitions, &consumer.turn(id));
         consumer.held = change(consumer.held);
-        if consumer.held < consumer.capacity {
+        if consumer.has_room() {
             self.free.insert(&consumer.partitions, &consumer.turn(id));
         }
     }
@@ -478,6 +490,11 @@ impl Consumer {
     /// Returns whether the consumer wants further records, now or after a pause.
     fn is_consuming(&self) -> bool {
         !self.keeps_queue && (self.capacity > 0 || self.is_paused)
+    }
+
+    /// Returns whether another record can be assigned to the consumer.
+    fn has_room(&self) -> bool {
+        self.held < self.capacity && self.unconfirmed.len() < SHARE_UNRECEIVED_RECORDS_MAX
     }
 
     fn turn(&self, id: &MemberId) -> Turn {

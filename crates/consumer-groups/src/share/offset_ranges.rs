@@ -10,6 +10,8 @@ use highwater_types::Offset;
 pub struct OffsetRanges {
     /// End of each range (exclusive), by its first offset. Ranges neither overlap nor touch.
     ends: BTreeMap<Offset, Offset>,
+    /// Number of offsets in all ranges.
+    count: u64,
 }
 
 impl OffsetRanges {
@@ -20,7 +22,7 @@ impl OffsetRanges {
 
     /// Returns the number of offsets in the set.
     pub fn count(&self) -> u64 {
-        self.iter().map(|range| range.end.0.abs_diff(range.start.0)).sum()
+        self.count
     }
 
     /// Returns the range that contains the offset.
@@ -31,15 +33,17 @@ impl OffsetRanges {
 
     /// Returns the parts of a range that are not in the set.
     pub fn missing_in(&self, range: Range<Offset>) -> Vec<Range<Offset>> {
-        let mut missing = Vec::new();
+        self.gaps_in(range).collect()
+    }
+
+    /// Like [`OffsetRanges::missing_in`], for callers that need only the first parts.
+    pub(super) fn gaps_in(&self, range: Range<Offset>) -> impl Iterator<Item = Range<Offset>> + use<'_> {
         let mut at = self.range_of(range.start).map_or(range.start, |found| found.end);
-        while at < range.end {
-            let next = self.ends.range(at..range.end).next();
+        std::iter::from_fn(move || {
+            let next = (at < range.end).then(|| self.ends.range(at..range.end).next())?;
             let (until, after) = next.map_or((range.end, range.end), |(first, end)| (*first, *end));
-            missing.push(at..until);
-            at = after;
-        }
-        missing
+            Some(std::mem::replace(&mut at, after)..until)
+        })
     }
 
     /// Returns the offset after the last one in the set.
@@ -49,9 +53,20 @@ impl OffsetRanges {
 
     /// Removes all offsets from `first` on.
     pub(super) fn remove_from(&mut self, first: Offset) {
-        drop(self.ends.split_off(&first));
-        if let Some(mut last) = self.ends.last_entry() {
-            *last.get_mut() = first.min(*last.get());
+        self.remove(first..Offset(i64::MAX));
+    }
+
+    /// Removes all offsets of a range.
+    pub(super) fn remove(&mut self, range: Range<Offset>) {
+        while !range.is_empty()
+            && let Some((first, end)) =
+                self.ends.range(..range.end).next_back().map(|(first, end)| (*first, *end))
+            && end > range.start
+        {
+            self.ends.remove(&first);
+            self.count -= end.min(range.end).0.abs_diff(first.max(range.start).0);
+            let rest = [(first, range.start), (range.end, end)];
+            self.ends.extend(rest.into_iter().filter(|(first, end)| first < end));
         }
     }
 
@@ -68,14 +83,18 @@ impl OffsetRanges {
         {
             end = end.max(after);
             self.ends.remove(&first);
+            self.count -= after.0.abs_diff(first.0);
         }
         self.ends.insert(start, end);
+        self.count += end.0.abs_diff(start.0);
     }
 
     /// Removes the first range if it begins at or below `offset`, and returns its end.
     pub(super) fn pop_from(&mut self, offset: Offset) -> Option<Offset> {
         let first = self.ends.first_entry().filter(|first| *first.key() <= offset)?;
-        Some(first.remove())
+        let (first, end) = first.remove_entry();
+        self.count -= end.0.abs_diff(first.0);
+        Some(end)
     }
 }
 
@@ -87,7 +106,7 @@ mod tests {
         Offset(first)..Offset(end)
     }
 
-    /// Compares the set with one that stores every offset, after each of 2,000 random insertions.
+    /// Compares the set with one that stores every offset, after each of 2,000 random insertions and removals.
     #[test]
     fn ranges_contain_the_same_offsets_as_a_plain_set() {
         let mut seed = 20_261_221_u64;
@@ -102,6 +121,11 @@ mod tests {
                 let end = first + random(8);
                 ranges.insert(range(first, end));
                 plain.extend(first..end);
+                let first = random(100);
+                let end = first + random(4);
+                ranges.remove(range(first, end));
+                plain.retain(|offset| !(first..end).contains(offset));
+                assert_eq!(ranges.count(), plain.len() as u64);
                 let found: Vec<i64> = ranges.iter().flat_map(|range| range.start.0..range.end.0).collect();
                 assert_eq!(found, plain.iter().copied().collect::<Vec<_>>());
                 assert_eq!(ranges.count(), plain.len() as u64);

@@ -4,12 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_types::Offset;
-use highwater_types::limits::{SHARE_RANKED_RECORDS_MAX, SHARE_WINDOW_RECORDS};
+use highwater_types::limits::SHARE_RANKED_RECORDS_MAX;
 
 use super::ledger::Ledger;
-
-/// Maximum number of gaps that deliveries out of order may leave in the ledger.
-const GAPS_MAX: usize = SHARE_WINDOW_RECORDS / 2;
 
 /// Waiting records, sorted by priority and then by offset.
 #[derive(Debug, Clone, Default)]
@@ -56,20 +53,20 @@ impl Ranking {
         }
     }
 
-    /// Removes and returns the next record to deliver. Usually, this is the one with the highest priority. While too
-    /// many records are unfinished, it is one that was delivered before. While the ledger has too many gaps, it is the
-    /// oldest one.
-    pub(super) fn pop(&mut self, ledger: &Ledger, held: usize) -> Option<Offset> {
+    /// Removes and returns the next record to deliver. Usually, this is the one with the highest priority. While `window`
+    /// records are `open`, it is one that was delivered before. While deliveries out of order could leave half as many
+    /// gaps in the ledger, it is the oldest one.
+    pub(super) fn pop(&mut self, ledger: &Ledger, held: usize, open: usize, window: usize) -> Option<Offset> {
         let firsts =
             |(priority, offsets): (&Reverse<u8>, &BTreeSet<Offset>)| Some((*offsets.first()?, *priority));
-        let (offset, priority) = if held + ledger.returned().len() >= SHARE_WINDOW_RECORDS {
+        let (offset, priority) = if open >= window {
             let place = |offset: &Offset| {
                 let priority = Reverse(self.priorities.get(offset).copied().unwrap_or_default());
                 let is_waiting = self.waiting.get(&priority).is_some_and(|offsets| offsets.contains(offset));
                 is_waiting.then_some((*offset, priority))
             };
             ledger.returned().keys().find_map(place)?
-        } else if held + ledger.finished().iter().len() >= GAPS_MAX {
+        } else if held + ledger.finished().iter().len() >= window / 2 {
             self.waiting.iter().filter_map(firsts).min()?
         } else {
             self.waiting.iter().find_map(firsts)?

@@ -262,8 +262,9 @@ mod tests {
         let original = write_record("mails", "eu", &content_of(&properties));
         assert_eq!(last_removal(&original), None);
 
-        let mut dead = properties.clone();
-        add_death(&mut dead, "emails", "mails", "eu", Death::Rejected, TimestampMs(5000));
+        let mut message = read_record(original.clone(), "");
+        add_death(&mut message, "emails", Death::Rejected, TimestampMs(5000));
+        let mut dead = message.content.properties;
         let headers = dead.headers.take().unwrap();
         let error = (X_ERROR.as_bytes(), Value::LongString(b"no such address"));
         dead.headers = Some(headers.fields().chain([error]).collect());

@@ -11,12 +11,25 @@ use super::exception::Exception;
 const ALTERNATE_EXCHANGE: &str = "alternate-exchange";
 /// Argument of a delayed exchange: the type by which it routes messages when their delay is over.
 const DELAYED_TYPE: &str = "x-delayed-type";
+const DELIVERY_LIMIT: &str = "x-delivery-limit";
+const QUEUE_TYPE: &str = "x-queue-type";
+/// Delivery limit that RabbitMQ 4 gives to quorum queues without one.
+pub(super) const QUORUM_DELIVERY_LIMIT: u32 = 20;
+/// Stream that NServiceBus declares at its start and never uses, to find out whether RabbitMQ is recent enough. All other
+/// streams are refused, because a queue would delete the messages that their consumers expect to read again.
+const VERSION_CHECK_STREAM: &str = "nsb.v2.verify-stream-flag-enabled";
+
+/// Returns whether a client declares a quorum queue and relies on RabbitMQ's default delivery limit.
+pub(super) fn expects_delivery_limit(arguments: &Table) -> bool {
+    arguments.get(QUEUE_TYPE).is_some_and(|kind| kind.as_str() == Some("quorum"))
+        && arguments.get(DELIVERY_LIMIT).is_none()
+}
 
 /// Parses the arguments of a queue. Ignores arguments that RabbitMQ does not define, as RabbitMQ does.
 ///
 /// # Errors
 /// Returns an error if a value is invalid or a feature is not supported.
-pub(super) fn queue_options(arguments: &Table) -> Result<QueueOptions, Exception> {
+pub(super) fn queue_options(queue: &str, arguments: &Table) -> Result<QueueOptions, Exception> {
     let mut options = QueueOptions::default();
     for (name, value) in arguments.fields() {
         let Ok(name) = str::from_utf8(name) else { continue };
@@ -34,11 +47,14 @@ pub(super) fn queue_options(arguments: &Table) -> Result<QueueOptions, Exception
             "x-dead-letter-exchange" => options.dead_letter_exchange = Some(text(name, &value)?),
             "x-dead-letter-routing-key" => options.dead_letter_routing_key = Some(text(name, &value)?),
             "x-max-priority" => options.priority_max = Some(number(name, &value)?),
-            "x-delivery-limit" => options.delivery_limit = Some(number(name, &value)?),
+            // RabbitMQ's way to turn its default limit off.
+            DELIVERY_LIMIT if value.as_integer().is_some_and(i64::is_negative) => {}
+            DELIVERY_LIMIT => options.delivery_limit = Some(number(name, &value)?),
             "x-single-active-consumer" => options.has_single_active_consumer = flag(name, &value)?,
             // In Highwater, classic and quorum queues behave the same, because every queue is replicated.
-            "x-queue-type" if ["classic", "quorum"].contains(&&*text(name, &value)?) => {}
-            "x-queue-type" => return Err(Exception::not_implemented("a queue of this x-queue-type")),
+            QUEUE_TYPE if ["classic", "quorum"].contains(&&*text(name, &value)?) => {}
+            QUEUE_TYPE if queue == VERSION_CHECK_STREAM => {}
+            QUEUE_TYPE => return Err(Exception::not_implemented("a queue of this x-queue-type")),
             _ => {}
         }
     }

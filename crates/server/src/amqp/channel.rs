@@ -15,11 +15,11 @@ use std::time::Duration;
 use highwater_access::Transfer;
 use highwater_amqp::methods::{BasicQosOk, ChannelCloseOk, ChannelFlowOk, ConfirmSelectOk};
 use highwater_amqp::{ChannelNumber, Command, Method, ReplyCode};
-use highwater_broker::{BrokerError, REPLY_ADDRESS_PREFIX};
+
 use highwater_routing::ConnectionId;
-use highwater_types::ErrorCode;
+
 use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
+use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
 
 use self::acknowledge::{Settlement, Unacknowledged};
@@ -27,6 +27,7 @@ use self::consume::ChannelConsumers;
 use self::reply::DirectReplies;
 use self::transaction::Transaction;
 use super::Services;
+use super::blocking::Blocking;
 use super::connection::{ReceivedCommand, close_channel};
 use super::dead_letters::DeadLetters;
 use super::exception::Exception;
@@ -35,7 +36,7 @@ use super::publishing::Publishing;
 use crate::access::Rights;
 use crate::grpc::meter::Meter;
 
-/// Maximum time that a closed channel spends on publishing the messages already received.
+/// Maximum time that a closed channel spends on publishing the messages already received, unless its client waits for that.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of commands that a channel handles before it looks for other events.
 const COMMANDS_AT_ONCE_MAX: usize = 64;
@@ -47,6 +48,7 @@ pub(super) struct ChannelContext {
     /// Name with which the client has logged in, if it is known.
     pub(super) user: Option<Arc<str>>,
     pub(super) outbox: Outbox,
+    pub(super) blocking: Arc<Blocking>,
     pub(super) connection: ConnectionId,
     /// Address of the client.
     pub(super) peer: Option<SocketAddr>,
@@ -80,7 +82,8 @@ pub(super) struct Channel {
 impl Channel {
     pub(super) fn new(context: ChannelContext) -> Self {
         let messaging = &context.services.messaging;
-        let publishing = Publishing::new(messaging.clone(), context.rights.clone());
+        let publishing =
+            Publishing::new(messaging.clone(), context.rights.clone(), Some(Arc::clone(&context.blocking)));
         let dead_letters = DeadLetters::new(Arc::clone(&context.services.broker), messaging.clone());
         let meter = Meter::of_client(&context.services.access, context.rights.clone(), Transfer::Consume);
         let queue_changes = context.services.broker.queues().watch();
@@ -104,16 +107,7 @@ impl Channel {
     /// messages are back in their queues before the client learns that the channel is closed.
     pub(super) async fn run(mut self, mut commands: mpsc::Receiver<ReceivedCommand>) {
         let ended = self.serve(&mut commands).await;
-        // Publish the messages already received, even if the client has disconnected.
-        let flushed = async {
-            // Ignore errors, because the closed channel cannot report them to the client. If a message is rejected, continue
-            // with the others.
-            let is_rejected =
-                |error: BrokerError| matches!(error.code, ErrorCode::AccessDenied | ErrorCode::MessageTooLarge);
-            while self.publishing.flush().await.is_err_and(is_rejected) {}
-            let _ = self.dead_letters.flush().await;
-        };
-        let _ = timeout(FLUSH_TIMEOUT, flushed).await;
+        self.flush(ended.is_ok()).await;
         let is_closed_by_client = matches!(ended, Ok(true));
         self.leave_queues(is_closed_by_client).await;
         if is_closed_by_client {
@@ -133,6 +127,31 @@ impl Channel {
                     self.reply(false, ChannelCloseOk {});
                 }
             }
+        }
+    }
+
+    /// Publishes the messages already received, even if the client has disconnected. If `is_awaited` is true, the client
+    /// may be closing its connection and take the confirmation for success.
+    async fn flush(&mut self, is_awaited: bool) {
+        let flushed = async {
+            if let Err(error) = self.publishing.flush_all().await
+                && is_awaited
+            {
+                // Ignore the error: another channel may have closed the connection already.
+                let _ = self.context.exceptions.try_send(error.into());
+            }
+            // Ignore the error: the originals of these dead letters stay in their queues.
+            let _ = self.dead_letters.flush().await;
+        };
+        let is_late = async {
+            if is_awaited {
+                self.context.blocking.lost.cancelled().await;
+            }
+            sleep(FLUSH_TIMEOUT).await;
+        };
+        tokio::select! {
+            () = flushed => {}
+            () = is_late => {}
         }
     }
 
@@ -287,9 +306,7 @@ impl Channel {
 fn may_take_long(method: &Method) -> bool {
     match method {
         // A direct reply is sent to the node of its client, which may not answer.
-        Method::BasicPublish(publish) => {
-            publish.exchange.is_empty() && publish.routing_key.starts_with(REPLY_ADDRESS_PREFIX)
-        }
+        Method::BasicPublish(publish) => publish::is_reply(&publish.exchange, &publish.routing_key),
         Method::BasicAck(_) | Method::BasicNack(_) | Method::BasicReject(_) => false,
         _ => true,
     }

@@ -26,6 +26,7 @@ use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected as _;
 
 use super::Services;
+use super::blocking::Blocking;
 use super::channel::{Channel, ChannelContext};
 use super::exception::Exception;
 use super::frame_reader::{FrameReader, ReceiveError};
@@ -111,6 +112,7 @@ pub(super) async fn serve<IO: ClientStream>(
         let mut session = Session {
             frames,
             outbox: outbox.clone(),
+            blocking: Blocking::new(agreement.knows_blocking.then(|| outbox.clone())),
             services,
             agreement,
             id,
@@ -143,6 +145,7 @@ pub(super) async fn serve<IO: ClientStream>(
 struct Session<R> {
     frames: FrameReader<R>,
     outbox: Outbox,
+    blocking: Arc<Blocking>,
     services: Arc<Services>,
     agreement: Agreement,
     id: ConnectionId,
@@ -173,18 +176,33 @@ impl<R: AsyncRead + Unpin> Session<R> {
         written: &mut JoinHandle<io::Result<()>>,
         stopping: CancellationToken,
     ) -> Result<(), ConnectionError> {
-        let ended = tokio::select! {
-            ended = self.receive() => ended,
-            Some(exception) = thrown.recv() => Err(exception.into()),
-            Ok(Err(error)) = written => Err(ConnectionError::Write(error)),
-            () = stopping.cancelled() => {
-                Err(Exception::new(ReplyCode::ConnectionForced, "the node is shutting down").into())
-            }
-        };
+        let mut ended = tokio::select! {
+                    ended = self.receive() => ended,
+                    Some(exception) = thrown.recv() => Err(exception.into()),
+                    Ok(Err(error)) = written => Err(ConnectionError::Write(error)),
+                    () = stopping.cancelled() => {
+        Err(Exception::new(ReplyCode::ConnectionForced, "the node is shutting down").into())
+        }
+                };
         // End the channels' tasks. They still publish the messages already received.
         self.channels.clear();
         self.tasks.close();
+        if ended.is_ok() {
+            // The client takes the confirmation of its close as a sign that all its messages are stored.
+            let disconnected = async { while self.frames.next().await.is_ok() {} };
+            tokio::select! {
+                () = self.tasks.wait() => {}
+                () = disconnected => {}
+                () = stopping.cancelled() => {}
+            }
+        }
+        self.blocking.lost.cancel();
         self.tasks.wait().await;
+        if ended.is_ok()
+            && let Ok(exception) = thrown.try_recv()
+        {
+            ended = Err(exception.into());
+        }
         // Delete the exclusive queues now, so that a client that reconnects can declare them again immediately.
         self.services.broker.queues().close_connection(self.id).await;
         let exception = match &ended {
@@ -274,6 +292,7 @@ impl<R: AsyncRead + Unpin> Session<R> {
             // The node receives no frames in the meantime, but the client does not count as silent.
             self.meter.count(content_bytes(content));
             self.meter.ready().await;
+            self.blocking.unblocked().await;
         }
         let is_last = matches!(command.method, Method::ChannelClose(_));
         let body_bytes = command.content.iter().flat_map(|content| &content.body).map(|part| part.len()).sum();
@@ -308,6 +327,7 @@ impl<R: AsyncRead + Unpin> Session<R> {
             rights: self.agreement.rights.clone(),
             user: self.agreement.user(),
             outbox: self.outbox.clone(),
+            blocking: Arc::clone(&self.blocking),
             connection: self.id,
             peer: self.peer,
             number,

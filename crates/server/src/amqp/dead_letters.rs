@@ -14,7 +14,7 @@ use super::arguments::header;
 use super::carbon_copies::visible_copy_keys;
 use super::copies::{MessageCopy, copies};
 use super::death_header::{Death, add_death, is_cycle};
-use super::message::PublishedMessage;
+use super::message::{PublishedMessage, write_unattended_deaths};
 use super::publishing::{Outgoing, Publishing};
 use crate::access::Rights;
 use crate::queues::{Held, Messaging, Place, Published};
@@ -60,16 +60,19 @@ pub(super) fn dead_letters(
 ) -> Vec<MessageCopy> {
     let new_key = &queue.properties.options.dead_letter_routing_key;
     let mut routing_keys = vec![new_key.as_deref().unwrap_or(&message.routing_key).to_owned()];
-    let properties = &mut message.content.properties;
-    let now = broker.clock().now();
-    add_death(properties, &queue.name, &message.exchange, &message.routing_key, death, now);
+    add_death(&mut message, &queue.name, death, broker.clock().now());
+    let properties = &message.content.properties;
     if let (None, Some(headers)) = (new_key, &properties.headers) {
         routing_keys.extend(visible_copy_keys(headers));
     }
     let found = broker.queues().route(exchange, &routing_keys, &|name| header(properties, name));
     let mut routes = found.unwrap_or_default();
-    routes.queues.retain(|target| !is_cycle(properties, &target.queue.name));
-    copies(broker, routes, exchange, &routing_keys, &message.content)
+    routes.queues.retain(|target| !is_cycle(&message, &target.queue.name));
+    let mut letters = copies(broker, routes, exchange, &routing_keys, &message.content);
+    letters
+        .iter_mut()
+        .for_each(|letter| write_unattended_deaths(&mut letter.record, message.unattended_deaths));
+    letters
 }
 
 /// Publishes dead letters. Uses the node's rights, because a client may have no access to the queues that receive its
@@ -81,7 +84,7 @@ pub(super) struct DeadLetters {
 
 impl DeadLetters {
     pub(super) fn new(broker: Arc<Broker>, messaging: Messaging) -> Self {
-        Self { broker, publishing: Publishing::new(messaging, Rights::default()) }
+        Self { broker, publishing: Publishing::new(messaging, Rights::default(), None) }
     }
 
     /// Removes a message from its queue. If the queue has a dead-letter exchange, publishes the message there first.

@@ -23,7 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::arguments::header;
 use super::expiry::needs_upkeep;
-use super::message::{read_record, write_record};
+use super::message::{read_record, write_record, write_unattended_deaths};
 use crate::queues::{Delay, Messaging, QueueTopic, may_wait_until};
 
 /// Interval between checks for levels that this node leads now. The creation of the levels is noticed immediately.
@@ -194,6 +194,7 @@ impl Level {
             let changed = write_record(&message.exchange, &message.routing_key, &message.content);
             // Keep the key until the queue has stored the message.
             record = v1::Record { key: record.key, ..changed };
+            write_unattended_deaths(&mut record, message.unattended_deaths);
         }
         let properties = &message.content.properties;
         // Read this before the queues, because the metadata can change in between.

@@ -72,6 +72,8 @@ pub(super) struct Agreement {
     pub(super) password_user: Option<Arc<str>>,
     /// Heartbeat interval. `None` if the client has disabled heartbeats.
     pub(super) heartbeat: Option<Duration>,
+    /// Whether the client understands `connection.blocked`.
+    pub(super) knows_blocking: bool,
 }
 
 impl Agreement {
@@ -104,7 +106,13 @@ pub(super) async fn shake_hands<R: AsyncRead + Unpin>(
     info.logins.set_known();
     outbox.method(ChannelNumber::CONNECTION, ConnectionOpenOk::default());
     let heartbeat = (tuned.heartbeat > 0).then(|| Duration::from_secs(tuned.heartbeat.into()));
-    Ok(Agreement { rights, password_user, heartbeat })
+    let knows_blocking = match login.client_properties.get("capabilities") {
+        Some(Value::Table(capabilities)) => {
+            matches!(capabilities.get("connection.blocked"), Some(Value::Bool(true)))
+        }
+        _ => false,
+    };
+    Ok(Agreement { rights, password_user, heartbeat, knows_blocking })
 }
 
 async fn next_method<R: AsyncRead + Unpin>(frames: &mut FrameReader<R>) -> Result<Method, HandshakeError> {

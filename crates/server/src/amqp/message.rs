@@ -5,7 +5,7 @@
 //! clients can consume records written by Kafka clients.
 
 use bytes::{Bytes, BytesMut};
-use highwater_amqp::{Content, Properties, Table, Value};
+use highwater_amqp::{Content, Properties, Table, Value, name_of_text, text_of_name};
 use highwater_proto::v1;
 use highwater_records::Record;
 
@@ -14,12 +14,16 @@ use crate::grpc::record_format::structured;
 const EXCHANGE: &str = "amqp.exchange";
 const ROUTING_KEY: &str = "amqp.routing-key";
 pub(super) const PROPERTIES: &str = "amqp.properties";
+const UNATTENDED_DEATHS: &str = "amqp.unattended-deaths";
 
 /// A message as delivered to consumers.
 pub(super) struct PublishedMessage {
     pub(super) exchange: String,
     pub(super) routing_key: String,
     pub(super) content: Content,
+    /// Number of entries at the start of the `x-death` header that the cluster has written since a client last
+    /// published or rejected the message. Only these can show a cycle.
+    pub(super) unattended_deaths: usize,
 }
 
 /// Converts a message to a record.
@@ -28,8 +32,8 @@ pub(super) fn write_record(exchange: &str, routing_key: &str, content: &Content)
     let mut properties = BytesMut::new();
     content.properties.encode(&mut properties);
     let headers = vec![
-        header(EXCHANGE, Bytes::copy_from_slice(exchange.as_bytes())),
-        header(ROUTING_KEY, Bytes::copy_from_slice(routing_key.as_bytes())),
+        header(EXCHANGE, Bytes::copy_from_slice(&name_of_text(exchange))),
+        header(ROUTING_KEY, Bytes::copy_from_slice(&name_of_text(routing_key))),
         header(PROPERTIES, properties.freeze()),
     ];
     let value = match &content.body[..] {
@@ -39,33 +43,45 @@ pub(super) fn write_record(exchange: &str, routing_key: &str, content: &Content)
     v1::Record { value: Some(value), headers, ..v1::Record::default() }
 }
 
+/// Stores [`PublishedMessage::unattended_deaths`] in a record. RabbitMQ's clients can neither see nor set the value.
+pub(super) fn write_unattended_deaths(record: &mut v1::Record, count: usize) {
+    if count > 0 {
+        record
+            .headers
+            .push(v1::Header { key: UNATTENDED_DEATHS.to_owned(), value: Some(count.to_string().into()) });
+    }
+}
+
 /// Converts a record to a message. If the record was not published by an AMQP client, the routing key is the
 /// queue's name.
 pub(super) fn read_record(record: v1::Record, queue: &str) -> PublishedMessage {
     let find = |name: &str| record.headers.iter().find(|header| header.key == name)?.value.as_ref();
-    let text = |name: &str| find(name).map(|text| String::from_utf8_lossy(text).into_owned());
+    let text = |name: &str| find(name).map(|text| text_of_name(text));
     let properties = find(PROPERTIES).and_then(|encoded| Properties::decode(encoded).ok());
     let properties = properties.unwrap_or_else(|| properties_of(&record));
     let (exchange, routing_key) = (text(EXCHANGE), text(ROUTING_KEY));
+    let unattended_deaths = text(UNATTENDED_DEATHS).and_then(|count| count.parse().ok()).unwrap_or_default();
     let body = record.value.filter(|value| !value.is_empty()).into_iter().collect();
     PublishedMessage {
         exchange: exchange.unwrap_or_default(),
         routing_key: routing_key.unwrap_or_else(|| queue.to_owned()),
         content: Content { properties, body },
+        unattended_deaths,
     }
 }
 
 /// Like [`read_record`], for a record as it is stored. Avoids the conversion of records that AMQP clients have published.
 pub(super) fn read_stored(record: Record, queue: &str) -> PublishedMessage {
     let find = |name: &str| record.headers.iter().find(|header| header.key == name.as_bytes())?.value.as_ref();
-    let text = |name: &str| find(name).map(|text| String::from_utf8_lossy(text).into_owned());
+    let text = |name: &str| find(name).map(|text| text_of_name(text));
     let properties = find(PROPERTIES).and_then(|encoded| Properties::decode(encoded).ok());
     let (Some(properties), Some(exchange), Some(routing_key)) = (properties, text(EXCHANGE), text(ROUTING_KEY))
     else {
         return read_record(structured(record), queue);
     };
+    let unattended_deaths = text(UNATTENDED_DEATHS).and_then(|count| count.parse().ok()).unwrap_or_default();
     let body = record.value.filter(|value| !value.is_empty()).into_iter().collect();
-    PublishedMessage { exchange, routing_key, content: Content { properties, body } }
+    PublishedMessage { exchange, routing_key, content: Content { properties, body }, unattended_deaths }
 }
 
 /// Returns the size of a message, with which it counts towards quotas: the body and the headers.

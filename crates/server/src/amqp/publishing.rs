@@ -1,4 +1,7 @@
-//! Appends messages to their queues, and retries while a queue has no leader.
+//! Appends messages to their queues, and retries while a queue has no leader or a disk is full.
+//!
+//! Invariant: a client learns of every message that is not stored, by a negative confirm or else by an error. The
+//! exception is a message whose queue has just been deleted, as in RabbitMQ.
 //!
 //! Messages that arrive together are stored together: [`Publishing::add`] only collects them, and they are sent as soon as
 //! the caller waits for the next event, or calls [`Publishing::send`] before it waits for anything else. No message waits for
@@ -12,6 +15,7 @@ use highwater_proto::v1;
 use highwater_types::ErrorCode;
 use tokio::time::sleep_until;
 
+use super::blocking::Blocking;
 use super::confirms::Confirms;
 use super::dead_letters::Original;
 use super::unsent::{Batch, UnsentBatches};
@@ -27,6 +31,8 @@ const UNSENT_BYTES_MAX: usize = 1 << 20;
 pub(super) struct Publishing {
     messaging: Messaging,
     rights: Rights,
+    /// `None` if the messages are not those of a client.
+    blocking: Option<Arc<Blocking>>,
     /// `None` until the first message.
     stream: Option<(Publisher, PublishResults)>,
     /// `None` if the client has not enabled publisher confirms.
@@ -53,10 +59,11 @@ pub(super) struct Outgoing {
 
 impl Publishing {
     /// Creates a publisher that acts with the given rights.
-    pub(super) fn new(messaging: Messaging, rights: Rights) -> Self {
+    pub(super) fn new(messaging: Messaging, rights: Rights, blocking: Option<Arc<Blocking>>) -> Self {
         Self {
             messaging,
             rights,
+            blocking,
             stream: None,
             confirms: None,
             unsent: UnsentBatches::default(),
@@ -129,13 +136,28 @@ impl Publishing {
         Ok(())
     }
 
+    /// Like [`Publishing::flush`], but goes on with the other messages if one fails. Returns the first error.
+    pub(super) async fn flush_all(&mut self) -> Result<(), BrokerError> {
+        let mut outcome = Ok(());
+        while self.open > 0 {
+            let published = self.next().await?;
+            outcome = outcome.and(self.on_published(published));
+        }
+        outcome
+    }
+
     /// Handles what [`Publishing::next`] has returned.
     pub(super) fn on_published(&mut self, published: Option<Published>) -> Result<(), BrokerError> {
         let Some(Published { id, result }) = published else { return Ok(()) };
         let Some(batch) = self.in_flight.remove(&id) else { return Ok(()) };
-        let is_stored = result.is_ok();
+        let (is_stored, mut untold) = (result.is_ok(), None);
         if let Err(error) = result {
-            if error.code.is_retriable() && batch.can_retry() {
+            let blocking = self.blocking.as_ref().filter(|_| error.code == ErrorCode::NoSpace);
+            if let Some(blocking) = blocking.filter(|blocking| !blocking.lost.is_cancelled()) {
+                self.unsent.put_back_blocked(id, batch, blocking.block());
+                return Ok(());
+            }
+            if error.code.is_retriable() && batch.can_retry() && blocking.is_none() {
                 self.unsent.put_back(id, batch);
                 return Ok(());
             }
@@ -153,6 +175,18 @@ impl Publishing {
             }
             let (queue, messages) = (&batch.queue.name, batch.messages.len());
             tracing::warn!(%queue, messages, %error, "failed to store messages from an AMQP client");
+            let is_deleted =
+                matches!(error.code, ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition)
+                    && !queue.is_internal();
+            let unconfirmed = batch
+                .messages
+                .iter()
+                .filter(|message| message.tag.is_none() && message.original.is_none())
+                .count();
+            if unconfirmed > 0 && !is_deleted {
+                let message = format!("{unconfirmed} messages for queue '{queue}' may not be stored: {error}");
+                untold = Some(BrokerError::new(error.code, message));
+            }
         } else if batch.messages.iter().any(|message| message.needs_upkeep) {
             self.messaging.note_growth(&batch.queue);
         }
@@ -165,6 +199,6 @@ impl Publishing {
                 confirms.settle(tag, is_stored);
             }
         }
-        Ok(())
+        untold.map_or(Ok(()), Err)
     }
 }

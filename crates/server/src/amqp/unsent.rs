@@ -11,6 +11,7 @@ use bytes::Bytes;
 use highwater_proto::v1;
 use tokio::time::Instant;
 
+use super::blocking::Blocked;
 use super::publishing::Outgoing;
 use crate::queues::QueueTopic;
 
@@ -27,7 +28,9 @@ const IN_FLIGHT_MAX: usize = 16;
 const MESSAGE_OVERHEAD_BYTES: usize = 128;
 /// Delay before a failed batch is sent again, possibly to a new leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// Time after which a batch is not sent again.
+/// The same for a full disk, which rarely gets room within milliseconds.
+const NO_SPACE_INTERVAL: Duration = Duration::from_millis(500);
+/// Time after which a batch is not sent again, unless it waits for room on a disk.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Messages for one queue, which are stored together.
@@ -39,6 +42,8 @@ pub(super) struct Batch {
     give_up_at: Instant,
     /// Whether no more messages are added, because the batch was sent before or is followed by another one.
     is_closed: bool,
+    /// Set once the batch has found a disk full.
+    _blocked: Option<Blocked>,
 }
 
 impl Batch {
@@ -96,7 +101,7 @@ impl UnsentBatches {
         }
         let (bytes_max, give_up_at) = (log_bytes_max(&queue).min(BYTES_MAX), Instant::now() + RETRY_TIMEOUT);
         let messages = vec![message];
-        self.insert(Batch { queue, messages, bytes, bytes_max, give_up_at, is_closed: false });
+        self.insert(Batch { queue, messages, bytes, bytes_max, give_up_at, is_closed: false, _blocked: None });
     }
 
     /// Returns the id of the next batch to send, if there is one. `in_flight` contains the batches without a result.
@@ -128,6 +133,17 @@ impl UnsentBatches {
         self.batches.insert(id, Batch { is_closed: true, ..batch });
     }
 
+    /// Like [`UnsentBatches::put_back`], for a batch that has found a disk full. It waits as long as it has to.
+    pub(super) fn put_back_blocked(&mut self, id: u64, batch: Batch, blocked: Blocked) {
+        let (queue, now) = (batch.queue.clone(), Instant::now());
+        self.put_back(id, Batch { _blocked: Some(blocked), ..batch });
+        self.batches
+            .values_mut()
+            .filter(|batch| batch.queue == queue)
+            .for_each(|batch| batch.give_up_at = now + RETRY_TIMEOUT);
+        self.paused.insert(queue, now + NO_SPACE_INTERVAL);
+    }
+
     /// Returns the messages of a batch that was too large for its queue. Each one gets a batch of its own, before all
     /// later batches.
     pub(super) fn split(&mut self, id: u64, batch: Batch) {
@@ -136,7 +152,10 @@ impl UnsentBatches {
             let (queue, bytes) = (queue.clone(), size(&message.record));
             let messages = vec![message];
             self.bytes += bytes;
-            self.batches.insert(id, Batch { queue, messages, bytes, bytes_max, give_up_at, is_closed: true });
+            self.batches.insert(
+                id,
+                Batch { queue, messages, bytes, bytes_max, give_up_at, is_closed: true, _blocked: None },
+            );
         }
     }
 

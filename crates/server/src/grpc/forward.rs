@@ -171,7 +171,9 @@ impl Forwarding {
         coordinator: &LeaderHint,
     ) -> Result<PooledClient<ShareGroupServiceClient<Channel>>, BrokerError> {
         let (channel, slot) = self.pool.channel(&coordinator.address)?;
-        Ok(PooledClient { client: ShareGroupServiceClient::new(channel), slot })
+        let client =
+            ShareGroupServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        Ok(PooledClient { client, slot })
     }
 
     /// Returns a client for `GroupService` calls.

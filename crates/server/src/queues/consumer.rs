@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::coordinator_calls::CoordinatorCalls;
-use super::places::Places;
+use super::places::{Places, SharedPlaces};
 use super::queue_log::QueueLog;
 use super::settler::{Held, HeldMessages, Outcomes, Reporting, Settler, Taken};
 use crate::grpc::convert::broker_error::shutting_down;
@@ -38,9 +38,9 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Time after which a consumer fails if its group has no coordinator.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
-/// Time after which a cancelled consumer tells the coordinator that it wants no more messages. If its client closes the
-/// channel too, the consumer leaves its group within this time, with all messages that it holds. Other consumers then
-/// receive them in order.
+/// Time after which a cancelled consumer tells the coordinator that it wants no more messages, unless its client waits for
+/// that. If the client closes the channel too, the consumer leaves its group within this time, with all messages that it
+/// holds. Other consumers then receive them in order.
 const CANCEL_DELAY: Duration = Duration::from_millis(50);
 /// Maximum time that a message waits for a place at the client. Then it returns to the queue, for other consumers.
 const PLACE_WAIT_MAX: Duration = Duration::from_millis(100);
@@ -55,10 +55,12 @@ const RESPONSES_WAITING_MAX: usize = 8;
 const BATCHES_WAITING_MAX: usize = 2;
 
 /// Options of a consumer.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct ConsumerOptions {
     /// Maximum number of messages that the client holds.
     pub(crate) capacity: u32,
+    /// Limits this consumer together with others.
+    pub(crate) shared_places: Arc<SharedPlaces>,
     /// Consumers with a higher priority receive messages first.
     pub(crate) priority: i32,
     /// Whether the consumer requires exclusive access to the queue.
@@ -117,7 +119,7 @@ impl Consumer {
         let (batches, received_batches) = mpsc::channel(BATCHES_WAITING_MAX);
         let (capacity, capacities) = watch::channel(options.capacity);
         let (outcomes, settled) = mpsc::unbounded_channel();
-        let places = Arc::<Places>::default();
+        let places = Arc::new(Places::new(Arc::clone(&options.shared_places)));
         let outcomes = Outcomes::new(outcomes, Arc::clone(&places));
         let (taken, received_taken) = mpsc::channel(RESPONSES_WAITING_MAX);
         let held = HeldMessages::default();
@@ -127,7 +129,7 @@ impl Consumer {
             partition: log.ends().partition,
             calls: calls.clone(),
             log,
-            options,
+            options: options.clone(),
             capacity: capacities,
             held: Arc::clone(&held),
             reporting: Arc::default(),
@@ -205,15 +207,17 @@ impl Consumer {
         }
     }
 
-    /// Ends the consumer, and waits until the coordinator no longer counts it. As long as the client holds messages, the
-    /// consumer stays a member of its group.
+    /// Ends the consumer. Waits until the coordinator no longer counts it, and the messages that the client has not received
+    /// are back in the queue. As long as the client holds messages, the consumer stays a member of its group.
     pub(crate) async fn leave(self) {
         let Self { batches, messages, capacity, has_messages: _, left, idle, _outcomes: outcomes } = self;
+        let unseen = outcomes.unseen.clone();
+        unseen.close();
         drop((batches, messages, capacity, outcomes));
         tokio::select! {
             // The error is the signal: nothing is ever sent.
             _ = left => {}
-            Ok(()) = idle => {}
+            Ok(()) = idle => unseen.wait().await,
         }
     }
 
@@ -259,13 +263,17 @@ impl Session {
             if self.batches.is_closed() {
                 return self.end(is_idle).await;
             }
-            let outcome = match self.waiting.is_empty() || self.places_left() == 0 {
-                true => self.wait().await,
-                false => self.deliver().await,
+            let outcome = match (self.waiting.is_empty(), self.places_left()) {
+                (false, 1..) => self.deliver().await,
+                (true, 1..) if self.places.is_in_line() => self.use_turn().await,
+                // A place may have been freed before the consumer stood in line, so look again.
+                (false, 0) if self.places.join_line(self.own_capacity()) => Ok(()),
+                _ => self.wait().await,
             };
             if let Err(error) = outcome {
                 // The consumer will not join its group again, so reports of outcomes must not wait for that.
                 self.taken.close();
+                self.places.leave_line();
                 // A cancel must not wait for a consumer that has failed.
                 let _ = is_idle.send(());
                 return drop(self.batches.send(Err(error)).await);
@@ -279,7 +287,12 @@ impl Session {
         // From now on, nothing else asks for deliveries.
         self.request = None;
         self.taken.close();
-        sleep(CANCEL_DELAY).await;
+        self.places.leave_line();
+        if self.outcomes.upgrade().is_none_or(|outcomes| !outcomes.unseen.is_closed()) {
+            sleep(CANCEL_DELAY).await;
+        }
+        // A report that is in flight still contains the old capacity.
+        drop(self.reporting.lock().await);
         let mut is_idle = Some(is_idle);
         loop {
             self.return_waiting();
@@ -305,7 +318,20 @@ impl Session {
 
     /// Returns the number of messages that can be passed to the client now.
     fn places_left(&self) -> usize {
-        self.places.left(*self.capacity.borrow())
+        self.places.left(self.own_capacity())
+    }
+
+    fn own_capacity(&self) -> u32 {
+        *self.capacity.borrow()
+    }
+
+    /// Requests messages for the shared place that is reserved for this consumer. Passes the place on if there are none.
+    async fn use_turn(&mut self) -> Result<(), BrokerError> {
+        self.take(None).await?;
+        if self.waiting.is_empty() {
+            self.places.leave_line();
+        }
+        Ok(())
     }
 
     /// Removes the next waiting delivery. From now on, its message has to get an outcome.
@@ -341,16 +367,9 @@ impl Session {
                 false => Ok(()),
             };
         }
-        let (mut batch, mut bytes) = (Vec::new(), 0);
-        let messages_max = self.places_left().min(BATCH_MESSAGES_MAX);
-        while let Some(record) = next
-            && let Some((delivery, held)) = self.hold_next(outcomes.clone())
-        {
-            let ShareDelivery { returns, is_redelivered, .. } = delivery;
-            bytes += record.value.as_ref().map_or(0, Bytes::len);
-            batch.push(Message { record, returns, is_redelivered, held });
-            let has_room = batch.len() < messages_max && bytes < BATCH_BYTES_MAX;
-            next = self.waiting.front().filter(|_| has_room).and_then(|(next, _)| self.log.find(next));
+        let batch = self.hold_batch(next, &outcomes);
+        if batch.is_empty() {
+            return Ok(());
         }
         // If the client has cancelled the consumer, the messages are dropped here, which returns them to the queue.
         if let Err(TrySendError::Full(batch)) = self.batches.try_send(Ok(batch)) {
@@ -360,6 +379,28 @@ impl Session {
             }
         }
         Ok(())
+    }
+
+    /// Takes places for the next waiting messages, beginning with `next`. Returns none if another consumer has taken the
+    /// last shared place.
+    fn hold_batch(&mut self, mut next: Option<Record>, outcomes: &Arc<Outcomes>) -> Vec<Message> {
+        let places = Arc::clone(&self.places);
+        let _taking = places.lock();
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let messages_max = self.places_left().min(BATCH_MESSAGES_MAX);
+        while let Some(record) = next.filter(|_| messages_max > 0)
+            && let Some((delivery, held)) = self.hold_next(Arc::clone(outcomes))
+        {
+            let ShareDelivery { returns, is_redelivered, .. } = delivery;
+            bytes += record.value.as_ref().map_or(0, Bytes::len);
+            batch.push(Message { record, returns, is_redelivered, held });
+            let has_room = batch.len() < messages_max && bytes < BATCH_BYTES_MAX;
+            next = self.waiting.front().filter(|_| has_room).and_then(|(next, _)| self.log.find(next));
+        }
+        if !batch.is_empty() {
+            places.leave_line();
+        }
+        batch
     }
 
     /// Waits for a future, and sends heartbeats in the meantime.
@@ -377,7 +418,7 @@ impl Session {
     fn capacity(&self) -> u32 {
         match self.batches.is_closed() || (self.options.takes_one && self.has_joined) {
             true => 0,
-            false => *self.capacity.borrow(),
+            false => self.places.usable(self.own_capacity()),
         }
     }
 
@@ -395,7 +436,7 @@ impl Session {
                 Some(taken)
             }
             Some(taken) = self.taken.recv() => Some(taken),
-            () = self.places.freed(), if return_at.is_some() => None,
+            () = self.places.freed(), if return_at.is_some() || self.places.is_in_line() => None,
             reporting = lock_at(return_at.unwrap_or(self.heartbeat_at), Arc::clone(&self.reporting)),
                 if return_at.is_some() =>
             {
@@ -456,7 +497,7 @@ impl Session {
             group: self.group.clone(),
             consumer: self.consumer.clone(),
             capacity,
-            is_paused: false,
+            is_paused: capacity == 0 && self.places.is_in_line(),
             received: self.received.load(Relaxed),
         }
     }

@@ -1,37 +1,145 @@
 //! Counts the messages that a client holds. An outcome frees the message's place at once, before it is stored, so that the
 //! client gets the next message without delay.
+//!
+//! The consumers of an AMQP channel can also share a limit. Any of them can use all shared places. If there are none
+//! left, the consumers with a message stand in line, so that a queue with a backlog does not starve the others.
 
+use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// Places for the messages of one consumer's client.
 #[derive(Debug, Default)]
 pub(super) struct Places {
     taken: AtomicU32,
-    freed: Notify,
+    /// Also identifies the consumer in the line.
+    freed: Arc<Notify>,
+    shared: Arc<SharedPlaces>,
+}
+
+/// Places that several consumers share.
+#[derive(Debug, Default)]
+pub(crate) struct SharedPlaces {
+    state: Mutex<Shared>,
+    /// Locked while a consumer counts the places and takes them.
+    taking: Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    limit: Option<u32>,
+    taken: u32,
+    /// Consumers that wait for a place. One of the free places is reserved for each, beginning with the first.
+    line: VecDeque<Arc<Notify>>,
+}
+
+impl SharedPlaces {
+    pub(crate) fn limit(&self) -> Option<u32> {
+        self.state.lock().limit
+    }
+
+    pub(crate) fn set_limit(&self, limit: Option<u32>) {
+        let mut shared = self.state.lock();
+        shared.limit = limit;
+        shared.wake_line();
+    }
+}
+
+impl Shared {
+    fn position(&self, consumer: &Arc<Notify>) -> Option<usize> {
+        self.line.iter().position(|other| Arc::ptr_eq(other, consumer))
+    }
+
+    /// Returns the number of places that a consumer may take now.
+    fn left_for(&self, consumer: &Arc<Notify>) -> u32 {
+        let Some(limit) = self.limit else { return u32::MAX };
+        let free = limit.saturating_sub(self.taken) as usize;
+        let left = match self.position(consumer) {
+            Some(position) if position < free => free.saturating_sub(self.line.len()) + 1,
+            _ => free.saturating_sub(self.line.len()),
+        };
+        u32::try_from(left).unwrap_or(u32::MAX)
+    }
+
+    fn wake_line(&self) {
+        let free = self.limit.map_or(usize::MAX, |limit| limit.saturating_sub(self.taken) as usize);
+        self.line.iter().take(free).for_each(|consumer| consumer.notify_one());
+    }
 }
 
 impl Places {
+    pub(super) fn new(shared: Arc<SharedPlaces>) -> Self {
+        Self { taken: AtomicU32::new(0), freed: Arc::default(), shared }
+    }
+
+    /// Keeps other consumers from taking shared places until the result is dropped.
+    pub(super) fn lock(&self) -> MutexGuard<'_, ()> {
+        self.shared.taking.lock()
+    }
+
     /// Takes a place for a message that is passed to the client.
     pub(super) fn take(&self) {
         self.taken.fetch_add(1, Relaxed);
+        self.shared.state.lock().taken += 1;
     }
 
     /// Frees the place of a message that has an outcome.
     pub(super) fn free(&self) {
         self.taken.fetch_sub(1, Relaxed);
         self.freed.notify_one();
+        let mut shared = self.shared.state.lock();
+        shared.taken -= 1;
+        shared.wake_line();
     }
 
-    /// Returns how many more messages the client can hold if it has `capacity` places.
+    /// Returns how many more messages the client can hold if the consumer has `capacity` places.
     pub(super) fn left(&self, capacity: u32) -> usize {
-        capacity.saturating_sub(self.taken.load(Relaxed)) as usize
+        let shared = self.shared.state.lock().left_for(&self.freed);
+        capacity.saturating_sub(self.taken.load(Relaxed)).min(shared) as usize
+    }
+
+    /// Returns how many messages the queue may assign to a consumer with `capacity` places. A consumer that does not stand
+    /// in line gets one even without a shared place, because it cannot know otherwise that it needs one.
+    pub(super) fn usable(&self, capacity: u32) -> u32 {
+        let shared = self.shared.state.lock();
+        let wanted = shared.left_for(&self.freed).max(u32::from(shared.position(&self.freed).is_none()));
+        self.taken.load(Relaxed).saturating_add(wanted).min(capacity)
+    }
+
+    pub(super) fn is_in_line(&self) -> bool {
+        self.shared.state.lock().position(&self.freed).is_some()
+    }
+
+    /// Adds the consumer to the line if it lacks only a shared place. Returns whether it is new there.
+    pub(super) fn join_line(&self, capacity: u32) -> bool {
+        let mut shared = self.shared.state.lock();
+        let joins = self.taken.load(Relaxed) < capacity && shared.position(&self.freed).is_none();
+        if joins {
+            shared.line.push_back(Arc::clone(&self.freed));
+        }
+        joins
+    }
+
+    pub(super) fn leave_line(&self) {
+        let mut shared = self.shared.state.lock();
+        if let Some(position) = shared.position(&self.freed) {
+            shared.line.remove(position);
+            shared.wake_line();
+        }
     }
 
     /// Waits until a place has been freed since this was last called. Cancel-safe.
     pub(super) async fn freed(&self) {
         self.freed.notified().await;
+    }
+}
+
+impl Drop for Places {
+    fn drop(&mut self) {
+        self.leave_line();
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::{DeliveredRecords, Outcome, ShareDelivery, ShareSettle, ShareTake};
 use highwater_consumer_groups::{GroupName, MemberId};
+use highwater_types::limits::SHARE_REPORTED_OUTCOMES_MAX;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -56,11 +57,13 @@ pub(crate) struct Held {
 pub(super) struct Outcomes {
     settled: mpsc::UnboundedSender<Settled>,
     places: Arc<Places>,
+    /// Tracks the unreported outcomes of messages that no client has received. Closed while a client waits for them.
+    pub(super) unseen: TaskTracker,
 }
 
 impl Outcomes {
     pub(super) fn new(settled: mpsc::UnboundedSender<Settled>, places: Arc<Places>) -> Arc<Self> {
-        Arc::new(Self { settled, places })
+        Arc::new(Self { settled, places, unseen: TaskTracker::new() })
     }
 }
 
@@ -135,7 +138,7 @@ impl Held {
     fn settle(&mut self, outcome: Outcome, confirmation: Option<Confirmation>) {
         if let Some(outcomes) = self.outcomes.take() {
             // Sending cannot fail, because the receiver exists as long as any message is held.
-            let unreported = self.unreported.as_ref().map(TaskTracker::token);
+            let unreported = Some(self.unreported.as_ref().unwrap_or(&outcomes.unseen).token());
             let Self { offset, number, epoch, .. } = *self;
             let settled = Settled { offset, number, epoch, outcome, unreported, confirmation };
             let _ = outcomes.settled.send(settled);
@@ -192,7 +195,7 @@ impl Settler {
             // Whether the client has settled messages while the last report was in flight.
             let is_fast = !self.outcomes.is_empty();
             let mut settled = Vec::new();
-            if self.outcomes.recv_many(&mut settled, usize::MAX).await == 0 {
+            if self.outcomes.recv_many(&mut settled, SHARE_REPORTED_OUTCOMES_MAX).await == 0 {
                 break;
             }
             if is_fast && ahead > 0 && !settled.iter().any(Settled::is_awaited) {
@@ -223,9 +226,7 @@ impl Settler {
         let deadline = Instant::now() + COLLECTING_TIME_MAX;
         loop {
             sleep(COLLECTING_TIME).await;
-            while let Ok(next) = self.outcomes.try_recv() {
-                settled.push(next);
-            }
+            add_arrived(&mut self.outcomes, settled);
             let (held, capacity) = (self.held.lock().len(), self.known_capacity.load(Relaxed));
             if Instant::now() >= deadline || self.taken.is_closed() || is_urgent(settled, held, capacity) {
                 return;
@@ -244,9 +245,7 @@ impl Settler {
         let mut reporting = self.reporting.lock().await;
         // While the consumer held the lock, it may have returned several messages. They must return with one report. Otherwise,
         // the response to the first part could contain messages that follow the second part.
-        while let Ok(next) = self.outcomes.try_recv() {
-            settled.push(next);
-        }
+        add_arrived(&mut self.outcomes, settled);
         let outcomes = merge(self.partition, settled);
         loop {
             let reported = self.settle(outcomes.clone(), ahead).await;
@@ -274,17 +273,14 @@ impl Settler {
     async fn settle(&self, outcomes: Vec<(DeliveredRecords, Outcome)>, ahead: u32) -> Result<(), BrokerError> {
         let settle = ShareSettle { group: self.group.clone(), consumer: self.consumer.clone(), outcomes };
         // If the client is slow, the consumer has not looked at the last responses yet. The next one would repeat them.
-        let place = self.taken.try_reserve().ok().filter(|_| !self.takes_one);
+        // Without a capacity, it needs no deliveries, and only it knows whether it has ended or paused.
+        let capacity = self.known_capacity.load(Relaxed);
+        let place = self.taken.try_reserve().ok().filter(|_| !self.takes_one && capacity > 0);
         let Some(place) = place else { return self.calls.settle(self.partition, settle).await };
-        // A client that wants no more messages has a capacity of 0.
-        let capacity = match self.known_capacity.load(Relaxed) {
-            0 => 0,
-            capacity => capacity.saturating_add(ahead),
-        };
         let take = ShareTake {
             group: self.group.clone(),
             consumer: self.consumer.clone(),
-            capacity,
+            capacity: capacity.saturating_add(ahead),
             is_paused: false,
             received: self.received.load(Relaxed),
         };
@@ -309,6 +305,12 @@ impl Settler {
             }
         }
     }
+}
+
+/// Adds the outcomes that have arrived, as many as fit into a report.
+fn add_arrived(outcomes: &mut mpsc::UnboundedReceiver<Settled>, settled: &mut Vec<Settled>) {
+    let room = SHARE_REPORTED_OUTCOMES_MAX.saturating_sub(settled.len());
+    settled.extend(std::iter::from_fn(|| outcomes.try_recv().ok()).take(room));
 }
 
 /// Returns whether something depends on a report: the client waits for it, a message has to return to its queue, or the

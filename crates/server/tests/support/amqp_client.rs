@@ -56,6 +56,8 @@ pub(crate) struct AmqpClient {
 pub(crate) struct Delivery {
     pub(crate) tag: u64,
     pub(crate) redelivered: bool,
+    /// Empty unless the message was taken with `basic.get`.
+    pub(crate) routing_key: String,
     pub(crate) properties: Properties,
     pub(crate) body: String,
 }
@@ -64,7 +66,7 @@ impl Delivery {
     fn new(tag: u64, redelivered: bool, content: Option<&Content>) -> Self {
         let Content { properties, body } = content.expect("a message").clone();
         let body = String::from_utf8(body.concat()).expect("text");
-        Self { tag, redelivered, properties, body }
+        Self { tag, redelivered, routing_key: String::new(), properties, body }
     }
 }
 
@@ -177,7 +179,8 @@ impl AmqpClient {
         reason
     }
 
-    async fn response(&mut self) -> Result<Method, u16> {
+    /// Returns the next method that is neither a message nor a confirm, or the reply code if it closes something.
+    pub(crate) async fn response(&mut self) -> Result<Method, u16> {
         let is_response = |method: &Method| {
             use Method::{BasicAck, BasicDeliver, BasicNack, BasicReturn};
             !matches!(method, BasicAck(_) | BasicDeliver(_) | BasicNack(_) | BasicReturn(_))
@@ -412,7 +415,8 @@ impl AmqpClient {
         self.send(BasicGet { queue: queue.to_owned(), ..Default::default() }).await;
         self.find("a message or none", |command| match &command.method {
             Method::BasicGetOk(found) => {
-                Some(Some(Delivery::new(found.delivery_tag, found.redelivered, command.content.as_deref())))
+                let delivery = Delivery::new(found.delivery_tag, found.redelivered, command.content.as_deref());
+                Some(Some(Delivery { routing_key: found.routing_key.clone(), ..delivery }))
             }
             Method::BasicGetEmpty(_) => Some(None),
             _ => None,
@@ -430,10 +434,11 @@ impl AmqpClient {
 }
 
 fn login(mechanism: &str, response: &[u8]) -> ConnectionStartOk {
+    let capabilities: Table = [("connection.blocked", Value::Bool(true))].into_iter().collect();
     ConnectionStartOk {
+        client_properties: [("capabilities", Value::Table(capabilities.fields()))].into_iter().collect(),
         mechanism: mechanism.to_owned(),
         response: Secret(Bytes::copy_from_slice(response)),
         locale: "en_US".to_owned(),
-        ..Default::default()
     }
 }

@@ -41,30 +41,45 @@ impl Dispatcher {
         mut count: u64,
     ) -> Vec<(PartitionId, Range<Offset>)> {
         let mut oldest = Vec::new();
-        let Some(deliveries) = self.partitions.get(&partition) else { return oldest };
-        for range in self.waiting_in(partition, ledger, deliveries.log_end) {
+        for range in self.waiting_in(partition, ledger, ledger.floor()..Offset(i64::MAX)) {
             let length = count.min(range.end.0.abs_diff(range.start.0));
-            if length > 0 {
-                oldest.push((partition, range.start..range.start.plus(length.cast_signed())));
+            if length == 0 {
+                break;
             }
+            oldest.push((partition, range.start..range.start.plus(length.cast_signed())));
             count -= length;
         }
         oldest
     }
 
-    /// Returns the waiting records of a partition below `end`.
-    pub(crate) fn waiting_in(&self, id: PartitionId, ledger: &Ledger, end: Offset) -> Vec<Range<Offset>> {
-        let Some(deliveries) = self.partitions.get(&id).filter(|_| !self.is_claiming) else {
-            return Vec::new();
-        };
-        let (open, held) = (ledger.floor()..end.min(deliveries.log_end).max(ledger.floor()), self.held(id));
-        ledger.finished().missing_in(open).into_iter().flat_map(|range| held.missing_in(range)).collect()
+    /// Returns the waiting records of a partition within a range, and none while consumers may still claim records.
+    pub(crate) fn waiting_in(
+        &self,
+        id: PartitionId,
+        ledger: &Ledger,
+        range: Range<Offset>,
+    ) -> impl Iterator<Item = Range<Offset>> + use<'_> {
+        (!self.is_claiming).then(|| self.unheld_in(id, ledger, range)).into_iter().flatten()
+    }
+
+    /// Returns the unfinished records of a partition within a range that no consumer is known to hold.
+    pub(crate) fn unheld_in(
+        &self,
+        id: PartitionId,
+        ledger: &Ledger,
+        range: Range<Offset>,
+    ) -> impl Iterator<Item = Range<Offset>> + use<'_> {
+        let deliveries = self.partitions.get(&id);
+        deliveries
+            .map(|found| found.held.waiting_in(ledger, range.start..range.end.min(found.log_end)))
+            .into_iter()
+            .flatten()
     }
 
     /// Gives waiting records to the queue's upkeep.
-    pub(crate) fn withdraw(&mut self, partition: PartitionId, range: Range<Offset>) {
+    pub(crate) fn withdraw(&mut self, partition: PartitionId, ledger: &Ledger, range: Range<Offset>) {
         if let Some(deliveries) = self.partitions.get_mut(&partition) {
-            self.withdrawn += deliveries.claim(&upkeep_member(), range);
+            self.withdrawn += deliveries.claim(ledger, &upkeep_member(), range);
         }
     }
 
@@ -81,10 +96,7 @@ impl Dispatcher {
         let upkeep = upkeep_member();
         let mut withdrawn = Vec::new();
         for (partition, deliveries) in &self.partitions {
-            let held = deliveries.held.iter().filter(|(_, holder)| holder.consumer == upkeep);
-            let offsets: Vec<Offset> = held.map(|(offset, _)| *offset).collect();
-            let runs = offsets.chunk_by(|a, b| a.next() == *b);
-            withdrawn.extend(runs.map(|run| (*partition, run[0]..run[run.len() - 1].next())));
+            withdrawn.extend(deliveries.held.of(&upkeep).into_iter().map(|range| (*partition, range)));
         }
         withdrawn
     }

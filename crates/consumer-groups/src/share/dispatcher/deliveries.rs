@@ -1,13 +1,12 @@
 //! The records of one partition: which ones consumers hold, which ones wait for their next delivery, and which one is next.
 //! Knows nothing about the consumers except their ids.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
-use highwater_types::limits::SHARE_WINDOW_RECORDS;
-use highwater_types::{Offset, TimestampMs};
+use highwater_types::Offset;
 
+use super::holdings::{Holder, Holdings};
 use crate::deadlines::Deadlines;
 use crate::ids::MemberId;
 use crate::share::ledger::Ledger;
@@ -25,8 +24,7 @@ pub(super) struct Deliveries {
     pub(super) next: Offset,
     /// Records below this offset may have been delivered by an earlier coordinator.
     pub(super) redelivered_below: Offset,
-    /// Maps each held record to the consumer that holds it.
-    pub(super) held: BTreeMap<Offset, Holder>,
+    pub(super) held: Holdings,
     /// The records that can be delivered again now.
     pub(super) ready: BTreeSet<Offset>,
     /// The records that can be delivered again later. Measured by the monotonic clock, because a wall clock that is
@@ -36,16 +34,6 @@ pub(super) struct Deliveries {
     pub(super) ranking: Ranking,
 }
 
-/// Consumer that holds a record.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Holder {
-    pub(super) consumer: MemberId,
-    /// Number of the delivery, or 0 if the consumer held the record when it joined.
-    pub(super) number: u64,
-    /// Time of the delivery. `None` if the consumer held the record when it joined.
-    pub(super) since: Option<TimestampMs>,
-}
-
 impl Deliveries {
     pub(super) fn take_over(ledger: &Ledger) -> Self {
         Self {
@@ -53,7 +41,7 @@ impl Deliveries {
             log_end: ledger.floor(),
             next: ledger.reach(),
             redelivered_below: ledger.reach(),
-            held: BTreeMap::new(),
+            held: Holdings::new(ledger),
             ready: BTreeSet::new(),
             delayed: Deadlines::default(),
             ranking: Ranking::default(),
@@ -68,6 +56,7 @@ impl Deliveries {
         drop(self.ready.split_off(&first));
         ledger.returned().range(first..).for_each(|(offset, _)| self.delayed.clear(*offset));
         self.ranking.forget_from(first);
+        self.held.forget_from(first);
     }
 
     /// Returns the first record whose priority is needed.
@@ -84,19 +73,23 @@ impl Deliveries {
         }
         self.ranking.set(offset, priority);
         // Returned records are added when their delay is over.
-        if !self.held.contains_key(&offset) && !ledger.returned().contains_key(&offset) {
+        if !self.held.contains(offset) && !ledger.returned().contains_key(&offset) {
             self.ranking.add(offset);
         }
     }
 
     /// Marks the records in a range as held by a consumer, except those that another consumer holds. Returns
     /// the number of records marked.
-    pub(super) fn claim(&mut self, consumer: &MemberId, range: Range<Offset>) -> usize {
+    pub(super) fn claim(&mut self, ledger: &Ledger, consumer: &MemberId, range: Range<Offset>) -> usize {
         let mut claimed = 0;
         let mut offset = range.start;
         while offset < range.end {
-            if let Entry::Vacant(free) = self.held.entry(offset) {
-                free.insert(Holder { consumer: consumer.clone(), number: 0, since: None });
+            if !self.held.contains(offset) {
+                let was_returned = ledger.returned().contains_key(&offset);
+                self.held.insert(
+                    offset,
+                    Holder { consumer: consumer.clone(), number: 0, since: None, was_returned },
+                );
                 self.ready.remove(&offset);
                 self.delayed.clear(offset);
                 self.ranking.remove(offset);
@@ -133,25 +126,25 @@ impl Deliveries {
     }
 
     /// Removes and returns the next record to deliver: returned records first, then new ones in order. While
-    /// too many records are held or awaiting redelivery, returns no new ones.
-    pub(super) fn pop_next(&mut self, ledger: &Ledger, has_priorities: bool) -> Option<Offset> {
+    /// `window` records are held or awaiting redelivery, returns no new ones.
+    pub(super) fn pop_next(&mut self, ledger: &Ledger, has_priorities: bool, window: usize) -> Option<Offset> {
         if has_priorities {
-            return self.pop_ranked(ledger);
+            return self.pop_ranked(ledger, window);
         }
         while let Some(offset) = self.ready.pop_first() {
-            if !ledger.is_finished(offset) && !self.held.contains_key(&offset) {
+            if !ledger.is_finished(offset) && !self.held.contains(offset) {
                 return Some(offset);
             }
         }
         self.next = self.next.max(ledger.floor());
-        while self.next < self.log_end && self.held.len() + ledger.returned().len() < SHARE_WINDOW_RECORDS {
+        while self.next < self.log_end && self.held.open(ledger) < window {
             if let Some(finished) = ledger.finished().range_of(self.next) {
                 self.next = finished.end;
                 continue;
             }
             let offset = self.next;
             self.next = offset.next();
-            if !self.held.contains_key(&offset) && !ledger.returned().contains_key(&offset) {
+            if !self.held.contains(offset) && !ledger.returned().contains_key(&offset) {
                 return Some(offset);
             }
         }
@@ -159,7 +152,7 @@ impl Deliveries {
     }
 
     /// Removes and returns the next record to deliver in a queue with priorities.
-    fn pop_ranked(&mut self, ledger: &Ledger) -> Option<Offset> {
+    fn pop_ranked(&mut self, ledger: &Ledger, window: usize) -> Option<Offset> {
         self.next = self.next.max(ledger.floor());
         self.ranking.forget_below(ledger.floor());
         // Records at `next` or above are added with their priority.
@@ -168,8 +161,8 @@ impl Deliveries {
             self.ranking.add(offset);
         }
         loop {
-            let offset = self.ranking.pop(ledger, self.held.len())?;
-            if !ledger.is_finished(offset) && !self.held.contains_key(&offset) {
+            let offset = self.ranking.pop(ledger, self.held.len(), self.held.open(ledger), window)?;
+            if !ledger.is_finished(offset) && !self.held.contains(offset) {
                 return Some(offset);
             }
         }

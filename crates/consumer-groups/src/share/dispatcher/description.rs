@@ -82,14 +82,14 @@ impl Dispatcher {
         let deliveries = self.partitions.get(&log.partition);
         // The upkeep also holds records, until they are dead letters. It is no consumer.
         let upkeep = upkeep_member();
-        let held = deliveries.into_iter().flat_map(|found| &found.held);
+        let held = deliveries.into_iter().flat_map(|found| found.held.iter());
         let held = held.filter(|(_, holder)| holder.consumer != upkeep).map(|(offset, holder)| HeldRecord {
             offset: *offset,
             consumer: holder.consumer.clone(),
             since: holder.since,
             returns: returns(offset),
         });
-        let is_held = |offset: &Offset| deliveries.is_some_and(|found| found.held.contains_key(offset));
+        let is_held = |offset: &Offset| deliveries.is_some_and(|found| found.held.contains(*offset));
         let returned = ledger.returned().iter().filter(|(offset, _)| !is_held(offset));
         let returned = returned.map(|(offset, returned)| ReturnedRecord {
             offset: *offset,

@@ -4,13 +4,14 @@ use std::io::{self, BufRead as _, BufReader, IsTerminal as _, Read};
 use std::time::Duration;
 
 use clap::Args;
-use highwater_client::{Client, NewMessage};
+use highwater_client::{Client, ClientError, NewMessage, Queue};
 use serde_json::json;
 
 use crate::cli::{OutputFormat, examples};
 use crate::commands::produce::parse_header;
 use crate::error::CliError;
 use crate::output::{counted, escaped, print_json, print_text, say};
+use crate::retry_notice::{POLL_INTERVAL, RetryNotice};
 
 /// Size of the stdin buffer. The lines in it are put with one request.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -64,10 +65,10 @@ pub(super) async fn run(args: PutArgs, client: &Client, format: OutputFormat) ->
                 break;
             }
             put += lines.len() as u64;
-            queue.put_all_delayed(lines.into_iter().map(message), delay).await?;
+            put_all(&queue, lines.into_iter().map(message), delay).await?;
         }
     } else {
-        queue.put_all_delayed(messages.into_iter().map(|text| message(text.into_bytes())), delay).await?;
+        put_all(&queue, messages.into_iter().map(|text| message(text.into_bytes())), delay).await?;
     }
     match format {
         OutputFormat::Json => print_json(&json!({ "queue": name, "messages": put })),
@@ -79,6 +80,23 @@ pub(super) async fn run(args: PutArgs, client: &Client, format: OutputFormat) ->
             print_text(&format!("put {} into queue {}{delayed}\n", counted(put, "message"), escaped(&name)))
         }
     }
+}
+
+/// Puts messages into the queue, and says why if it has to wait.
+async fn put_all(
+    queue: &Queue,
+    messages: impl Iterator<Item = NewMessage>,
+    delay: Duration,
+) -> Result<(), ClientError> {
+    let (mut notice, mut put) =
+        (RetryNotice::default(), std::pin::pin!(queue.put_all_delayed(messages, delay)));
+    let put = loop {
+        match tokio::time::timeout(POLL_INTERVAL, &mut put).await {
+            Ok(put) => break put,
+            Err(_) => notice.update(queue.last_error()).iter().for_each(|message| say(message)),
+        }
+    };
+    put.inspect(|()| notice.update(None).iter().for_each(|message| say(message)))
 }
 
 /// Waits for a line, and returns it together with all further lines that have been read already. Returns nothing at the

@@ -24,9 +24,6 @@ pub(super) struct Unacknowledged {
 /// A delivered message.
 pub(super) struct Delivered {
     pub(super) held: Held,
-    /// Whether the message counts towards the channel's prefetch limit. Messages that the client took with `basic.get` do
-    /// not.
-    pub(super) is_counted: bool,
     /// The queue and the content of the message, if the queue has a dead-letter exchange. Boxed, because the map of all
     /// delivered messages moves its entries.
     pub(super) dead_letter: Option<Box<(Arc<Queue>, PublishedMessage)>>,
@@ -96,7 +93,6 @@ impl Channel {
             return Ok(());
         }
         for (_, delivered) in taken {
-            self.consumers.note_settled(&delivered);
             self.settle(delivered, settlement).await?;
         }
         Ok(())
@@ -108,7 +104,7 @@ impl Channel {
         delivered: Delivered,
         settlement: Settlement,
     ) -> Result<(), Exception> {
-        let Delivered { held, dead_letter, .. } = delivered;
+        let Delivered { held, dead_letter } = delivered;
         match (settlement, dead_letter) {
             (Settlement::Requeue, _) => held.give_back(Duration::ZERO),
             (Settlement::Reject, Some(dead_letter)) => {
@@ -126,7 +122,6 @@ impl Channel {
             return Err(Exception::not_implemented("basic.recover with requeue=false"));
         }
         for (_, delivered) in self.unacknowledged.take(0, true)? {
-            self.consumers.note_settled(&delivered);
             self.settle(delivered, Settlement::Requeue).await?;
         }
         self.reply(!is_answered, BasicRecoverOk {});

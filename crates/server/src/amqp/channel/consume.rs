@@ -14,9 +14,9 @@ use highwater_amqp::methods::{
 };
 use highwater_broker::{BrokerError, QueueOnTopic};
 use highwater_routing::Queue;
-use highwater_types::TopicName;
 use highwater_types::limits::SHARE_WINDOW_RECORDS;
-use tokio::time::timeout;
+use highwater_types::{ErrorCode, TopicName};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::acknowledge::{Delivered, Unacknowledged};
 use super::reply::REPLY_TO;
@@ -29,7 +29,7 @@ use crate::amqp::message::{PublishedMessage, content_bytes, read_stored, set_del
 use crate::amqp::outbox::Outbox;
 use crate::grpc::authorize::{check_found_queue, check_queue};
 use crate::grpc::record_format::timestamp_ms;
-use crate::queues::{Consumer, ConsumerOptions, Held, Message, QueueTopic};
+use crate::queues::{Consumer, ConsumerOptions, Held, Message, QueueTopic, SharedPlaces};
 
 /// Maximum number of messages in flight to a consumer that uses no acknowledgements.
 const UNACKNOWLEDGED_CAPACITY: u32 = 1000;
@@ -37,6 +37,9 @@ const UNACKNOWLEDGED_CAPACITY: u32 = 1000;
 const MESSAGES_AT_ONCE_MAX: usize = 64;
 /// Maximum time that a client waits until the queue's coordinator knows that its consumer is cancelled.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time after the failure of a node in which its consumers may still count, by the default `groups.session_timeout`.
+const LOST_CONSUMER_TIMEOUT: Duration = Duration::from_secs(20);
+const LOST_CONSUMER_INTERVAL: Duration = Duration::from_millis(250);
 /// Prefix of the consumer tags that the node generates.
 const GENERATED_TAG: &str = "amq.ctag-";
 
@@ -49,10 +52,8 @@ pub(super) struct ChannelConsumers {
     last: String,
     /// Maximum number of unacknowledged messages of each new consumer. 0 means no limit.
     prefetch: u16,
-    /// Maximum number of unacknowledged messages of all the channel's consumers together. 0 means no limit.
-    shared_prefetch: u16,
-    /// Number of unacknowledged messages that count towards this limit.
-    unsettled: usize,
+    /// Limits the unacknowledged messages of all the channel's consumers together.
+    shared_places: Arc<SharedPlaces>,
 }
 
 struct ChannelConsumer {
@@ -65,48 +66,40 @@ struct ChannelConsumer {
     prefetch: u16,
 }
 
+impl ChannelConsumer {
+    /// Returns whether more than its messages depends on the consumer's end: its queue may have to be deleted, or the
+    /// coordinator refuses other consumers until then.
+    fn must_leave(&self) -> bool {
+        self.queue.properties.is_auto_delete || self.is_exclusive
+    }
+}
+
 impl ChannelConsumers {
     /// Sets the maximum number of unacknowledged messages, either for each new consumer or for the whole channel.
     pub(super) fn set_prefetch(&mut self, count: u16, is_shared: bool) {
-        match is_shared {
-            true => self.shared_prefetch = count,
-            false => self.prefetch = count,
+        if !is_shared {
+            self.prefetch = count;
+            return;
         }
-        self.share_capacity();
-    }
-
-    /// Divides the channel's limit among its consumers.
-    fn share_capacity(&self) {
-        let consumers = u32::try_from(self.by_tag.len()).unwrap_or(u32::MAX).max(1);
-        for consumer in self.by_tag.values() {
-            consumer.consumer.set_capacity(self.capacity(
-                consumer.prefetch,
-                consumer.is_acknowledging,
-                consumers,
-            ));
+        self.shared_places.set_limit((count > 0).then_some(count.into()));
+        for ChannelConsumer { consumer, prefetch, is_acknowledging, .. } in self.by_tag.values() {
+            consumer.set_capacity(self.capacity(*prefetch, *is_acknowledging));
         }
     }
 
-    fn capacity(&self, prefetch: u16, is_acknowledging: bool, consumers: u32) -> u32 {
-        if !is_acknowledging {
-            return UNACKNOWLEDGED_CAPACITY;
-        }
-        let unlimited = u32::try_from(SHARE_WINDOW_RECORDS).unwrap_or(u32::MAX);
-        let or_unlimited = |count: u32| if count == 0 { unlimited } else { count };
-        let share = or_unlimited(u32::from(self.shared_prefetch)).div_euclid(consumers).max(1);
-        or_unlimited(prefetch.into()).min(share)
-    }
-
-    /// Records that a message was acknowledged or returned.
-    pub(super) fn note_settled(&mut self, delivered: &Delivered) {
-        self.unsettled -= usize::from(delivered.is_counted);
+    fn capacity(&self, prefetch: u16, is_acknowledging: bool) -> u32 {
+        let own = match (is_acknowledging, prefetch) {
+            (false, _) => return UNACKNOWLEDGED_CAPACITY,
+            (true, 0) => u32::try_from(SHARE_WINDOW_RECORDS).unwrap_or(u32::MAX),
+            (true, prefetch) => prefetch.into(),
+        };
+        own.min(self.shared_places.limit().unwrap_or(u32::MAX))
     }
 
     /// Waits until the client can receive another message, then returns the next message for any consumer.
     /// Cancel-safe.
     pub(super) async fn next(&mut self, outbox: &Outbox) -> (String, Result<Message, BrokerError>) {
-        let is_full = self.shared_prefetch > 0 && self.unsettled >= usize::from(self.shared_prefetch);
-        if self.by_tag.is_empty() || is_full {
+        if self.by_tag.is_empty() {
             return std::future::pending().await;
         }
         outbox.has_room().await;
@@ -145,9 +138,14 @@ impl Channel {
         let name = self.queue_name(&consume.queue)?.to_owned();
         let queue = self.find_queue(&name, Operation::Read).await?;
         let (prefetch, is_acknowledging) = (self.consumers.prefetch, !consume.no_ack);
-        let consumers = u32::try_from(self.consumers.by_tag.len() + 1).unwrap_or(u32::MAX);
+
         let options = ConsumerOptions {
-            capacity: self.consumers.capacity(prefetch, is_acknowledging, consumers),
+            capacity: self.consumers.capacity(prefetch, is_acknowledging),
+            shared_places: if is_acknowledging {
+                Arc::clone(&self.consumers.shared_places)
+            } else {
+                Arc::default()
+            },
             priority: consumer_priority(&consume.arguments)?,
             is_exclusive: consume.exclusive,
             takes_one: false,
@@ -157,7 +155,27 @@ impl Channel {
         let (definition, topic) = (Arc::clone(&queue.queue), queue.topic_name.clone());
         let messaging = self.context.services.messaging.on_behalf_of(&tag, self.context.peer);
         let messaging = messaging.tracked_by(&self.members);
-        let consumer = messaging.consume(&QueueTopic::from(queue), options).await?;
+        let queue = QueueTopic::from(queue);
+        let give_up_at = Instant::now() + LOST_CONSUMER_TIMEOUT;
+        let consumer = loop {
+            match messaging.consume(&queue, options.clone()).await {
+                // The exclusive consumer may be this client's own, on a node that has failed.
+                Err(error)
+                    if error.code == ErrorCode::InstanceInUse
+                        && Instant::now() < give_up_at
+                        && self
+                            .context
+                            .services
+                            .broker
+                            .cluster()
+                            .has_lost_node(LOST_CONSUMER_TIMEOUT)
+                            .await =>
+                {
+                    sleep(LOST_CONSUMER_INTERVAL).await
+                }
+                consumer => break consumer?,
+            }
+        };
         self.reply(consume.nowait, BasicConsumeOk { consumer_tag: tag.clone() });
         let consumer = ChannelConsumer {
             consumer,
@@ -168,16 +186,19 @@ impl Channel {
             prefetch,
         };
         self.consumers.by_tag.insert(tag, consumer);
-        self.consumers.share_capacity();
+
         Ok(())
     }
 
     /// Ends a consumer. The client can still acknowledge the messages that it has received.
     pub(super) async fn cancel(&mut self, cancel: &BasicCancel) {
         self.replies.cancel(&cancel.consumer_tag);
-        let cancelled = self.consumers.by_tag.remove(&cancel.consumer_tag);
-        self.consumers.share_capacity();
-        if let Some(consumer) = cancelled {
+        // Clients often close the channel next. The successor of a single active consumer must then get the unacknowledged
+        // messages before the later ones, so the node neither hurries nor waits.
+        let is_awaited = |cancelled: &ChannelConsumer| {
+            cancelled.must_leave() || !cancelled.queue.properties.options.has_single_active_consumer
+        };
+        if let Some(consumer) = self.consumers.by_tag.remove(&cancel.consumer_tag).filter(is_awaited) {
             self.leave_queue(consumer).await;
         }
         self.reply(cancel.nowait, BasicCancelOk { consumer_tag: cancel.consumer_tag.clone() });
@@ -188,7 +209,7 @@ impl Channel {
     pub(super) async fn leave_queues(&mut self, is_cancelled: bool) {
         (self.unacknowledged, self.transaction) = (Unacknowledged::default(), None);
         for consumer in std::mem::take(&mut self.consumers.by_tag).into_values() {
-            if is_cancelled {
+            if is_cancelled && consumer.must_leave() {
                 self.leave_queue(consumer).await;
             }
         }
@@ -198,11 +219,8 @@ impl Channel {
     /// Ends a consumer. If it was the last one of an auto-delete queue, deletes the queue. If the coordinator responds late,
     /// the queue's upkeep does this instead.
     async fn leave_queue(&self, consumer: ChannelConsumer) {
-        let ChannelConsumer { consumer, queue, topic: topic_name, is_exclusive, .. } = consumer;
-        // Until the coordinator knows that an exclusive consumer has ended, it refuses others.
-        if queue.properties.is_auto_delete || is_exclusive {
-            let _ = timeout(LEAVE_TIMEOUT, consumer.leave()).await;
-        }
+        let ChannelConsumer { consumer, queue, topic: topic_name, .. } = consumer;
+        let _ = timeout(LEAVE_TIMEOUT, consumer.leave()).await;
         if !queue.properties.is_auto_delete {
             return;
         }
@@ -280,8 +298,8 @@ impl Channel {
         };
         self.context.outbox.message(self.context.number, deliver, &message.content);
         self.meter.count(content_bytes(&message.content));
-        self.consumers.unsettled += usize::from(is_acknowledging);
-        self.delivered(&queue, message, held, delivery_tag, is_acknowledging, true);
+
+        self.delivered(&queue, message, held, delivery_tag, is_acknowledging);
         Ok(())
     }
 
@@ -312,8 +330,7 @@ impl Channel {
         Ok(None)
     }
 
-    /// Records that a message was delivered to the client. `is_counted` states whether it counts towards the channel's
-    /// prefetch limit.
+    /// Records that a message was delivered to the client.
     fn delivered(
         &mut self,
         queue: &Arc<Queue>,
@@ -321,7 +338,6 @@ impl Channel {
         mut held: Held,
         tag: u64,
         is_acknowledging: bool,
-        is_counted: bool,
     ) {
         held.note_delivery(&self.settling);
         if !is_acknowledging {
@@ -329,7 +345,7 @@ impl Channel {
         }
         let has_exchange = queue.properties.options.dead_letter_exchange.is_some();
         let dead_letter = has_exchange.then(|| Box::new((Arc::clone(queue), message)));
-        self.unacknowledged.add(tag, Delivered { held, is_counted, dead_letter });
+        self.unacknowledged.add(tag, Delivered { held, dead_letter });
     }
 
     /// Takes one message from a queue.
@@ -361,7 +377,7 @@ impl Channel {
         };
         self.context.outbox.message(self.context.number, found, &message.content);
         self.meter.count(content_bytes(&message.content));
-        self.delivered(&queue, message, held, delivery_tag, !get.no_ack, false);
+        self.delivered(&queue, message, held, delivery_tag, !get.no_ack);
         Ok(())
     }
 

@@ -6,10 +6,12 @@ use highwater_amqp::methods::{
     QueueBindOk, QueueDeclare, QueueDeclareOk, QueueDelete, QueueDeleteOk, QueuePurgeOk, QueueUnbindOk,
 };
 use highwater_amqp::{Method, ReplyCode, Table};
-use highwater_routing::{Binding, DEFAULT_EXCHANGE, Destination, Queue, QueueProperties};
+use highwater_routing::{Binding, DEFAULT_EXCHANGE, Destination, Queue, QueueOptions, QueueProperties};
 
 use super::{Channel, ChannelContext};
-use crate::amqp::arguments::{binding_arguments, exchange_properties, queue_options};
+use crate::amqp::arguments::{
+    QUORUM_DELIVERY_LIMIT, binding_arguments, exchange_properties, expects_delivery_limit, queue_options,
+};
 use crate::amqp::exception::Exception;
 use crate::grpc::authorize::{check_found_queue, check_queue};
 use crate::queues::QueueTopic;
@@ -150,7 +152,7 @@ impl Channel {
                     name => name.to_owned(),
                 };
                 check_queue(&self.context.rights, &services.broker, Operation::Create, &name)?;
-                let options = queue_options(&declare.arguments)?;
+                let options = queue_options(&name, &declare.arguments)?;
                 if let Some(exchange) = &options.dead_letter_exchange {
                     self.check_next_exchange(exchange, options.dead_letter_routing_key.as_deref())?;
                 }
@@ -165,6 +167,14 @@ impl Channel {
                 let (declared, is_new) = services.broker.queues().declare_queue(&name, properties).await?;
                 if !is_new {
                     check_found_queue(&self.context.rights, Operation::Create, &declared)?;
+                }
+                // Without a dead-letter exchange, the limit would drop a confirmed message.
+                let options = &declared.queue.properties.options;
+                let needs_limit = options.dead_letter_exchange.is_some() && options.delivery_limit.is_none();
+                if is_new && needs_limit && expects_delivery_limit(&declare.arguments) {
+                    let set_limit =
+                        |options: &mut QueueOptions| options.delivery_limit = Some(QUORUM_DELIVERY_LIMIT);
+                    services.broker.queues().alter_queue(&declared.queue, set_limit).await?;
                 }
                 (declared, is_new)
             }

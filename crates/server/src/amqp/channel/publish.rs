@@ -7,7 +7,7 @@ use highwater_access::{Operation, Resource};
 use highwater_amqp::methods::{BasicPublish, BasicReturn};
 use highwater_amqp::{Content, Properties, ReplyCode};
 use highwater_broker::{QueueOnTopic, REPLY_ADDRESS_PREFIX, Routes};
-use highwater_routing::{Overflow, Queue, message_delay};
+use highwater_routing::{Overflow, Queue, RoutingError, message_delay};
 
 use super::{Channel, ChannelContext};
 use crate::amqp::arguments::header;
@@ -68,10 +68,23 @@ impl Channel {
             // Check this first. Otherwise, users without rights could find out which exchanges exist.
             self.context.rights.check(Operation::Describe, Resource::topic(&exchange))?;
         }
-        let broker = &self.context.services.broker;
         let properties = &content.properties;
         let keys = std::iter::once(&routing_key).chain(&copy_keys);
-        let routes = broker.queues().route(&exchange, keys.clone(), &|name| header(properties, name))?;
+        let queues = self.context.services.broker.queues();
+        let route = || queues.route(&exchange, keys.clone(), &|name| header(properties, name));
+        let routes = match route() {
+            // The error closes the channel, so ask the metadata leader first.
+            Err(RoutingError::NotFound(_)) => {
+                queues.exchange(&exchange).await?;
+                route()?
+            }
+            Ok(routes)
+                if routes.is_empty() && !is_reply(&exchange, &routing_key) && queues.catch_up().await? =>
+            {
+                route()?
+            }
+            routes => routes?,
+        };
         self.check_queues(&exchange, keys.clone(), &routes.queues)?;
         let delay = match routes.delayed.is_empty() {
             true => Duration::ZERO,
@@ -138,8 +151,7 @@ impl Channel {
         let Routes { queues, delayed } = routes;
         let copies = queues.len() + delayed.len();
         let tag = self.publishing.confirms.as_mut().map(|confirms| confirms.add(copies));
-        let is_reply = exchange.is_empty() && routing_key.starts_with(REPLY_ADDRESS_PREFIX);
-        let record = is_reply.then(|| write_record(&exchange, &routing_key, &content));
+        let record = is_reply(&exchange, &routing_key).then(|| write_record(&exchange, &routing_key, &content));
         let messaging = &self.context.services.messaging;
         let is_delivered = record.is_some() && messaging.reply(&routing_key, record).await;
         if copies == 0 {
@@ -212,6 +224,7 @@ impl Channel {
                 exchange: exchange.to_owned(),
                 routing_key: routing_key.to_owned(),
                 content: content.clone(),
+                unattended_deaths: 0,
             };
             self.dead_letters.add(queue, message, None, Death::MaxLength).await?;
         }
@@ -253,4 +266,9 @@ impl Channel {
             self.context.outbox.method(self.context.number, confirm);
         }
     }
+}
+
+/// Returns whether a message is a direct reply to a client.
+pub(super) fn is_reply(exchange: &str, routing_key: &str) -> bool {
+    exchange.is_empty() && routing_key.starts_with(REPLY_ADDRESS_PREFIX)
 }

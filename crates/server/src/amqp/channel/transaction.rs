@@ -76,7 +76,6 @@ impl Channel {
             return Err(Exception::new(ReplyCode::PreconditionFailed, "partial tx completion"));
         }
         for (_, delivered, settlement) in settled {
-            self.consumers.note_settled(&delivered);
             self.settle(delivered, settlement).await?;
         }
         self.catch_up().await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use highwater_access::{Operation, Resource};
-use highwater_broker::BrokerError;
+use highwater_broker::{BrokerError, Routes};
 use highwater_proto::v1;
 use highwater_routing::{DEFAULT_EXCHANGE, ExchangeKind, ExchangeProperties, RoutingError, message_delay};
 use highwater_types::ErrorCode;
@@ -65,7 +65,11 @@ impl QueueCalls {
     ) -> Result<(), BrokerError> {
         let (queues, content) = (self.broker.queues(), new_content(message)?);
         let header = |name: &str| header_of(&content, name);
-        let routes = match queues.route(exchange, [routing_key], &header) {
+        let mut routes = queues.route(exchange, [routing_key], &header);
+        if routes.as_ref().ok().is_none_or(Routes::is_empty) && queues.catch_up().await? {
+            routes = queues.route(exchange, [routing_key], &header);
+        }
+        let routes = match routes {
             // Nobody has subscribed to anything yet.
             Err(RoutingError::NotFound(_)) => return Ok(()),
             routes => routes.map_err(|error| broker_error(error.into()))?,

@@ -44,6 +44,7 @@ impl QueueCalls {
         }
         let options = ConsumerOptions {
             capacity: CAPACITY,
+            shared_places: std::sync::Arc::default(),
             priority: 0,
             is_exclusive: false,
             takes_one: false,

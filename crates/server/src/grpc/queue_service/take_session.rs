@@ -148,6 +148,7 @@ where
                 let capacity = start.capacity.max(1);
                 let options = ConsumerOptions {
                     capacity,
+                    shared_places: Arc::default(),
                     priority: 0,
                     is_exclusive: false,
                     takes_one: false,
