@@ -80,7 +80,7 @@ impl Cluster {
         }
     }
 
-    /// Returns whether another node has failed within the given time. Waits like [`Cluster::probe`].
+    /// Returns whether another node has failed within the given time. Takes up to a second to find out.
     pub async fn has_lost_node(&self, within: Duration) -> bool {
         let is_lost = async |node| {
             self.probe(node).await.is_none() && self.host.last_heard(node).is_some_and(|age| age < within)
