@@ -386,6 +386,30 @@ fn a_shared_prefetch_limit_is_used_up_by_one_queue_and_starves_no_other() {
     });
 }
 
+#[test]
+fn a_consumer_without_acknowledgements_waits_while_the_shared_prefetch_limit_is_reached() {
+    live(async {
+        let simulated = Simulated::start(&SimDisk::new(1), seeded(1)).await;
+        let mut client = connect_simulated(&simulated).await;
+        client.call(BasicQos { prefetch_count: 1, global: true, ..Default::default() }).await.expect("a limit");
+        for (queue, no_ack) in [("jobs", false), ("events", true)] {
+            client.declare(queue, Table::default()).await;
+            client
+                .call(BasicConsume { queue: queue.to_owned(), no_ack, ..Default::default() })
+                .await
+                .expect("a consumer");
+        }
+        client.publish("jobs", "job").await;
+        let job = client.delivery().await;
+        client.publish("events", "event").await;
+        sleep(Duration::from_secs(5)).await;
+        client.count("events").await.expect("the queue exists");
+        assert!(!client.has_delivery());
+        client.acknowledge(&job).await;
+        assert_eq!(client.delivery().await.body, "event");
+    });
+}
+
 #[tokio::test]
 async fn the_messages_that_a_cancelled_consumer_has_not_received_are_back_at_once() {
     let node = start().await;

@@ -42,6 +42,11 @@ impl SharedPlaces {
         self.state.lock().limit
     }
 
+    pub(crate) fn is_full(&self) -> bool {
+        let shared = self.state.lock();
+        shared.limit.is_some_and(|limit| shared.taken >= limit)
+    }
+
     pub(crate) fn set_limit(&self, limit: Option<u32>) {
         let mut shared = self.state.lock();
         shared.limit = limit;

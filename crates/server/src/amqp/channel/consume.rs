@@ -103,10 +103,14 @@ impl ChannelConsumers {
             return std::future::pending().await;
         }
         outbox.has_room().await;
+        // As in RabbitMQ, messages without acknowledgements take no shared place, but wait while there is none. Only the
+        // channel's own task frees places, and it calls this function again afterwards.
+        let is_full = self.shared_places.is_full();
         let (tag, message) = poll_fn(|context| {
             let (last, by_tag) = (&self.last, &mut self.by_tag);
             let mut poll = |is_turn: fn(&String, &String) -> bool| {
-                by_tag.iter_mut().filter(|(tag, _)| is_turn(tag, last)).find_map(|(tag, consumer)| {
+                let open = by_tag.iter_mut().filter(|(_, consumer)| consumer.is_acknowledging || !is_full);
+                open.filter(|(tag, _)| is_turn(tag, last)).find_map(|(tag, consumer)| {
                     match consumer.consumer.poll_next(context) {
                         Poll::Ready(message) => Some((tag.clone(), message)),
                         Poll::Pending => None,
