@@ -177,13 +177,13 @@ impl<R: AsyncRead + Unpin> Session<R> {
         stopping: CancellationToken,
     ) -> Result<(), ConnectionError> {
         let mut ended = tokio::select! {
-                    ended = self.receive() => ended,
-                    Some(exception) = thrown.recv() => Err(exception.into()),
-                    Ok(Err(error)) = written => Err(ConnectionError::Write(error)),
-                    () = stopping.cancelled() => {
-        Err(Exception::new(ReplyCode::ConnectionForced, "the node is shutting down").into())
-        }
-                };
+            ended = self.receive() => ended,
+            Some(exception) = thrown.recv() => Err(exception.into()),
+            Ok(Err(error)) = written => Err(ConnectionError::Write(error)),
+            () = stopping.cancelled() => {
+                Err(Exception::new(ReplyCode::ConnectionForced, "the node is shutting down").into())
+            }
+        };
         // End the channels' tasks. They still publish the messages already received.
         self.channels.clear();
         self.tasks.close();
