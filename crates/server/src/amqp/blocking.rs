@@ -21,7 +21,7 @@ pub(super) struct Blocking {
     outbox: Option<Outbox>,
     /// Number of [`Blocked`] values.
     waiting: watch::Sender<usize>,
-    /// Cancelled when the client can no longer be told anything. Its messages then stop to wait.
+    /// Cancelled when the client can no longer be told anything. Its messages then wait no longer.
     pub(super) lost: CancellationToken,
 }
 

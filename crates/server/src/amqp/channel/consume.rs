@@ -198,7 +198,7 @@ impl Channel {
     pub(super) async fn cancel(&mut self, cancel: &BasicCancel) {
         self.replies.cancel(&cancel.consumer_tag);
         // Clients often close the channel next. The successor of a single active consumer must then get the unacknowledged
-        // messages before the later ones, so the node neither hurries nor waits.
+        // messages before the later ones, so the node does not wait for such a consumer to leave.
         let is_awaited = |cancelled: &ChannelConsumer| {
             cancelled.must_leave() || !cancelled.queue.properties.options.has_single_active_consumer
         };
