@@ -41,12 +41,10 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Runs `highwater dev` on a data directory.
+    /// Runs `highwater dev` on a data directory. It uses none of the well-known ports, which another program may have.
     pub(crate) fn start(data: &Path, grpc_port: &str) -> Self {
         Self::run_by(
-            Command::new(BINARY)
-                .args(["dev", "--grpc-port", grpc_port, "--http-port", "0", "--data"])
-                .arg(data),
+            Command::new(BINARY).args(["dev", "--port", "0", "--grpc-port", grpc_port, "--data"]).arg(data),
         )
     }
 
