@@ -162,8 +162,9 @@ impl SharedPartition {
             tracing::debug!(group = %context.group, %error, "records are not returned yet");
         }
         let has_grown = self.has_joined && context.report(self.log).await;
-        // While the coordinator may deliver records at any time, there is no need to ask for the first one.
-        if self.offered == 0 || has_grown || !self.waiting.is_empty() {
+        // While the coordinator may deliver records at any time, there is no need to ask for the first one. But only this
+        // request tells the client if it cannot join, and the last attempt may have found no coordinator.
+        if !self.has_joined || self.offered == 0 || has_grown || !self.waiting.is_empty() {
             let wanted = records_max.saturating_sub(self.waiting.len());
             if let Err(error) = self.take(context, wanted, Duration::ZERO).await {
                 // The group belongs to a queue with another topic.
