@@ -19,6 +19,29 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 const LAGGING_FOR: Duration = Duration::from_secs(60);
 /// Interval between two looks at a node's liveness. Nodes ping each other every 75 ms.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(25);
+/// Maximum time to find out whether a node is alive. A failed node counts as reachable for less than a second.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The result of [`Cluster::probe`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Probed {
+    /// This process runs on the node.
+    Runs(ProcessEpoch),
+    Failed,
+    /// Pings pass in only one direction, so the node is alive, but its process is not certain.
+    Unclear,
+}
+
+impl Probed {
+    /// Returns whether a process of the node has ended, as far as this node can tell.
+    pub(crate) fn has_ended(self, process: ProcessEpoch) -> bool {
+        match self {
+            Self::Runs(current) => current != process,
+            Self::Failed => true,
+            Self::Unclear => false,
+        }
+    }
+}
 
 /// What this node knows about the metadata of the other nodes.
 #[derive(Default)]
@@ -63,18 +86,17 @@ impl Cluster {
         self.other_nodes.0.lock().insert(node, progress);
     }
 
-    /// Returns the epoch of the process that runs on a node now, or `None` if the node has failed. A node counts as
-    /// reachable for a moment after its failure, so this waits until it answers a ping or that moment is over.
-    /// Cancel-safe.
-    pub(crate) async fn probe(&self, node: NodeId) -> Option<ProcessEpoch> {
+    /// Finds out which process runs on a node now. A node counts as reachable for a moment after its failure, so this
+    /// waits until it answers a ping or that moment is over. Cancel-safe.
+    pub(crate) async fn probe(&self, node: NodeId) -> Probed {
         let began = Instant::now();
         loop {
-            let epoch = self.process_epoch(node);
             let has_answered =
                 node == self.node() || self.host.last_heard(node).is_some_and(|age| age < began.elapsed());
-            match (epoch, has_answered) {
-                (Some(_), true) => return epoch,
-                (None, _) if !self.is_reachable(node) => return None,
+            match self.process_epoch(node) {
+                Some(epoch) if has_answered => return Probed::Runs(epoch),
+                None if !self.is_reachable(node) => return Probed::Failed,
+                _ if began.elapsed() >= PROBE_TIMEOUT => return Probed::Unclear,
                 _ => sleep(LIVENESS_INTERVAL).await,
             }
         }
@@ -83,7 +105,8 @@ impl Cluster {
     /// Returns whether another node has failed within the given time. Takes up to a second to find out.
     pub async fn has_lost_node(&self, within: Duration) -> bool {
         let is_lost = async |node| {
-            self.probe(node).await.is_none() && self.host.last_heard(node).is_some_and(|age| age < within)
+            self.probe(node).await == Probed::Failed
+                && self.host.last_heard(node).is_some_and(|age| age < within)
         };
         let nodes: Vec<NodeId> = self.image().nodes().map(|node| node.id).collect();
         join_all(nodes.into_iter().map(is_lost)).await.contains(&true)

@@ -11,12 +11,12 @@ impl Queues {
     pub(super) async fn delete_if_abandoned(&self, name: &str) -> Result<(), QueueError> {
         let Some(queue) = self.routing().queue(name).cloned() else { return Ok(()) };
         let Some(owner) = queue.properties.exclusive_to.map(|owner| owner.process) else { return Ok(()) };
-        if self.cluster.probe(owner.node).await == Some(owner.epoch) {
+        if !self.cluster.probe(owner.node).await.has_ended(owner.epoch) {
             return Ok(());
         }
         // This node may be the one that was cut off. It has to reach a majority, and then still not the owner's node.
         self.cluster.refresh().await?;
-        if self.cluster.probe(owner.node).await != Some(owner.epoch) {
+        if self.cluster.probe(owner.node).await.has_ended(owner.epoch) {
             self.delete_queue(&queue).await?;
             tracing::info!(queue = name, node = %owner.node, "deleted an exclusive queue whose client has lost its node");
         }
