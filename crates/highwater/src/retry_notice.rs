@@ -11,7 +11,7 @@ use crate::output::say;
 /// How long an error must last before it is reported.
 const NOTICE_DELAY: Duration = Duration::from_secs(2);
 /// Interval at which [`RetryNotice::poll`] checks for errors while it waits.
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(crate) struct RetryNotice {

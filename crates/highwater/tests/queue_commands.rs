@@ -7,7 +7,7 @@ mod slow_link;
 #[path = "support/waiting.rs"]
 mod waiting;
 
-use std::io::{BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -179,4 +179,27 @@ fn taking_waits_for_messages_and_loses_none_when_its_reader_leaves() {
     taking.wait().expect("it ends with its reader");
     node.stdout(&["queue", "put", "jobs", "second"]);
     assert_eq!(node.stdout(&["queue", "take", "jobs", "-n", "1"]), "second\n");
+}
+
+#[test]
+fn a_put_that_has_to_wait_says_why_and_goes_on() {
+    let (folder, node) = started();
+    node.stdout(&["queue", "create", "jobs"]);
+    let mut put = node.command(&["queue", "put", "jobs"]);
+    let mut put =
+        put.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
+    let mut input = put.stdin.take().expect("piped");
+    writeln!(input, "first").expect("it reads");
+    wait_for("the first message is stored", || json(&node, &["queue", "list"])[0]["waiting"] == 1);
+
+    let port = node.port();
+    drop(node);
+    writeln!(input, "second").expect("it reads");
+    drop(input);
+    let mut notices = BufReader::new(put.stderr.take().expect("piped")).lines().map(|line| line.expect("text"));
+    let notice = notices.next().expect("a notice");
+    assert!(notice.contains(&port) && notice.ends_with("trying again"), "{notice}");
+    let _node = Node::start(&folder.path().join("data"), &port);
+    assert_eq!(Vec::from_iter(notices), ["working again"]);
+    assert_eq!(put.wait_with_output().expect("it ends").stdout, b"put 2 messages into queue jobs\n");
 }

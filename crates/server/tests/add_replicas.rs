@@ -9,8 +9,9 @@ use highwater_client::{Admin, Client, ClientError, OffsetCommit, TopicPartition}
 use highwater_proto::v1;
 use highwater_proto::v1::plan_reassignment_request::Goal;
 use highwater_types::{Offset, PartitionIndex};
-use support::{TestNode, append, soon, until_healthy, values};
-use tokio::time::sleep;
+use support::kafka_client::KafkaClient;
+use support::{TestNode, append, soon, until_healthy, values, with_kafka};
+use tokio::time::{Instant, sleep};
 
 const GROUPS: &str = "__groups";
 
@@ -23,6 +24,23 @@ async fn plan(admin: &Admin, topic: &str, factor: u32) -> Result<Option<v1::Reas
     let (topic, topic_id) = (topic.to_owned(), String::new());
     let goal = v1::ReplicationGoal { topic, topic_id, replication_factor: factor };
     Ok(admin.plan_reassignment(Goal::Replication(goal)).await?.plan)
+}
+
+async fn add_replicas(admin: &Admin, topic: &str, factor: u32) {
+    let plan = plan(admin, topic, factor).await.expect("planned");
+    admin
+        .apply_reassignment(v1::ApplyReassignmentRequest { plan, validate_only: false })
+        .await
+        .expect("applied");
+}
+
+async fn until_moved(admin: &Admin) {
+    soon("all replicas are there", async {
+        while !admin.list_reassignments().await.is_ok_and(|listed| listed.reassignments.is_empty()) {
+            sleep(Duration::from_millis(50)).await;
+        }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -44,16 +62,9 @@ async fn topics_and_offsets_survive_the_loss_of_the_first_node_once_they_have_mo
     }
     until_healthy(&nodes[0], 3).await;
     for topic in ["orders", GROUPS] {
-        let plan = plan(&admin, topic, 3).await.expect("planned");
-        let apply = v1::ApplyReassignmentRequest { plan, validate_only: false };
-        admin.apply_reassignment(apply).await.expect("applied");
+        add_replicas(&admin, topic, 3).await;
     }
-    soon("all replicas are there", async {
-        while !admin.list_reassignments().await.is_ok_and(|listed| listed.reassignments.is_empty()) {
-            sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await;
+    until_moved(&admin).await;
     until_healthy(&nodes[0], 3).await;
     for topic in ["orders", GROUPS] {
         let described = admin.describe_topic(topic, false).await.expect("described");
@@ -70,4 +81,38 @@ async fn topics_and_offsets_survive_the_loss_of_the_first_node_once_they_have_mo
     let committed = admin.fetch_offsets("readers", &[place]).await.expect("answered").remove(0);
     assert_eq!((committed.offset, committed.error), (Some(Offset(1)), None));
     assert_eq!(values(&mut nodes[1].log().await, "orders", 1, 0).await, [b"first"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_replica_is_filled_no_faster_than_the_throttle_of_kafkas_tools_allows() {
+    const MIB: u64 = 1 << 20;
+    const THROTTLE: &str = "leader.replication.throttled.rate";
+    let mut nodes = vec![TestNode::start_in(tempfile::tempdir().expect("a directory"), with_kafka).await];
+    nodes[0].create("orders", 1, &[]).await;
+    // The last 64 MiB are never throttled.
+    let (mut log, value) = (nodes[0].log().await, vec![7; 256 << 10]);
+    for _ in 0..4 * 96 {
+        append(&mut log, "orders", 0, &value).await;
+    }
+    nodes.push(TestNode::join(2, &nodes[0].node.grpc_address().to_string()).await);
+    let (mut kafka, admin) = (KafkaClient::connect(&nodes[0]).await, client(&nodes).admin());
+    kafka.alter_broker("1", &[(THROTTLE, &(2 * MIB).to_string())]).await;
+
+    let began = Instant::now();
+    add_replicas(&admin, "orders", 2).await;
+    let sent = async || {
+        let (_, page) = nodes[0].http("/metrics").await;
+        let value = page.lines().find_map(|line| line.strip_prefix("highwater_catch_up_bytes_total "));
+        value.expect("the metric").parse::<u64>().expect("a number")
+    };
+    soon("the replica gets records", async {
+        while sent().await < 16 * MIB {
+            sleep(Duration::from_millis(50)).await;
+        }
+    })
+    .await;
+    // The node counts a request of up to 4 MiB before it pauses for it.
+    assert!(began.elapsed() >= Duration::from_secs(6), "{:?}", began.elapsed());
+    kafka.alter_broker("1", &[(THROTTLE, &(1000 * MIB).to_string())]).await;
+    until_moved(&admin).await;
 }

@@ -64,14 +64,24 @@ impl KafkaClient {
     /// Changes settings of a group.
     pub(crate) async fn alter_group(&mut self, group: &str, settings: &[(&str, &str)]) {
         const GROUP: i8 = 32;
+        self.alter(GROUP, group, settings).await;
+    }
+
+    /// Changes settings of a broker.
+    pub(crate) async fn alter_broker(&mut self, broker: &str, settings: &[(&str, &str)]) {
+        const BROKER: i8 = 4;
+        self.alter(BROKER, broker, settings).await;
+    }
+
+    async fn alter(&mut self, resource_type: i8, name: &str, settings: &[(&str, &str)]) {
         let config = |(name, value): &(&str, &str)| AlterableConfig {
             name: (*name).to_owned(),
             value: Some((*value).to_owned()),
             ..Default::default()
         };
         let resource = AlterConfigsResource {
-            resource_type: GROUP,
-            resource_name: group.to_owned(),
+            resource_type,
+            resource_name: name.to_owned(),
             configs: settings.iter().map(config).collect(),
         };
         let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };

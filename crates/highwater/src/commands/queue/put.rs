@@ -11,7 +11,7 @@ use crate::cli::{OutputFormat, examples};
 use crate::commands::produce::parse_header;
 use crate::error::CliError;
 use crate::output::{counted, escaped, print_json, print_text, say};
-use crate::retry_notice::{POLL_INTERVAL, RetryNotice};
+use crate::retry_notice::RetryNotice;
 
 /// Size of the stdin buffer. The lines in it are put with one request.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -88,15 +88,8 @@ async fn put_all(
     messages: impl Iterator<Item = NewMessage>,
     delay: Duration,
 ) -> Result<(), ClientError> {
-    let (mut notice, mut put) =
-        (RetryNotice::default(), std::pin::pin!(queue.put_all_delayed(messages, delay)));
-    let put = loop {
-        match tokio::time::timeout(POLL_INTERVAL, &mut put).await {
-            Ok(put) => break put,
-            Err(_) => notice.update(queue.last_error()).iter().for_each(|message| say(message)),
-        }
-    };
-    put.inspect(|()| notice.update(None).iter().for_each(|message| say(message)))
+    let mut put = std::pin::pin!(queue.put_all_delayed(messages, delay));
+    RetryNotice::default().poll(&mut put, async |put| put.await, |_| queue.last_error()).await
 }
 
 /// Waits for a line, and returns it together with all further lines that have been read already. Returns nothing at the
