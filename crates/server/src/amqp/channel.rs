@@ -15,9 +15,7 @@ use std::time::Duration;
 use highwater_access::Transfer;
 use highwater_amqp::methods::{BasicQosOk, ChannelCloseOk, ChannelFlowOk, ConfirmSelectOk};
 use highwater_amqp::{ChannelNumber, Command, Method, ReplyCode};
-
 use highwater_routing::ConnectionId;
-
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tokio_util::task::TaskTracker;

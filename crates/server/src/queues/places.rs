@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
+use std::task::{Context, Poll, Waker};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -35,6 +36,8 @@ struct Shared {
     taken: u32,
     /// Consumers that wait for a place. One of the free places is reserved for each, beginning with the first.
     line: VecDeque<Arc<Notify>>,
+    /// The task that waits in [`SharedPlaces::poll_free`].
+    watcher: Option<Waker>,
 }
 
 impl SharedPlaces {
@@ -42,9 +45,14 @@ impl SharedPlaces {
         self.state.lock().limit
     }
 
-    pub(crate) fn is_full(&self) -> bool {
-        let shared = self.state.lock();
-        shared.limit.is_some_and(|limit| shared.taken >= limit)
+    /// Is ready while a place is free, even if it is reserved. Wakes only the task that has called this last.
+    pub(crate) fn poll_free(&self, context: &Context<'_>) -> Poll<()> {
+        let mut shared = self.state.lock();
+        if shared.limit.is_none_or(|limit| shared.taken < limit) {
+            return Poll::Ready(());
+        }
+        shared.watcher = Some(context.waker().clone());
+        Poll::Pending
     }
 
     pub(crate) fn set_limit(&self, limit: Option<u32>) {
@@ -70,9 +78,12 @@ impl Shared {
         u32::try_from(left).unwrap_or(u32::MAX)
     }
 
-    fn wake_line(&self) {
+    fn wake_line(&mut self) {
         let free = self.limit.map_or(usize::MAX, |limit| limit.saturating_sub(self.taken) as usize);
         self.line.iter().take(free).for_each(|consumer| consumer.notify_one());
+        if let Some(watcher) = self.watcher.take_if(|_| free > 0) {
+            watcher.wake();
+        }
     }
 }
 
@@ -146,5 +157,31 @@ impl Places {
 impl Drop for Places {
     fn drop(&mut self) {
         self.leave_line();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+    use std::time::Duration;
+
+    use tokio::time::{Instant, sleep, timeout};
+
+    use super::*;
+
+    /// The task of a cancelled consumer frees the places of the messages that the client never got.
+    #[tokio::test(start_paused = true)]
+    async fn a_place_that_another_task_frees_wakes_the_channel() {
+        const HELD_FOR: Duration = Duration::from_secs(1);
+        let shared = Arc::new(SharedPlaces::default());
+        shared.set_limit(Some(1));
+        let (places, began) = (Places::new(Arc::clone(&shared)), Instant::now());
+        places.take();
+        tokio::spawn(async move {
+            sleep(HELD_FOR).await;
+            places.free();
+        });
+        let free = timeout(HELD_FOR * 10, poll_fn(|context| shared.poll_free(context))).await;
+        assert_eq!((free, began.elapsed()), (Ok(()), HELD_FOR));
     }
 }

@@ -29,7 +29,7 @@ use crate::amqp::message::{PublishedMessage, content_bytes, read_stored, set_del
 use crate::amqp::outbox::Outbox;
 use crate::grpc::authorize::{check_found_queue, check_queue};
 use crate::grpc::record_format::timestamp_ms;
-use crate::queues::{Consumer, ConsumerOptions, Held, Message, QueueTopic, SharedPlaces};
+use crate::queues::{Consumer, ConsumerOptions, Held, Message, Messaging, QueueTopic, SharedPlaces};
 
 /// Maximum number of messages in flight to a consumer that uses no acknowledgements.
 const UNACKNOWLEDGED_CAPACITY: u32 = 1000;
@@ -103,10 +103,9 @@ impl ChannelConsumers {
             return std::future::pending().await;
         }
         outbox.has_room().await;
-        // As in RabbitMQ, messages without acknowledgements take no shared place, but wait while there is none. Only the
-        // channel's own task frees places, and it calls this function again afterwards.
-        let is_full = self.shared_places.is_full();
         let (tag, message) = poll_fn(|context| {
+            // As in RabbitMQ, messages without acknowledgements take no shared place, but wait while there is none.
+            let is_full = self.shared_places.poll_free(context).is_pending();
             let (last, by_tag) = (&self.last, &mut self.by_tag);
             let mut poll = |is_turn: fn(&String, &String) -> bool| {
                 let open = by_tag.iter_mut().filter(|(_, consumer)| consumer.is_acknowledging || !is_full);
@@ -142,7 +141,6 @@ impl Channel {
         let name = self.queue_name(&consume.queue)?.to_owned();
         let queue = self.find_queue(&name, Operation::Read).await?;
         let (prefetch, is_acknowledging) = (self.consumers.prefetch, !consume.no_ack);
-
         let options = ConsumerOptions {
             capacity: self.consumers.capacity(prefetch, is_acknowledging),
             shared_places: if is_acknowledging {
@@ -159,27 +157,7 @@ impl Channel {
         let (definition, topic) = (Arc::clone(&queue.queue), queue.topic_name.clone());
         let messaging = self.context.services.messaging.on_behalf_of(&tag, self.context.peer);
         let messaging = messaging.tracked_by(&self.members);
-        let queue = QueueTopic::from(queue);
-        let give_up_at = Instant::now() + LOST_CONSUMER_TIMEOUT;
-        let consumer = loop {
-            match messaging.consume(&queue, options.clone()).await {
-                // The exclusive consumer may be this client's own, on a node that has failed.
-                Err(error)
-                    if error.code == ErrorCode::InstanceInUse
-                        && Instant::now() < give_up_at
-                        && self
-                            .context
-                            .services
-                            .broker
-                            .cluster()
-                            .has_lost_node(LOST_CONSUMER_TIMEOUT)
-                            .await =>
-                {
-                    sleep(LOST_CONSUMER_INTERVAL).await
-                }
-                consumer => break consumer?,
-            }
-        };
+        let consumer = self.join_queue(&messaging, &QueueTopic::from(queue), options).await?;
         self.reply(consume.nowait, BasicConsumeOk { consumer_tag: tag.clone() });
         let consumer = ChannelConsumer {
             consumer,
@@ -190,8 +168,28 @@ impl Channel {
             prefetch,
         };
         self.consumers.by_tag.insert(tag, consumer);
-
         Ok(())
+    }
+
+    /// Adds a consumer to a queue. If an exclusive consumer is in the way and a node has just failed, waits until that
+    /// consumer's session would have expired: it may be this client's own, on the failed node.
+    async fn join_queue(
+        &self,
+        messaging: &Messaging,
+        queue: &QueueTopic,
+        options: ConsumerOptions,
+    ) -> Result<Consumer, BrokerError> {
+        let cluster = self.context.services.broker.cluster();
+        let give_up_at = Instant::now() + LOST_CONSUMER_TIMEOUT;
+        loop {
+            let joined = messaging.consume(queue, options.clone()).await;
+            let is_in_use = joined.as_ref().is_err_and(|error| error.code == ErrorCode::InstanceInUse);
+            if !is_in_use || Instant::now() >= give_up_at || !cluster.has_lost_node(LOST_CONSUMER_TIMEOUT).await
+            {
+                return joined;
+            }
+            sleep(LOST_CONSUMER_INTERVAL).await;
+        }
     }
 
     /// Ends a consumer. The client can still acknowledge the messages that it has received.
@@ -302,7 +300,6 @@ impl Channel {
         };
         self.context.outbox.message(self.context.number, deliver, &message.content);
         self.meter.count(content_bytes(&message.content));
-
         self.delivered(&queue, message, held, delivery_tag, is_acknowledging);
         Ok(())
     }

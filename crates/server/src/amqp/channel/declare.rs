@@ -6,6 +6,7 @@ use highwater_amqp::methods::{
     QueueBindOk, QueueDeclare, QueueDeclareOk, QueueDelete, QueueDeleteOk, QueuePurgeOk, QueueUnbindOk,
 };
 use highwater_amqp::{Method, ReplyCode, Table};
+use highwater_broker::QueueOnTopic;
 use highwater_routing::{Binding, DEFAULT_EXCHANGE, Destination, Queue, QueueOptions, QueueProperties};
 
 use super::{Channel, ChannelContext};
@@ -140,44 +141,7 @@ impl Channel {
                 let name = self.queue_name(&declare.queue)?;
                 (self.find_queue(name, Operation::Describe).await?, false)
             }
-            false => {
-                let random = services.broker.random();
-                let name = match declare.queue.as_str() {
-                    "" => format!(
-                        "{}{:016x}{:016x}",
-                        Queue::GENERATED_PREFIX,
-                        random.next_u64(),
-                        random.next_u64()
-                    ),
-                    name => name.to_owned(),
-                };
-                check_queue(&self.context.rights, &services.broker, Operation::Create, &name)?;
-                let options = queue_options(&name, &declare.arguments)?;
-                if let Some(exchange) = &options.dead_letter_exchange {
-                    self.check_next_exchange(exchange, options.dead_letter_routing_key.as_deref())?;
-                }
-                let properties = QueueProperties {
-                    is_durable: declare.durable,
-                    is_auto_delete: declare.auto_delete,
-                    exclusive_to: declare.exclusive.then_some(self.context.connection),
-                    options,
-                    declared: None,
-                    policy: None,
-                };
-                let (declared, is_new) = services.broker.queues().declare_queue(&name, properties).await?;
-                if !is_new {
-                    check_found_queue(&self.context.rights, Operation::Create, &declared)?;
-                }
-                // Without a dead-letter exchange, the limit would drop a confirmed message.
-                let options = &declared.queue.properties.options;
-                let needs_limit = options.dead_letter_exchange.is_some() && options.delivery_limit.is_none();
-                if is_new && needs_limit && expects_delivery_limit(&declare.arguments) {
-                    let set_limit =
-                        |options: &mut QueueOptions| options.delivery_limit = Some(QUORUM_DELIVERY_LIMIT);
-                    services.broker.queues().alter_queue(&declared.queue, set_limit).await?;
-                }
-                (declared, is_new)
-            }
+            false => self.create_queue(&declare).await?,
         };
         let name = queue.queue.name.to_string();
         let properties = &queue.queue.properties;
@@ -200,6 +164,41 @@ impl Channel {
         self.last_queue = name;
         self.reply(declare.nowait, declared);
         Ok(())
+    }
+
+    /// Creates a queue, unless it exists with the same properties. Returns the queue, and whether it is new.
+    async fn create_queue(&self, declare: &QueueDeclare) -> Result<(QueueOnTopic, bool), Exception> {
+        let services = &self.context.services;
+        let random = services.broker.random();
+        let name = match declare.queue.as_str() {
+            "" => format!("{}{:016x}{:016x}", Queue::GENERATED_PREFIX, random.next_u64(), random.next_u64()),
+            name => name.to_owned(),
+        };
+        check_queue(&self.context.rights, &services.broker, Operation::Create, &name)?;
+        let options = queue_options(&name, &declare.arguments)?;
+        if let Some(exchange) = &options.dead_letter_exchange {
+            self.check_next_exchange(exchange, options.dead_letter_routing_key.as_deref())?;
+        }
+        let properties = QueueProperties {
+            is_durable: declare.durable,
+            is_auto_delete: declare.auto_delete,
+            exclusive_to: declare.exclusive.then_some(self.context.connection),
+            options,
+            declared: None,
+            policy: None,
+        };
+        let (declared, is_new) = services.broker.queues().declare_queue(&name, properties).await?;
+        if !is_new {
+            check_found_queue(&self.context.rights, Operation::Create, &declared)?;
+        }
+        // Without a dead-letter exchange, the limit would drop a confirmed message.
+        let options = &declared.queue.properties.options;
+        let needs_limit = options.dead_letter_exchange.is_some() && options.delivery_limit.is_none();
+        if is_new && needs_limit && expects_delivery_limit(&declare.arguments) {
+            let set_limit = |options: &mut QueueOptions| options.delivery_limit = Some(QUORUM_DELIVERY_LIMIT);
+            services.broker.queues().alter_queue(&declared.queue, set_limit).await?;
+        }
+        Ok((declared, is_new))
     }
 
     async fn delete_queue(&self, delete: &QueueDelete) -> Result<(), Exception> {
