@@ -197,7 +197,6 @@ impl TokenRules {
     fn explain(&self, error: &jsonwebtoken::errors::Error) -> TokenError {
         match error.kind() {
             ErrorKind::InvalidIssuer => TokenError::OtherIssuer { expected: self.issuer.clone() },
-
             _ => TokenError::Malformed(error.to_string().chars().take(SHOWN_MAX).collect()),
         }
     }

@@ -27,7 +27,6 @@ use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::{DESCRIPTORS, v1};
-
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
 use support::kafka_client::KafkaClient;

@@ -377,7 +377,6 @@ pub const EXCLUSIVE_QUEUES_KEPT_MS: u64 = 60_000;
 
 /// Maximum size of a Kafka request. Same as Kafka's default for `socket.request.max.bytes`.
 pub const KAFKA_REQUEST_BYTES_MAX: usize = 100 << 20;
-
 /// Maximum number of requests in progress on a Kafka connection. Only produce requests are pipelined.
 pub const KAFKA_PIPELINED_REQUESTS_MAX: usize = 64;
 /// Maximum number of group members that the node remembers per Kafka connection.

@@ -404,7 +404,6 @@ impl DecisionBuilder<'_> {
         let Some(dispatcher) = self.coordinator.shares.get_mut(group) else { return };
         dispatcher.note_use(consumer, self.now.uptime);
         let received = dispatcher.remove(consumer, last);
-
         self.coordinator.deadlines.clear(Due::ShareSession(group.clone(), consumer.clone()));
         self.give_back(group, received, Duration::ZERO);
         self.hand_out(group);

@@ -17,7 +17,6 @@ use self::deliveries::Deliveries;
 use self::holdings::Holder;
 use super::free_consumers::{FreeConsumers, Turn};
 use super::ledger::{Ledger, ShareGroup};
-
 use super::{DeliveredRecords, PartitionLog, QueueRules, ShareDelivery, ShareJoin};
 use crate::ids::MemberId;
 use crate::time::{Now, Uptime};

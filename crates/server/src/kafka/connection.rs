@@ -46,7 +46,6 @@ use super::handler::{Call, Handler};
 use super::in_progress::InProgress;
 use super::login::{SaslLogin, TRY_AGAIN};
 use super::produce;
-
 use super::request_stats::RequestStats;
 use super::response_writer::ResponseWriter;
 use super::share_session::ShareSession;

@@ -19,7 +19,6 @@ use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-
 use highwater_types::{PartitionId, TopicId};
 
 use super::errors;

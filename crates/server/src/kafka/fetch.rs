@@ -32,7 +32,6 @@ impl Handler {
         };
         let partitions = session.partitions(PARTITIONS_PER_REQUEST_MAX);
         let outcomes = self.read(call, &request, &partitions).await;
-
         let mut response = FetchResponse { session_id: session.id(), ..Default::default() };
         let mut bytes = 0;
         for (partition, mut outcome) in partitions.iter().zip(outcomes) {

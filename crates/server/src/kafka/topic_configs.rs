@@ -3,7 +3,6 @@
 
 use highwater_broker::ChangedDefaults;
 use highwater_types::ConfigOverrides;
-
 use highwater_types::topic_config::{SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting};
 
 use super::config_entry::{ConfigEntry, ConfigSource};
@@ -12,7 +11,6 @@ use super::config_entry::{ConfigEntry, ConfigSource};
 pub(super) fn topic_configs(overrides: &ConfigOverrides, defaults: &ChangedDefaults) -> Vec<ConfigEntry> {
     let settings = SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT);
     let mut entries: Vec<ConfigEntry> = settings.map(|setting| entry(setting, overrides, defaults)).collect();
-
     entries.sort_unstable_by_key(|entry| entry.name);
     entries
 }
