@@ -14,11 +14,15 @@ const REPLICA_KIB_MAX: usize = ((1 << 20) - 3 * (40 << 10)) / 15_000;
 /// Number of queues that are created concurrently.
 const AT_ONCE: usize = 20;
 
+/// Returns a field of what the kernel reports about a node's process.
+fn status(node: &Node, field: &str) -> String {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process.id())).expect("the node runs");
+    status.lines().find_map(|line| line.strip_prefix(field)).expect("Linux reports it").trim().to_owned()
+}
+
 /// Returns the memory that a node has written to, in KiB.
 fn anonymous_kib(node: &Node) -> usize {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process.id())).expect("the node runs");
-    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("Linux reports it");
-    line.trim_end_matches("kB").trim().parse().expect("a number")
+    status(node, "RssAnon:").trim_end_matches("kB").trim().parse().expect("a number")
 }
 
 async fn create_queues(client: &Client, numbers: Range<usize>) {
@@ -44,4 +48,11 @@ async fn an_idle_queue_stays_within_its_share_of_memory() {
     create_queues(&client, 100..700).await;
     let kib = (anonymous_kib(&node) - before) / 600;
     assert!(kib <= REPLICA_KIB_MAX, "{kib} KiB for each queue, at most {REPLICA_KIB_MAX} are allowed");
+}
+
+/// Where huge pages are always on, they make an idle partition take ten times the memory.
+#[test]
+fn a_node_uses_no_huge_pages() {
+    let (_folder, node) = started();
+    assert_eq!(status(&node, "THP_enabled:"), "0");
 }

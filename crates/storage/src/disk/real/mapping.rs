@@ -23,8 +23,6 @@ use super::mapped_files::MappedRange;
 use super::writeback::OpenFile;
 use crate::disk::{Mapping, sigbus};
 
-/// Page size. If the machine's pages are larger, all data counts as not being in memory.
-const PAGE_BYTES: usize = 4096;
 /// Number of pages about which the kernel is asked at a time.
 const PAGES_AT_ONCE: usize = 512;
 
@@ -80,15 +78,16 @@ impl Mapping for RealMapping {
 
     fn is_in_memory(&self, range: Range<u64>) -> bool {
         let range = self.indexes(&range);
-        let mut at = range.start - range.start % PAGE_BYTES;
+        let page_bytes = rustix::param::page_size();
+        let mut at = range.start - range.start % page_bytes;
         let mut pages = [0_u8; PAGES_AT_ONCE];
         while at < range.end {
-            let bytes = (range.end - at).min(PAGES_AT_ONCE * PAGE_BYTES);
+            let bytes = (range.end - at).min(PAGES_AT_ONCE * page_bytes);
             // SAFETY: `indexes` checked that the mapped memory contains these bytes, and `pages` has room for one result
             // for each page. The call does not access the memory itself.
             let asked =
                 unsafe { libc::mincore(self.memory.as_mut_ptr().add(at).cast(), bytes, pages.as_mut_ptr()) };
-            if asked != 0 || pages[..bytes.div_ceil(PAGE_BYTES)].iter().any(|page| page & 1 == 0) {
+            if asked != 0 || pages[..bytes.div_ceil(page_bytes)].iter().any(|page| page & 1 == 0) {
                 return false;
             }
             at += bytes;
