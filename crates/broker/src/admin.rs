@@ -15,6 +15,7 @@ mod nodes;
 mod partition_problems;
 mod reassignments;
 mod remove_node;
+mod stop_check;
 mod transfer_leader;
 
 use std::sync::{Arc, OnceLock};
@@ -41,6 +42,7 @@ pub use reassignments::{
     PlannedMove, PlannedReassignment, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress,
 };
 pub use remove_node::RemoveNode;
+pub use stop_check::StopCheck;
 
 /// Serves operator requests.
 pub struct Admin {

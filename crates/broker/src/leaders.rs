@@ -1,5 +1,5 @@
 //! Table of the known partition leaders. Each node streams the partitions that it leads to all other nodes:
-//! first the full list, then updates.
+//! first the full list, then updates. With each partition, it names the replicas that are not in sync.
 //!
 //! The table is kept only in memory and may be stale. A node that no longer leads a partition rejects requests
 //! for it with `NOT_LEADER`.
@@ -13,16 +13,16 @@ use highwater_types::{NodeId, PartitionId, Term};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use crate::remote::LeadersUpdate;
+use crate::remote::{LeadersUpdate, Leadership};
 use crate::replicas::LocalReplicas;
 
-/// Maps each partition that a node leads to the term in which it leads.
-pub(crate) type Led = Arc<BTreeMap<PartitionId, Term>>;
+/// The partitions that a node leads.
+pub(crate) type Led = Arc<BTreeMap<PartitionId, Leadership>>;
 
 /// Known leaders of all partitions.
 pub(crate) struct Leaders {
-    /// Maps each partition led by another node to its term and leader, as reported by that node.
-    reported: RwLock<BTreeMap<PartitionId, (Term, NodeId)>>,
+    /// Maps each partition led by another node to what that node has reported, and to the node.
+    reported: RwLock<BTreeMap<PartitionId, (Leadership, NodeId)>>,
     /// Notified when another node begins to lead partitions.
     news: watch::Sender<()>,
     /// Partitions led by this node.
@@ -51,7 +51,15 @@ impl Leaders {
 
     /// Like [`Leaders::leader`], but also returns the leader's term.
     pub(crate) fn leader_with_term(&self, partition: PartitionId) -> Option<(Term, NodeId)> {
-        self.reported.read().get(&partition).copied()
+        self.reported.read().get(&partition).map(|(leadership, node)| (leadership.term, *node))
+    }
+
+    /// Returns the replicas of a partition that were not in sync when its leader last looked.
+    pub(crate) fn out_of_sync(&self, partition: PartitionId) -> Vec<NodeId> {
+        let own = self.own.borrow().get(&partition).cloned();
+        let reported = self.reported.read().get(&partition).map(|(leadership, _)| leadership.clone());
+        let newest = own.into_iter().chain(reported).max_by_key(|leadership| leadership.term);
+        newest.map(|leadership| leadership.out_of_sync).unwrap_or_default()
     }
 
     /// Counts the partitions that have no known leader or whose known leader is unreachable.
@@ -74,14 +82,13 @@ impl Leaders {
             reported.retain(|_, (_, leader)| *leader != node);
         }
         for (partition, term) in &update.left {
-            if reported.get(partition) == Some(&(*term, node)) {
+            if reported.get(partition).is_some_and(|(known, leader)| (known.term, *leader) == (*term, node)) {
                 reported.remove(partition);
             }
         }
-        for (partition, term) in &update.led {
-            let known = reported.entry(*partition).or_insert((*term, node));
-            if known.0 <= *term {
-                *known = (*term, node);
+        for (partition, leadership) in &update.led {
+            if reported.get(partition).is_none_or(|(known, _)| known.term <= leadership.term) {
+                reported.insert(*partition, (leadership.clone(), node));
             }
         }
         drop(reported);
@@ -102,7 +109,7 @@ impl Leaders {
     }
 
     /// Publishes the partitions that this node leads.
-    pub(crate) fn set_own(&self, led: BTreeMap<PartitionId, Term>) {
+    pub(crate) fn set_own(&self, led: BTreeMap<PartitionId, Leadership>) {
         self.own.send_if_modified(|own| {
             let changed = **own != led;
             if changed {
@@ -131,19 +138,12 @@ impl Leaders {
 /// Returns the changes from `before` to `now`. If `before` is `None`, returns the initial report, which lists
 /// all partitions in `now`.
 fn difference(before: Option<&Led>, now: &Led) -> LeadersUpdate {
-    let Some(before) = before else {
-        let led = now.iter().map(|(partition, term)| (*partition, *term)).collect();
-        return LeadersUpdate { is_first: true, led, left: Vec::new() };
-    };
-    let missing_in = |other: &Led| {
-        let other = Arc::clone(other);
-        move |(partition, term): &(&PartitionId, &Term)| other.get(*partition) != Some(*term)
-    };
-    let owned = |(partition, term): (&PartitionId, &Term)| (*partition, *term);
+    let changed = now.iter().filter(|(id, now)| before.and_then(|before| before.get(*id)) != Some(*now));
+    let left = before.into_iter().flat_map(|before| before.iter()).filter(|(id, _)| !now.contains_key(*id));
     LeadersUpdate {
-        is_first: false,
-        led: now.iter().filter(missing_in(before)).map(owned).collect(),
-        left: before.iter().filter(|(partition, _)| !now.contains_key(partition)).map(owned).collect(),
+        is_first: before.is_none(),
+        led: changed.map(|(id, leadership)| (*id, leadership.clone())).collect(),
+        left: left.map(|(id, leadership)| (*id, leadership.term)).collect(),
     }
 }
 
@@ -158,14 +158,18 @@ mod tests {
         PartitionId { topic: TopicId(Uuid::from_u128(7)), index: PartitionIndex(index) }
     }
 
+    fn term(number: u64) -> Leadership {
+        Leadership { term: Term(number), out_of_sync: Vec::new() }
+    }
+
     #[tokio::test]
     async fn another_node_receives_all_led_partitions_and_then_each_change() {
         let (a, b) = (Leaders::new(), Leaders::new());
-        a.set_own(BTreeMap::from([(partition(0), Term(1)), (partition(1), Term(1))]));
+        a.set_own(BTreeMap::from([(partition(0), term(1)), (partition(1), term(1))]));
         let mut updates = a.watch_own();
         b.apply_report(NodeId(1), &updates.next().await.expect("the first report has every partition"));
         assert_eq!(b.leader(partition(1)), Some(NodeId(1)));
-        a.set_own(BTreeMap::from([(partition(0), Term(3))]));
+        a.set_own(BTreeMap::from([(partition(0), term(3))]));
         b.apply_report(NodeId(1), &updates.next().await.expect("the change is reported"));
         assert_eq!(b.leader(partition(0)), Some(NodeId(1)));
         assert_eq!(b.leader(partition(1)), None);
@@ -181,7 +185,8 @@ mod tests {
     #[test]
     fn a_late_report_of_an_older_term_is_ignored() {
         let leaders = Leaders::new();
-        let led = |term| LeadersUpdate { led: vec![(partition(0), Term(term))], ..LeadersUpdate::default() };
+        let led =
+            |number| LeadersUpdate { led: vec![(partition(0), term(number))], ..LeadersUpdate::default() };
         leaders.apply_report(NodeId(2), &led(5));
         leaders.apply_report(NodeId(1), &led(4));
         assert_eq!(leaders.leader(partition(0)), Some(NodeId(2)));

@@ -49,7 +49,7 @@ pub use admin::{
     Admin, ClusterStatus, LogDirectory, MetadataQuorum, MetadataReplica, MovingPartition, NodeDescription,
     NodeProgress, NodeStatus, PartitionProblem, PlannedMove, PlannedReassignment, PreferredElection,
     ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaSize, ReplicationMetrics,
-    StuckPartition, TopicMetrics,
+    StopCheck, StuckPartition, TopicMetrics,
 };
 pub use broker::Broker;
 pub use cluster::{
@@ -71,7 +71,7 @@ pub use partitions::{
     Subscribe, Subscription, SubscriptionRead,
 };
 pub use queues::{QueueError, QueueOnTopic, Queues, REPLY_ADDRESS_PREFIX, ReplyMailbox, Routes};
-pub use remote::{LeadersUpdate, NoRemote, Remote, RemoteProposed};
+pub use remote::{LeadersUpdate, Leadership, NoRemote, Remote, RemoteProposed};
 pub use replicas::{DamageMetrics, DamagedPartition};
 pub use request::{
     ClusterDescription, ClusterRecovery, DeleteRecords, Fetch, FetchOutcome, FetchPartition, FoundOffset,

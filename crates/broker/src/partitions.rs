@@ -17,7 +17,7 @@ mod subscribe;
 use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
-use highwater_types::limits;
+use highwater_types::{NodeId, PartitionId, limits};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
@@ -54,6 +54,11 @@ impl Partitions {
     ) -> Self {
         let budget = ByteBudget::new(limits::NODE_IN_FLIGHT_BYTES_MAX);
         Self { cluster, leaders, replicas, budget, counters: RequestCounters::default(), stopping }
+    }
+
+    /// Returns the replicas of a partition that were not in sync when its leader last looked, a few seconds ago at most.
+    pub(crate) fn out_of_sync(&self, id: PartitionId) -> Vec<NodeId> {
+        self.leaders.out_of_sync(id)
     }
 
     /// Streams the partitions that this node leads: first all of them, then each change.

@@ -74,10 +74,19 @@ pub struct LeadersUpdate {
     /// True for the first update on a stream. The first update lists all partitions that the node leads, and
     /// replaces everything reported on earlier streams.
     pub is_first: bool,
-    /// Partitions that the node now leads, each with the leader's term.
-    pub led: Vec<(PartitionId, Term)>,
+    /// Partitions that the node has begun to lead, or in which other replicas are in sync now.
+    pub led: Vec<(PartitionId, Leadership)>,
     /// Partitions that the node no longer leads, with the terms in which it led them.
     pub left: Vec<(PartitionId, Term)>,
+}
+
+/// What a leader tells all nodes about its partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Leadership {
+    /// Term of the leader.
+    pub term: Term,
+    /// Replicas that are not in sync. Nodes up to version 0.2.0 name none.
+    pub out_of_sync: Vec<NodeId>,
 }
 
 /// Implementation of [`Remote`] for a single-node cluster. Every request to another node fails.

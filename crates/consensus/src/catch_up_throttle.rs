@@ -1,60 +1,92 @@
 //! Limits the bandwidth used for replication to lagging followers.
 //!
-//! A follower that is less than [`IN_STEP_BYTES`] behind is in step and never throttled. Any other follower
-//! receives old entries at the node's catch-up rate, and new entries as fast as the leader appends them. It
-//! therefore catches up regardless of the write load.
+//! | follower | throttled |
+//! | --- | --- |
+//! | a voter without which no majority keeps up | never, because every write waits for it |
+//! | another voter, or any member of the metadata group | while it is more than [`IN_STEP_BYTES`] behind |
+//! | a learner, which is the new replica in a move | always, because a move may consist of thousands of small partitions |
+//!
+//! A throttled follower receives old entries at the node's catch-up rate, and new entries as fast as the leader appends
+//! them. It therefore catches up regardless of the write load.
 //!
 //! A new leader does not know where a follower's log ends. It finds out by binary search, starting in the
 //! middle of its own log. A successful request during this search proves only that the follower has the
 //! preceding entry, not that its log ends there. The end is known once a request starts exactly where the
 //! previous successful one ended.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
-use highwater_storage::RaftLog;
-use highwater_types::RaftIndex;
+use highwater_types::{NodeId, RaftGroupId, RaftIndex};
 use openraft::alias::LogIdOf;
+use tokio::sync::watch;
+use tokio::time::sleep;
 
 use crate::openraft_adapter::append_request_size::{ENTRIES_PER_REQUEST_MAX, READ_BYTES_MAX};
 use crate::openraft_adapter::convert;
+use crate::openraft_adapter::network::GroupNetwork;
 use crate::openraft_adapter::type_config::Types;
-use crate::throttle::Throttle;
+use crate::raft_group::RaftGroupStatus;
 
-/// A follower is throttled only if it is more than this many bytes behind.
+/// A voter is throttled only if it is more than this many bytes behind. Less can be in flight.
 const IN_STEP_BYTES: u64 = 64 << 20;
-/// A follower that is at most this many entries behind is never throttled, regardless of their size.
+/// A voter that is at most this many entries behind is never throttled, regardless of their size.
 const IN_STEP_ENTRIES: u64 = 64;
+/// Interval at which a waiting follower checks whether the majority needs it now. Shorter than an election.
+const NEED_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The status of a group. It is set once the core runs, which needs its network first.
+pub(crate) type LateStatus = Arc<OnceLock<watch::Receiver<RaftGroupStatus>>>;
 
 /// Throttles replication to one follower.
+#[derive(Default)]
 pub(crate) struct CatchUpThrottle {
-    log: Arc<RaftLog>,
     position: Position,
     /// Index of the leader's last entry at the time of the previous request.
     end: Option<RaftIndex>,
 }
 
 impl CatchUpThrottle {
-    pub(crate) fn new(log: &Arc<RaftLog>) -> Self {
-        Self { log: Arc::clone(log), position: Position::default(), end: None }
-    }
-
-    /// Waits until the rate limit allows the next append request. Returns immediately if the follower is in
-    /// step or its last entry is unknown.
+    /// Waits until the rate limit allows the next append request.
     ///
     /// The estimated size of the request is charged before its entries are read. A throttled request therefore
     /// uses no memory and does not delay reads for other followers.
-    pub(crate) async fn wait(&mut self, throttle: &Throttle) {
-        let Some(end) = self.log.bounds().1.map(|last| last.index) else { return };
-        let grown = self.end.replace(end).map_or(0, |before| end.0.saturating_sub(before.0));
-        let Some(stored) = self.position.stored else { return };
-        let entries = end.0.saturating_sub(stored.0);
-        if entries <= IN_STEP_ENTRIES {
+    pub(crate) async fn wait(&mut self, group: &GroupNetwork, follower: NodeId) {
+        let Some(status) = group.status.get() else { return };
+        // The status may not list a new learner yet.
+        let is_learner = group.group != RaftGroupId::Metadata && !status.borrow().is_voter(follower);
+        let bytes = self.next_charge(group, is_learner);
+        let is_needed = || is_needed(group, &status.borrow().clone(), follower);
+        if bytes == 0 || is_needed() {
             return;
         }
-        let bytes = self.log.bytes_after(stored);
-        if bytes > IN_STEP_BYTES {
-            throttle.turn().await.used(charge(entries, bytes, grown));
+        let until_needed = async {
+            while !is_needed() {
+                sleep(NEED_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            turn = group.catch_up.turn() => turn.used(bytes),
+            () = until_needed => {}
         }
+    }
+
+    /// Returns the number of bytes in the next request that count towards the limit.
+    fn next_charge(&mut self, group: &GroupNetwork, is_learner: bool) -> u64 {
+        let (purged, Some(last)) = group.log.bounds() else { return 0 };
+        let before = self.end.replace(last.index);
+        let grown = before.map_or(0, |before| last.index.0.saturating_sub(before.0));
+        // A small partition fits into the request that finds the end of the learner's log, so pay for that in advance.
+        let empty = purged.map_or(RaftIndex(0), |purged| purged.index);
+        let assumed = (is_learner && !std::mem::replace(&mut self.position.is_prepaid, true)).then_some(empty);
+        let Some(stored) = self.position.stored.or(assumed) else { return 0 };
+        let entries = last.index.0.saturating_sub(stored.0);
+        if !is_learner && entries <= IN_STEP_ENTRIES {
+            return 0;
+        }
+        let bytes = group.log.bytes_after(stored);
+        if is_learner || bytes > IN_STEP_BYTES { charge(entries, bytes, grown) } else { 0 }
     }
 
     /// Updates the follower's position from its response to an append request. `previous` is the entry
@@ -66,6 +98,18 @@ impl CatchUpThrottle {
     }
 }
 
+/// Returns whether a follower is a voter without which no majority keeps up with the leader.
+fn is_needed(group: &GroupNetwork, status: &RaftGroupStatus, follower: NodeId) -> bool {
+    let helps = |voter: NodeId| {
+        let run = group.liveness.support_from(voter, Duration::ZERO);
+        run.is_some()
+            && group.acks.failing_for(voter).is_zero()
+            && group.lag.keeps_up(voter, (status.term, run))
+    };
+    status.is_voter(follower)
+        && !status.has_majority(|voter| voter == group.node || (voter != follower && helps(voter)))
+}
+
 /// What the leader knows about the end of a follower's log.
 #[derive(Default)]
 struct Position {
@@ -73,6 +117,8 @@ struct Position {
     confirmed: Option<RaftIndex>,
     /// The follower's last entry, if known.
     stored: Option<RaftIndex>,
+    /// Whether a learner's first entries have been charged.
+    is_prepaid: bool,
 }
 
 impl Position {

@@ -5,15 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_types::NodeId;
+use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 
-use crate::membership_change::PROMOTION_LAG_MAX;
+use crate::openraft_adapter::state_machine::StateMachine;
+use crate::openraft_adapter::type_config::Types;
 use crate::raft_group::RaftGroup;
 use crate::raft_host::RaftHost;
-
-/// A member is no longer in sync once requests to it have been failing for this long. Shorter failures are
-/// tolerated, because a disk may be slow for a moment.
-const FAILING_MAX: Duration = Duration::from_secs(10);
+use crate::replica_lag::LAG_TIME_MAX;
 
 /// Status of a group member, as seen by the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,18 +28,20 @@ pub struct MemberStatus {
     pub is_following: bool,
     /// Number of entries in the leader's log that the member is not known to have.
     pub lag_entries: u64,
+    /// Whether the member stores new entries within seconds.
+    pub keeps_up: bool,
 }
 
 impl MemberStatus {
-    /// Returns whether the member is in sync: it votes, is reachable, follows this leader, and lags by at most
-    /// `PROMOTION_LAG_MAX` entries. That many can be in flight.
+    /// Returns whether the member is in sync: it votes, is reachable, follows this leader, and keeps up with it.
     pub fn is_in_sync(&self) -> bool {
-        self.is_voter && self.is_reachable && self.is_following && self.lag_entries <= PROMOTION_LAG_MAX
+        self.is_voter && self.is_reachable && self.is_following && self.keeps_up
     }
 }
 
 impl RaftGroup {
-    /// Returns the status of each member, or `None` if this node is not serving the group.
+    /// Returns the status of each member, or `None` if this node is not serving the group. Call this every few
+    /// seconds, because a member's lag counts only from the first call that sees it.
     pub fn member_statuses(&self) -> Option<BTreeMap<NodeId, MemberStatus>> {
         let status = self.status();
         let raft = self.raft().filter(|_| status.is_serving)?;
@@ -53,7 +54,7 @@ impl RaftGroup {
             let metrics = metrics.borrow_watched();
             metrics.membership_config.membership().nodes().map(|(node, _)| *node).collect::<Vec<_>>()
         };
-        let rejoining = self.rejoining();
+        let (rejoining, keeping_up) = (self.rejoining(), self.keeping_up(raft));
         let voters: BTreeSet<NodeId> = status.all_voters().difference(&rejoining).copied().collect();
         let statuses = membership.into_iter().map(|id| {
             let node = NodeId(id);
@@ -61,9 +62,24 @@ impl RaftGroup {
             let is_reachable = is_own || self.shared.liveness.support_from(node, Duration::ZERO).is_some();
             let is_following = is_own || !never_heard.contains(&id) && self.is_followed_by(node);
             let lag_entries = lag.get(&id).copied().unwrap_or(u64::MAX).min(held);
-            (node, MemberStatus { is_voter: voters.contains(&node), is_reachable, is_following, lag_entries })
+            let (is_voter, keeps_up) = (voters.contains(&node), is_own || keeping_up.contains(&id));
+            (node, MemberStatus { is_voter, is_reachable, is_following, lag_entries, keeps_up })
         });
         Some(statuses.collect())
+    }
+
+    /// Looks at the lag of the other members, and returns those that keep up.
+    pub(crate) fn keeping_up(&self, raft: &Raft<Types, StateMachine>) -> BTreeSet<u64> {
+        let (shared, term) = (&self.shared, self.shared.status.borrow().term);
+        let metrics = raft.data_metrics();
+        let metrics = metrics.borrow_watched();
+        let end = metrics.last_log.as_ref().map_or(0, |last| last.index + 1);
+        let others = metrics.replication.iter().flatten().filter(|(id, _)| **id != shared.node.0);
+        let keeping_up = others.filter(|(id, matching)| {
+            let (member, stored) = (NodeId(**id), matching.as_ref().map_or(0, |last| last.index + 1));
+            shared.lag.look(member, (term, shared.liveness.support_from(member, Duration::ZERO)), stored, end)
+        });
+        keeping_up.map(|(id, _)| *id).collect()
     }
 
     /// Returns whether a member acknowledges this leader's requests.
@@ -74,7 +90,7 @@ impl RaftGroup {
         else {
             return false;
         };
-        acks.supports(member, vote, run) && acks.failing_for(member) < FAILING_MAX
+        acks.supports(member, vote, run) && acks.failing_for(member) < LAG_TIME_MAX
     }
 }
 

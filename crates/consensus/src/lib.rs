@@ -40,6 +40,7 @@ mod raft_group;
 mod raft_host;
 mod rejoin_as_new_member;
 mod replica_identity;
+mod replica_lag;
 mod segment_repair;
 mod status_publisher;
 mod throttle;

@@ -14,8 +14,7 @@
 //! - A move never leaves fewer copies than desired: new replicas have the log before an old replica is removed.
 //!   A replica that has lost its data or is rejoining as a new member does not count as a copy.
 //! - A leader neither removes itself nor demotes itself to a learner. It transfers its leadership first.
-//! - A learner becomes a voter only once it lags by at most `PROMOTION_LAG_MAX` entries. That many can be in
-//!   flight.
+//! - A learner becomes a voter only once it keeps up with the leader; see [`crate::replica_lag`].
 
 mod replica_move_steps;
 
@@ -33,8 +32,6 @@ use crate::openraft_adapter::state_machine::StateMachine;
 use crate::openraft_adapter::type_config::Types;
 use crate::raft_group::RaftGroup;
 use replica_move_steps::{Actual, Step, Wanted, next_step_of_leader};
-
-pub(crate) use replica_move_steps::PROMOTION_LAG_MAX;
 
 /// The desired members of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -88,7 +85,9 @@ impl RaftGroup {
                 *metrics.membership_config.log_id(),
             )
         };
+        // The entries in flight to a member that keeps up do not count.
         let mut lag = self.lag(raft);
+        lag.extend(self.keeping_up(raft).into_iter().map(|node| (node, 0)));
         lag.extend(self.never_heard(raft).into_iter().map(|node| (node, u64::MAX)));
         let is_missing = |member: &&Member| !actual.members.contains_key(&member.node.0);
         let joining = desired.all().filter(is_missing).filter(|member| !self.is_silent(member.node));

@@ -24,6 +24,7 @@ use crate::openraft_adapter::type_config::Types;
 use crate::proposal_order::ProposalOrder;
 use crate::rejoin_as_new_member::RejoinRequests;
 use crate::replica_identity::ReplicaIdentity;
+use crate::replica_lag::ReplicaLag;
 use crate::transport::Transport;
 
 /// Timeout for building the snapshot that a purge needs. After a timeout, the next checkpoint retries the
@@ -59,6 +60,11 @@ impl RaftGroupStatus {
         self.voters.iter().all(|set| set.iter().filter(|voter| agrees(**voter)).count() * 2 > set.len())
     }
 
+    /// Returns whether a node is in one of the voter sets.
+    pub(crate) fn is_voter(&self, node: NodeId) -> bool {
+        self.voters.iter().any(|set| set.contains(&node))
+    }
+
     /// Returns the union of the voter sets.
     pub(crate) fn all_voters(&self) -> BTreeSet<NodeId> {
         self.voters.iter().flatten().copied().collect()
@@ -75,6 +81,7 @@ pub(crate) struct Shared {
     pub(crate) apply_retry: Arc<ApplyRetry>,
     pub(crate) reservations: Arc<FollowerReservations>,
     pub(crate) acks: Arc<FollowerAcks>,
+    pub(crate) lag: Arc<ReplicaLag>,
     pub(crate) proposal_order: Arc<ProposalOrder>,
     pub(crate) node: NodeId,
     pub(crate) liveness: Arc<Liveness>,

@@ -14,7 +14,7 @@ use highwater_server::NodeFailure;
 use crate::commands::produce::Undelivered;
 use crate::output::{name_list, span};
 use crate::settings::SettingError;
-use crate::views::StuckView;
+use crate::views::{StopCheck, StuckView};
 
 /// Exit code after a disk failure.
 const DISK_FAILED: u8 = 74;
@@ -130,6 +130,12 @@ pub(crate) enum CliError {
     WaitInterrupted { unfinished: String, hint: String },
     #[error("node {node} cannot be drained further:{}", stuck_lines(.stuck))]
     DrainStuck { node: u64, stuck: Vec<StuckView> },
+    #[error("node {node} must not stop now: {}{}", .check.summary(), danger_lines(.check))]
+    MustNotStop { node: u64, check: StopCheck, is_in_maintenance: bool },
+    #[error(
+        "the responding node is too old to tell whether a node may stop; upgrade it, or use `highwater cluster status`"
+    )]
+    NoStopCheck,
     #[error("{partition} is not on the planned nodes: its move was changed or cancelled")]
     NotPlacedAsPlanned { partition: String },
     #[error("cannot {doing} {name}: {cause}")]
@@ -242,6 +248,11 @@ fn stuck_lines(stuck: &[StuckView]) -> String {
         format!("\n  {}: {reason}", name_list(&names, names.len(), STUCK_NAMED_MAX))
     };
     by_reason.into_iter().map(line).collect()
+}
+
+fn danger_lines(check: &StopCheck) -> String {
+    let metadata = check.metadata_reason.as_ref().map(|reason| format!("\n  the metadata: {reason}"));
+    stuck_lines(&check.endangered) + &metadata.unwrap_or_default()
 }
 
 fn error_lines(errors: &[(String, ClientError)]) -> String {

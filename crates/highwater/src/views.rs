@@ -17,6 +17,7 @@ mod queue;
 mod reassignment;
 mod replica;
 mod reset_plan;
+mod stop_check;
 #[cfg(test)]
 mod tests;
 
@@ -31,6 +32,7 @@ pub(crate) use plan::{Plan, StuckView};
 pub(crate) use queue::{QueueSummaryView, QueueView, queue_table};
 pub(crate) use reassignment::{ReassignmentView, reassignment_table};
 pub(crate) use reset_plan::{OffsetChange, ResetPlan};
+pub(crate) use stop_check::StopCheck;
 
 /// Formats node ids for tables: `1,2,3`.
 fn ids(nodes: &[u64]) -> String {

@@ -37,6 +37,10 @@ impl WaitArgs {
     pub(crate) fn is_wanted(&self) -> bool {
         !self.no_wait
     }
+
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.timeout
+    }
 }
 
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use highwater_broker::{
-    BrokerError, KnownNodes, LeadersUpdate, MetadataQuorum, NodeReport, Remote, RemoteProposed,
+    BrokerError, KnownNodes, LeadersUpdate, Leadership, MetadataQuorum, NodeReport, Remote, RemoteProposed,
 };
 use highwater_peer::PeerTransport;
 use highwater_proto::internal::v1;
@@ -214,12 +214,14 @@ impl Remote for ClusterClient {
 }
 
 fn leaders_update(update: v1::FollowLeadersResponse) -> LeadersUpdate {
-    let partitions = |partitions: Vec<v1::LedPartition>| partitions.iter().filter_map(led_partition).collect();
-    LeadersUpdate { is_first: update.is_first, led: partitions(update.led), left: partitions(update.left) }
+    let left = update.left.iter().filter_map(led_partition).map(|(id, leadership)| (id, leadership.term));
+    let led = update.led.iter().filter_map(led_partition);
+    LeadersUpdate { is_first: update.is_first, led: led.collect(), left: left.collect() }
 }
 
-/// Converts a `LedPartition` message to a partition id and a term. Returns `None` if the kind of topic id is
+/// Converts a `LedPartition` message. Returns `None` if the kind of topic id is
 /// unknown, which means that a newer version sent it.
-fn led_partition(led: &v1::LedPartition) -> Option<(PartitionId, Term)> {
-    Some((partition_id(&led.topic_id, led.partition)?, Term(led.term)))
+fn led_partition(led: &v1::LedPartition) -> Option<(PartitionId, Leadership)> {
+    let out_of_sync = led.out_of_sync_node_ids.iter().copied().map(NodeId).collect();
+    Some((partition_id(&led.topic_id, led.partition)?, Leadership { term: Term(led.term), out_of_sync }))
 }

@@ -84,15 +84,14 @@ async fn topics_and_offsets_survive_the_loss_of_the_first_node_once_they_have_mo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_replica_is_filled_no_faster_than_the_throttle_of_kafkas_tools_allows() {
+async fn small_partitions_are_copied_no_faster_than_the_throttle_of_kafkas_tools_allows() {
     const MIB: u64 = 1 << 20;
     const THROTTLE: &str = "leader.replication.throttled.rate";
     let mut nodes = vec![TestNode::start_in(tempfile::tempdir().expect("a directory"), with_kafka).await];
-    nodes[0].create("orders", 1, &[]).await;
-    // The last 64 MiB are never throttled.
+    nodes[0].create("orders", 10, &[]).await;
     let (mut log, value) = (nodes[0].log().await, vec![7; 256 << 10]);
-    for _ in 0..4 * 96 {
-        append(&mut log, "orders", 0, &value).await;
+    for number in 0..120 {
+        append(&mut log, "orders", number % 10, &value).await;
     }
     nodes.push(TestNode::join(2, &nodes[0].node.grpc_address().to_string()).await);
     let (mut kafka, admin) = (KafkaClient::connect(&nodes[0]).await, client(&nodes).admin());
@@ -113,6 +112,9 @@ async fn a_new_replica_is_filled_no_faster_than_the_throttle_of_kafkas_tools_all
     .await;
     // The node counts a request of up to 4 MiB before it pauses for it.
     assert!(began.elapsed() >= Duration::from_secs(6), "{:?}", began.elapsed());
+    let (moving, counted) =
+        (admin.list_reassignments().await.expect("listed").reassignments.len(), sent().await);
+    assert!(moving > 0 || counted >= 27 * MIB, "30 MiB were copied, and {counted} bytes counted");
     kafka.alter_broker("1", &[(THROTTLE, &(1000 * MIB).to_string())]).await;
     until_moved(&admin).await;
 }

@@ -10,7 +10,7 @@ use highwater_controller::{
 };
 use highwater_types::{NodeId, PartitionId};
 
-use super::{Admin, ClusterReports, NodeStatus, ReassignmentProgress};
+use super::{Admin, ClusterReports, NodeStatus, ReassignmentProgress, StopCheck};
 use crate::cluster::{find_node, may_lead};
 use crate::error::BrokerError;
 
@@ -21,6 +21,8 @@ pub struct NodeDescription {
     pub status: NodeStatus,
     /// Progress toward the requested mode.
     pub progress: NodeProgress,
+    /// What would lose its majority if the node stopped now.
+    pub stop_check: StopCheck,
     /// Metadata version that the progress is based on.
     pub metadata_version: u64,
 }
@@ -85,8 +87,10 @@ impl Admin {
         let record = find_node(&reports.image, node)?.clone();
         let held = reports.image.placement_nodes().into_iter().find(|held| held.id == node);
         let status = self.node_status(&reports, &record, held.map(|held| (held.replicas, held.leaders)));
+        let voters = self.cluster.metadata_group().status().voters.iter().flatten().copied().collect();
         Ok(NodeDescription {
             status,
+            stop_check: reports.check_stop(node, &voters),
             progress: self.progress(&reports, &record),
             metadata_version: reports.image.version().0,
         })

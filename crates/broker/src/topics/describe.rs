@@ -48,6 +48,7 @@ impl Topics {
             leader_epoch,
             replicas,
             leaving,
+            out_of_sync: self.partitions.out_of_sync(id),
             states,
             offsets,
         };

@@ -110,6 +110,8 @@ pub struct PartitionDescription {
     pub replicas: Vec<NodeId>,
     /// Nodes whose replicas are being removed by a reassignment. Some of these replicas may already be gone.
     pub leaving: Vec<NodeId>,
+    /// Replicas that were not in sync when the leader last looked, a few seconds ago at most.
+    pub out_of_sync: Vec<NodeId>,
     /// Replica states. Empty unless offsets were requested.
     pub states: Vec<ReplicaState>,
     /// Watermarks and size, if offsets were requested. Contains an error instead if this node does not know

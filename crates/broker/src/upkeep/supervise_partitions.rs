@@ -9,8 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use highwater_consensus::MemberStatus;
 use highwater_controller::{MetadataCommand, MetadataImage, PartitionPhase, TopicRecord};
-use highwater_types::{PartitionId, PartitionIndex, Term, TopicId};
+use highwater_types::{PartitionId, PartitionIndex, TopicId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -18,10 +19,13 @@ use super::SETTLE;
 use super::start_replica_moves::{Basis, LOOK_AGAIN, Led, Progress};
 use crate::cluster::Cluster;
 use crate::leaders::Leaders;
+use crate::remote::Leadership;
 use crate::replicas::LocalReplicas;
 
 /// Maximum number of topics that are marked as ready concurrently. Their commands share the syncs of the metadata log.
 const READY_AT_ONCE: usize = 32;
+/// Check interval while a replica is not in sync. No event signals that it is again, and rolling restarts wait for that.
+const CATCH_UP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Supervises the partitions led by this node.
 pub(super) struct PartitionSupervisor {
@@ -53,9 +57,15 @@ impl PartitionSupervisor {
             let began = Instant::now();
             let (led, mut progress) = self.led();
             let image = self.cluster.image();
-            let terms: BTreeMap<PartitionId, Term> = led.iter().map(|(id, _, term)| (*id, *term)).collect();
-            settled.retain(|id, _| terms.contains_key(id));
-            self.leaders.set_own(terms);
+            let (leaderships, is_catching_up) = leaderships(&image, &led);
+            settled.retain(|id, _| leaderships.contains_key(id));
+            self.leaders.set_own(leaderships);
+            // Only to measure the lag of its members.
+            self.cluster.metadata_group().member_statuses();
+            let pause = |progress: Progress| match is_catching_up {
+                true => progress.pause().min(CATCH_UP_INTERVAL),
+                false => progress.pause(),
+            };
             self.mark_new_partitions_ready(&image, &led).await;
             let was_stepping = !steps.is_empty();
             if !was_stepping {
@@ -74,7 +84,7 @@ impl PartitionSupervisor {
                 });
             }
             let took = began.elapsed();
-            let mut look_at = Instant::now() + progress.pause();
+            let mut look_at = Instant::now() + pause(progress);
             loop {
                 tokio::select! {
                     changed = images.changed() => if changed.is_err() { return } else { break },
@@ -94,7 +104,7 @@ impl PartitionSupervisor {
                         }
                         // Steps that were already running when this check began might be based on older
                         // metadata. Check again immediately.
-                        let pause = if was_stepping { Duration::ZERO } else { progress.pause() };
+                        let pause = if was_stepping { Duration::ZERO } else { pause(progress) };
                         look_at = Instant::now() + pause;
                     }
                     () = sleep_until(look_at) => break,
@@ -146,4 +156,17 @@ impl PartitionSupervisor {
             tracing::warn!(topic = %topic.name, %error, "a new topic's partitions could not be marked ready");
         }
     }
+}
+
+/// Returns what the other nodes have to know about the partitions that this node leads, and whether a replica is not in sync.
+fn leaderships(image: &MetadataImage, led: &[Led]) -> (BTreeMap<PartitionId, Leadership>, bool) {
+    let leadership = |(id, group, term): &Led| {
+        let members = group.member_statuses().unwrap_or_default();
+        let holders = image.partition(*id).into_iter().flat_map(|record| record.holders());
+        let out_of_sync = holders.filter(|node| !members.get(node).is_some_and(MemberStatus::is_in_sync));
+        (*id, Leadership { term: *term, out_of_sync: out_of_sync.collect() })
+    };
+    let leaderships: BTreeMap<_, _> = led.iter().map(leadership).collect();
+    let is_catching_up = leaderships.values().any(|leadership| !leadership.out_of_sync.is_empty());
+    (leaderships, is_catching_up)
 }

@@ -9,9 +9,6 @@ use super::DesiredMembers;
 use crate::membership::MemberInfo;
 use crate::message::Member;
 
-/// A learner can become a voter once it is at most this many entries behind.
-pub(crate) const PROMOTION_LAG_MAX: u64 = 1000;
-
 /// The next step of a membership change.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step {
@@ -126,7 +123,7 @@ fn next_step(actual: &Actual, wanted: &Wanted, lag: &BTreeMap<u64, u64>) -> Step
             .difference(&voters)
             .map(|node| (NodeId(*node), lag.get(node).copied().filter(|_| !unidentified.contains(node))))
             .map(|(node, lag)| (node, lag.unwrap_or(u64::MAX)))
-            .filter(|(_, lag)| *lag > PROMOTION_LAG_MAX)
+            .filter(|(_, lag)| *lag > 0)
             .collect();
         if !behind.is_empty() {
             return Step::Wait(behind);
@@ -246,9 +243,9 @@ mod tests {
     #[test]
     fn a_learner_that_lags_delays_the_change_of_voters() {
         let joined = actual(&[1, 2, 3], &[(1, 1), (2, 1), (3, 1), (4, 1)]);
-        let lag = BTreeMap::from([(1, 0), (2, 0), (3, 0), (4, PROMOTION_LAG_MAX + 1)]);
+        let lag = BTreeMap::from([(1, 0), (2, 0), (3, 0), (4, 1)]);
         let step = next_step(&joined, &wanted(&[(1, 1), (2, 1), (4, 1)]), &lag);
-        assert_eq!(step, Step::Wait(BTreeMap::from([(NodeId(4), PROMOTION_LAG_MAX + 1)])));
+        assert_eq!(step, Step::Wait(BTreeMap::from([(NodeId(4), 1)])));
     }
 
     #[test]

@@ -20,7 +20,7 @@ use openraft::{AnyError, OptionalSend};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::catch_up_throttle::CatchUpThrottle;
+use crate::catch_up_throttle::{CatchUpThrottle, LateStatus};
 use crate::driver::Driver;
 use crate::follower_acks::{Ack, FollowerAcks};
 use crate::leader_lease::LEASE;
@@ -30,6 +30,7 @@ use crate::message::{AppendReply, Member, PeerReply, PeerRequest, TransferLeader
 use crate::openraft_adapter::convert;
 use crate::openraft_adapter::type_config::Types;
 use crate::rejoin_as_new_member::RejoinRequests;
+use crate::replica_lag::ReplicaLag;
 use crate::throttle::Throttle;
 use crate::transport::{Transport, TransportError};
 
@@ -49,6 +50,8 @@ pub(crate) struct GroupNetwork {
     pub(crate) group: RaftGroupId,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) acks: Arc<FollowerAcks>,
+    pub(crate) lag: Arc<ReplicaLag>,
+    pub(crate) status: LateStatus,
     pub(crate) liveness: Arc<Liveness>,
     /// Notified when the start of the log is purged.
     pub(crate) purges: watch::Receiver<u64>,
@@ -78,7 +81,7 @@ impl GroupNetwork {
             network: self.clone(),
             target: Member { node: NodeId(target), incarnation: info.incarnation() },
             is_for_heartbeats,
-            throttle: CatchUpThrottle::new(&self.log),
+            throttle: CatchUpThrottle::default(),
         }
     }
 }
@@ -302,7 +305,7 @@ impl RaftNetworkV2<Types> for Peer {
                 if let Err(error) = peer.until_reachable().await {
                     return Some((Err(error), None));
                 }
-                peer.throttle.wait(&peer.network.catch_up).await;
+                peer.throttle.wait(&peer.network, peer.target.node).await;
                 let request = match peer.next(&mut input).await? {
                     Next::Request(request) => request,
                     Next::Skipped(upto) => return Some((Ok(Ok(upto)), None)),

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 
 use super::{RaftHost, stop};
 use crate::apply_retry::ApplyRetry;
+use crate::catch_up_throttle::LateStatus;
 use crate::error::ConsensusError;
 use crate::follower_acks::FollowerAcks;
 use crate::follower_reservations::FollowerReservations;
@@ -33,6 +34,7 @@ use crate::proposal_order::ProposalOrder;
 use crate::raft_group::{RaftGroup, RaftGroupStatus, Shared};
 use crate::rejoin_as_new_member::RejoinRequests;
 use crate::replica_identity::ReplicaIdentity;
+use crate::replica_lag::ReplicaLag;
 use crate::status_publisher::StatusPublisher;
 
 /// Timeout for a newly started group to publish its first status.
@@ -55,6 +57,8 @@ struct GroupParts {
     apply_retry: Arc<ApplyRetry>,
     reservations: Arc<FollowerReservations>,
     acks: Arc<FollowerAcks>,
+    lag: Arc<ReplicaLag>,
+    status: LateStatus,
     proposal_order: Arc<ProposalOrder>,
     rejoin_requests: Arc<RejoinRequests>,
     purges: watch::Sender<u64>,
@@ -194,6 +198,8 @@ impl RaftHost {
             apply_retry: Arc::new(ApplyRetry::new()),
             reservations: Arc::default(),
             acks: Arc::default(),
+            lag: Arc::default(),
+            status: Arc::default(),
             proposal_order: Arc::default(),
             rejoin_requests: Arc::new(RejoinRequests::new(id, self.driver.clone(), self.changes.clone())),
             purges: watch::Sender::new(0),
@@ -206,6 +212,8 @@ impl RaftHost {
             group: log.id(),
             transport: self.parts.transport.clone(),
             acks: parts.acks.clone(),
+            lag: parts.lag.clone(),
+            status: parts.status.clone(),
             liveness: self.liveness.clone(),
             purges: parts.purges.subscribe(),
             log: log.clone(),
@@ -216,8 +224,11 @@ impl RaftHost {
     }
 
     fn handle(&self, log: Arc<RaftLog>, parts: GroupParts, core: Core) -> RaftGroup {
-        let GroupParts { apply_retry, reservations, acks, proposal_order, rejoin_requests, purges } = parts;
         let Core { raft, status, applied_term } = core;
+        parts.status.get_or_init(|| status.clone());
+        let GroupParts {
+            apply_retry, reservations, acks, lag, proposal_order, rejoin_requests, purges, ..
+        } = parts;
         let shared = Shared {
             identity: ReplicaIdentity::new(self.member().incarnation, self.incarnations.clone(), log.clone()),
             log,
@@ -226,6 +237,7 @@ impl RaftHost {
             apply_retry,
             reservations,
             acks,
+            lag,
             proposal_order,
             node: self.node(),
             liveness: self.liveness.clone(),

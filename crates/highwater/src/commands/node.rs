@@ -5,6 +5,7 @@
 
 mod describe;
 mod list;
+mod may_stop;
 mod remove;
 mod set_mode;
 
@@ -14,7 +15,7 @@ use highwater_types::NodeId;
 
 use crate::cli::{OutputFormat, examples};
 use crate::error::CliError;
-use crate::views::{NodeProgress, NodeView};
+use crate::views::{NodeProgress, NodeView, StopCheck};
 use crate::wait::WaitArgs;
 
 #[derive(Debug, Subcommand)]
@@ -34,12 +35,17 @@ pub(crate) enum NodeCommand {
     ))]
     Drain(ModeArgs),
     /// Move all leaders off a node, so that it can be restarted without a service interruption. Its replicas
-    /// stay on the node
+    /// stay on the node. Fails if the cluster needs the node for a majority
     #[command(after_help = examples!(
         "highwater node maintenance 2                             # then restart the node",
         "highwater node activate 2                                # when it runs again",
     ))]
     Maintenance(MaintenanceArgs),
+    /// Check that the metadata and all replicated partitions keep a majority in sync if a node stops. Exits with 1 if not
+    #[command(after_help = examples!(
+        "highwater node may-stop 2 --timeout 10m                  # waits until the others have caught up",
+    ))]
+    MayStop(may_stop::MayStopArgs),
     /// Return a node to normal operation after a drain or maintenance, so that it can lead partitions and
     /// receive replicas again
     Activate(ModeArgs),
@@ -62,6 +68,9 @@ pub(crate) struct MaintenanceArgs {
     /// End maintenance, like `highwater node activate`
     #[arg(long)]
     off: bool,
+    /// Succeed even if partitions or the metadata lose their majority when the node stops
+    #[arg(long, conflicts_with = "off")]
+    force: bool,
     #[command(flatten)]
     mode: ModeArgs,
 }
@@ -70,18 +79,21 @@ pub(crate) struct MaintenanceArgs {
 struct NodeDetails {
     node: NodeView,
     progress: NodeProgress,
+    /// `None` if the responding node is too old to tell.
+    stop_check: Option<StopCheck>,
 }
 
 pub(crate) async fn run(command: NodeCommand, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     match command {
         NodeCommand::List => list::run(client, format).await,
         NodeCommand::Describe { node } => describe::run(node, client, format).await,
-        NodeCommand::Drain(args) => set_mode::run(&args, v1::NodeMode::Draining, client, format).await,
+        NodeCommand::Drain(args) => set_mode::run(&args, v1::NodeMode::Draining, false, client, format).await,
         NodeCommand::Maintenance(args) => {
             let mode = if args.off { v1::NodeMode::Active } else { v1::NodeMode::Maintenance };
-            set_mode::run(&args.mode, mode, client, format).await
+            set_mode::run(&args.mode, mode, args.force, client, format).await
         }
-        NodeCommand::Activate(args) => set_mode::run(&args, v1::NodeMode::Active, client, format).await,
+        NodeCommand::Activate(args) => set_mode::run(&args, v1::NodeMode::Active, false, client, format).await,
+        NodeCommand::MayStop(args) => may_stop::run(&args, client, format).await,
         NodeCommand::Remove(args) => remove::run(&args, client, format).await,
     }
 }
@@ -92,5 +104,6 @@ async fn fetch_node(node: u64, client: &Client) -> Result<NodeDetails, CliError>
     Ok(NodeDetails {
         node: described.node.ok_or_else(missing)?.into(),
         progress: described.progress.unwrap_or_default().into(),
+        stop_check: described.stop_check.map(StopCheck::from),
     })
 }

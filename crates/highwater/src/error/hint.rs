@@ -18,6 +18,13 @@ impl CliError {
                 "the drain continues once other nodes can take them, such as a new node; `highwater node activate {node}` \
                  cancels it"
             )),
+            Self::MustNotStop { node, is_in_maintenance: true, .. } => Some(format!(
+                "the node is in maintenance and leads nothing; `highwater node activate {node}` ends that. Run the \
+                 command again with --timeout to wait, or with --force to accept the outage"
+            )),
+            Self::MustNotStop { .. } => {
+                Some("`highwater cluster status` says what to do about the other nodes; --timeout waits for them".to_owned())
+            }
             Self::NotPlacedAsPlanned { .. } => {
                 Some("`highwater topic describe` shows which nodes each partition is on".to_owned())
             }

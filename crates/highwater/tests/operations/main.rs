@@ -89,7 +89,21 @@ fn no_record_is_lost_through_a_kill_maintenance_moves_and_a_removal() {
     let screen = text(&lost.stdout);
     assert_eq!(lost.status.code(), Some(1), "{screen}");
     assert!(screen.starts_with("unhealthy") && screen.contains("node 3 does not answer"), "{screen}");
+    for command in ["node may-stop 2 --timeout 0s", "node maintenance 2"] {
+        let refused = shell.run(command);
+        let error = text(&refused.stderr);
+        assert_eq!(refused.status.code(), Some(1), "{error}");
+        assert!(
+            error.contains("orders-0") && error.contains("the metadata: node 3 does not answer"),
+            "{error}"
+        );
+    }
+    shell.ok("node maintenance 2 --force");
     cluster.play("start", 3);
+    // A node in maintenance may stop at any moment.
+    assert_eq!(shell.run("node may-stop 1 --timeout 0s").status.code(), Some(1));
+    shell.ok(&format!("node activate 2 --timeout {TIMEOUT}"));
+    shell.ok(&format!("node may-stop 1 --timeout {TIMEOUT}"));
     shell.wait_until_healthy();
 
     let done = shell.ok(&format!("node maintenance 2 --timeout {TIMEOUT}"));

@@ -171,7 +171,7 @@ pub struct FollowLeadersResponse {
     /// Whether "led" is a complete list. If so, it replaces everything sent before.
     #[prost(bool, tag = "1")]
     pub is_first: bool,
-    /// Partitions that the node leads now.
+    /// Partitions that the node has begun to lead, or in which other replicas are in sync now.
     #[prost(message, repeated, tag = "2")]
     pub led: ::prost::alloc::vec::Vec<LedPartition>,
     /// Partitions that the node no longer leads.
@@ -190,6 +190,9 @@ pub struct LedPartition {
     /// Raft term of the leader.
     #[prost(uint64, tag = "3")]
     pub term: u64,
+    /// Nodes whose replicas are not in sync. Nodes up to version 0.2.0 name none.
+    #[prost(uint64, repeated, tag = "4")]
+    pub out_of_sync_node_ids: ::prost::alloc::vec::Vec<u64>,
 }
 /// A version of the metadata.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -249,8 +249,8 @@ pub struct ReplicaDescription {
     /// Whether the replica leads the partition.
     #[prost(bool, tag = "3")]
     pub is_leader: bool,
-    /// Whether the replica is in sync: it is a voter, the leader can reach it, and it has all log entries except
-    /// those still in flight.
+    /// Whether the replica is in sync: it is a voter, the leader can reach it, and it stores new log entries
+    /// within ten seconds.
     #[prost(bool, tag = "4")]
     pub is_in_sync: bool,
     /// Whether the node is reachable from the leader, or from the responding node while there is no leader.
@@ -716,6 +716,26 @@ pub struct DescribeNodeResponse {
     /// Metadata version that the response is based on.
     #[prost(uint64, tag = "3")]
     pub metadata_version: u64,
+    /// Whether the node may stop now. Absent if the responding node has version 0.2.0 or an earlier one.
+    #[prost(message, optional, tag = "4")]
+    pub stop_check: ::core::option::Option<StopCheck>,
+}
+/// What would be left without a majority in sync if a node stopped now. Other nodes in maintenance count as stopped.
+/// Partitions with a single replica do not count.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StopCheck {
+    /// Whether the cluster's metadata and all partitions would keep their majority.
+    #[prost(bool, tag = "1")]
+    pub may_stop: bool,
+    /// Number of partitions that would not.
+    #[prost(uint32, tag = "2")]
+    pub partition_count: u32,
+    /// The first 100 of them, each with the reason.
+    #[prost(message, repeated, tag = "3")]
+    pub partitions: ::prost::alloc::vec::Vec<StuckPartition>,
+    /// Reason why the metadata would lose its majority. Empty if it would not.
+    #[prost(string, tag = "4")]
+    pub metadata_reason: ::prost::alloc::string::String,
 }
 /// Work remaining before a node's mode takes effect.
 #[derive(Clone, PartialEq, ::prost::Message)]

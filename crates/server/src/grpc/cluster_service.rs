@@ -122,14 +122,12 @@ pub(super) async fn birth(
 }
 
 fn message(update: &LeadersUpdate) -> v1::FollowLeadersResponse {
-    let partitions = |partitions: &[(PartitionId, Term)]| partitions.iter().map(led_partition).collect();
-    v1::FollowLeadersResponse {
-        is_first: update.is_first,
-        led: partitions(&update.led),
-        left: partitions(&update.left),
-    }
+    let led = update.led.iter().map(|(id, led)| led_partition(*id, led.term, &led.out_of_sync));
+    let left = update.left.iter().map(|(id, term)| led_partition(*id, *term, &[]));
+    v1::FollowLeadersResponse { is_first: update.is_first, led: led.collect(), left: left.collect() }
 }
 
-fn led_partition((id, term): &(PartitionId, Term)) -> v1::LedPartition {
-    v1::LedPartition { topic_id: topic_bytes(*id), partition: id.index.0, term: term.0 }
+fn led_partition(id: PartitionId, term: Term, out_of_sync: &[NodeId]) -> v1::LedPartition {
+    let out_of_sync_node_ids = out_of_sync.iter().map(|node| node.0).collect();
+    v1::LedPartition { topic_id: topic_bytes(id), partition: id.index.0, term: term.0, out_of_sync_node_ids }
 }

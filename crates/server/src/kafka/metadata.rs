@@ -98,15 +98,16 @@ impl Handler {
         let cluster = self.broker.cluster();
         // Do not report a leader that this node cannot reach. It might already have been replaced.
         let leader = partition.leader.filter(|leader| cluster.is_reachable(*leader));
-        let (live, offline): (Vec<NodeId>, Vec<NodeId>) =
+        let (mut in_sync, offline): (Vec<NodeId>, Vec<NodeId>) =
             partition.replicas.iter().partition(|node| cluster.is_reachable(**node));
+        in_sync.retain(|node| Some(*node) == leader || !partition.out_of_sync.contains(node));
         MetadataResponsePartition {
             error_code: if leader.is_some() { Kafka::None } else { Kafka::LeaderNotAvailable }.code(),
             partition_index: wire_index(partition.partition.0),
             leader_id: leader.map_or(-1, |leader| self.options.ids.broker(leader)),
             leader_epoch: leader.map_or(-1, |_| wire_index(partition.leader_epoch)),
             replica_nodes: self.options.ids.brokers(&partition.replicas),
-            isr_nodes: self.options.ids.brokers(&live),
+            isr_nodes: self.options.ids.brokers(&in_sync),
             offline_replicas: self.options.ids.brokers(&offline),
         }
     }

@@ -19,7 +19,7 @@ struct DescribedNode {
 }
 
 pub(super) async fn run(node: u64, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    let NodeDetails { node, progress } = fetch_node(node, client).await?;
+    let NodeDetails { node, progress, .. } = fetch_node(node, client).await?;
     if format == OutputFormat::Json {
         return print_json(&DescribedNode { node, progress });
     }

@@ -6,10 +6,11 @@ use highwater_client::{Client, v1};
 use serde::Serialize;
 use tokio::time::Instant;
 
+use super::may_stop::{PATIENCE, until_safe};
 use super::{ModeArgs, NodeDetails, fetch_node};
 use crate::cli::OutputFormat;
 use crate::error::CliError;
-use crate::output::{print_json, print_text};
+use crate::output::{print_json, print_text, say};
 use crate::views::{NodeMode, NodeProgress, NodeView};
 use crate::wait::{PollResult, Wait};
 
@@ -29,13 +30,15 @@ struct ModeChange {
     progress: NodeProgress,
 }
 
+/// With `force`, a node in maintenance may stop even if the cluster needs it.
 pub(super) async fn run(
     args: &ModeArgs,
     mode: v1::NodeMode,
+    force: bool,
     client: &Client,
     format: OutputFormat,
 ) -> Result<(), CliError> {
-    let node = args.node;
+    let (node, began) = (args.node, Instant::now());
     let messages = Messages::new(node, mode);
     let wait = Wait::new(&args.wait, messages.unfinished.clone(), messages.hint.clone());
     let described = wait.call(set_mode(node, mode, client)).await?;
@@ -45,6 +48,19 @@ pub(super) async fn run(
     let mut progress = described.progress;
     if waits {
         progress = wait_until_done(&wait, node, client).await?;
+    }
+    // The mode is set first. Of two nodes that are asked for at the same time, each then counts the other as stopped.
+    if mode == v1::NodeMode::Maintenance && progress.is_done {
+        let give_up_at = match args.wait.timeout() {
+            _ if force || !waits => began,
+            Some(timeout) => began + timeout,
+            None => Instant::now() + PATIENCE,
+        };
+        match until_safe(node, give_up_at, client).await?.filter(|check| !check.may_stop) {
+            Some(check) if force => say(&format!("warning: if node {node} stops, {}", check.summary())),
+            Some(check) => return Err(CliError::MustNotStop { node, check, is_in_maintenance: true }),
+            None => {}
+        }
     }
     if format == OutputFormat::Json {
         return print_json(&ModeChange { node_id: node, mode: mode.into(), progress });
@@ -92,9 +108,17 @@ async fn set_mode(node: u64, mode: v1::NodeMode, client: &Client) -> Result<Node
 async fn wait_until_done(wait: &Wait, node: u64, client: &Client) -> Result<NodeProgress, CliError> {
     let mut stuck_since: Option<Instant> = None;
     wait.until(async || {
-        let progress = fetch_node(node, client).await?.progress;
+        let NodeDetails { progress, stop_check, node: described } = fetch_node(node, client).await?;
         if progress.is_done {
             return Ok(PollResult::Done(progress));
+        }
+        let danger = stop_check.filter(|check| described.mode == NodeMode::Maintenance && !check.may_stop);
+        if let Some(check) = danger {
+            return Ok(PollResult::Pending(format!(
+                "node {node}: {}; {}",
+                progress.summary(),
+                check.summary()
+            )));
         }
         if !progress.is_stuck() {
             stuck_since = None;

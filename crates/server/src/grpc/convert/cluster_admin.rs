@@ -3,7 +3,7 @@
 use highwater_broker::{
     BrokerError, ClusterStatus, NodeDescription, NodeMode, NodeStatus, PartitionProblem, PartitionRef,
     PlannedMove, PlannedReassignment, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode,
-    ReplicaRole, StuckPartition,
+    ReplicaRole, StopCheck, StuckPartition,
 };
 use highwater_proto::v1;
 use highwater_types::limits::{PROBLEMS_PER_ANSWER_MAX, WAITS_PER_ANSWER_MAX};
@@ -100,6 +100,16 @@ pub(crate) fn node_description(described: NodeDescription) -> v1::DescribeNodeRe
             unavailable_meanwhile: count(progress.unavailable_meanwhile),
         }),
         metadata_version: described.metadata_version,
+        stop_check: Some(stop_check(described.stop_check)),
+    }
+}
+
+fn stop_check(checked: StopCheck) -> v1::StopCheck {
+    v1::StopCheck {
+        may_stop: checked == StopCheck::default(),
+        partition_count: count(checked.partitions.len()),
+        partitions: checked.partitions.into_iter().take(WAITS_PER_ANSWER_MAX).map(stuck).collect(),
+        metadata_reason: checked.metadata.unwrap_or_default(),
     }
 }
 
