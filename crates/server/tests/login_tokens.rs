@@ -78,13 +78,22 @@ async fn a_stream_whose_token_expires_ends_with_an_error_that_clients_retry() {
     let provider = IdentityProvider::start().await;
     let node = start(&provider).await;
     let mut client = LogServiceClient::new(node.channel(Client::Stranger).await);
-    // Nodes accept tokens for 30 s after they expire, because clocks differ.
-    let expires_at = SystemTime::now() - Duration::from_secs(28);
-    let (requests, receiver) = mpsc::channel(1);
-    let mut request = Request::new(ReceiverStream::new(receiver));
-    let header = format!("Bearer {}", provider.token_until("first", "billing", expires_at));
-    request.metadata_mut().insert("authorization", header.parse().expect("text"));
-    let mut answers = client.produce_stream(request).await.expect("the token is still good").into_inner();
+    // On a busy machine, a token can expire before the stream is open.
+    let (requests, mut answers) = support::soon("a stream is open", async {
+        loop {
+            // Nodes accept tokens for 30 s after they expire, because clocks differ.
+            let expires_at = SystemTime::now() - Duration::from_secs(28);
+            let (requests, receiver) = mpsc::channel(1);
+            let mut request = Request::new(ReceiverStream::new(receiver));
+            let header = format!("Bearer {}", provider.token_until("first", "billing", expires_at));
+            request.metadata_mut().insert("authorization", header.parse().expect("text"));
+            match client.produce_stream(request).await {
+                Ok(answers) => return (requests, answers.into_inner()),
+                Err(status) => assert!(status.message().contains("token expired"), "{status:?}"),
+            }
+        }
+    })
+    .await;
     let error = loop {
         let request = Some(v1::ProduceRequest { topic: "orders".to_owned(), ..Default::default() });
         let request = v1::ProduceStreamRequest { request, ..Default::default() };

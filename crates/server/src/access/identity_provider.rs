@@ -78,8 +78,15 @@ impl IdentityProvider {
         let asked_at = Instant::now();
         self.unknown_key.notify_one();
         let is_later = |known: &KnownKeys| known.last_attempt.is_some_and(|(began, _)| began >= asked_at);
+        // But it may also bring the key, as the first attempt after the node's start does.
+        let has_key = |known: &KnownKeys| {
+            !matches!(
+                self.check_with(token, known.set.clone()),
+                Err(TokenError::NoKeys | TokenError::UnknownKey)
+            )
+        };
         // After a timeout, the keys count as outdated below.
-        let _ = timeout(NEW_KEYS_TIMEOUT, keys.wait_for(is_later)).await;
+        let _ = timeout(NEW_KEYS_TIMEOUT, keys.wait_for(|known| is_later(known) || has_key(known))).await;
         let known = keys.borrow().clone();
         let is_current = is_later(&known) && known.last_attempt.is_some_and(|(_, has_succeeded)| has_succeeded);
         match self.check_with(token, known.set) {
