@@ -44,6 +44,8 @@ pub(crate) struct CatchUpThrottle {
     position: Position,
     /// Index of the leader's last entry at the time of the previous request.
     end: Option<RaftIndex>,
+    /// Last entry that has been charged. A request can turn out shorter than estimated.
+    paid: Option<RaftIndex>,
 }
 
 impl CatchUpThrottle {
@@ -55,7 +57,7 @@ impl CatchUpThrottle {
         let Some(status) = group.status.get() else { return };
         // The status may not list a new learner yet.
         let is_learner = group.group != RaftGroupId::Metadata && !status.borrow().is_voter(follower);
-        let bytes = self.next_charge(group, is_learner);
+        let bytes = self.next_charge(group, follower, is_learner);
         let is_needed = || is_needed(group, &status.borrow().clone(), follower);
         if bytes == 0 || is_needed() {
             return;
@@ -73,20 +75,26 @@ impl CatchUpThrottle {
     }
 
     /// Returns the number of bytes in the next request that count towards the limit.
-    fn next_charge(&mut self, group: &GroupNetwork, is_learner: bool) -> u64 {
+    fn next_charge(&mut self, group: &GroupNetwork, follower: NodeId, is_learner: bool) -> u64 {
         let (purged, Some(last)) = group.log.bounds() else { return 0 };
         let before = self.end.replace(last.index);
         let grown = before.map_or(0, |before| last.index.0.saturating_sub(before.0));
         // A small partition fits into the request that finds the end of the learner's log, so pay for that in advance.
-        let empty = purged.map_or(RaftIndex(0), |purged| purged.index);
-        let assumed = (is_learner && !std::mem::replace(&mut self.position.is_prepaid, true)).then_some(empty);
+        let assumed = (is_learner && self.paid.is_none())
+            .then(|| group.acks.stored(follower).or(purged).map_or(RaftIndex(0), |stored| stored.index));
         let Some(stored) = self.position.stored.or(assumed) else { return 0 };
         let entries = last.index.0.saturating_sub(stored.0);
         if !is_learner && entries <= IN_STEP_ENTRIES {
             return 0;
         }
         let bytes = group.log.bytes_after(stored);
-        if is_learner || bytes > IN_STEP_BYTES { charge(entries, bytes, grown) } else { 0 }
+        if !is_learner && bytes <= IN_STEP_BYTES {
+            return 0;
+        }
+        let paid = self.paid.map_or(0, |paid| paid.0.saturating_sub(stored.0));
+        let (sent, charged) = charge(entries, bytes, grown + paid);
+        self.paid = Some(RaftIndex(stored.0 + sent.max(paid)));
+        charged
     }
 
     /// Updates the follower's position from its response to an append request. `previous` is the entry
@@ -117,8 +125,6 @@ struct Position {
     confirmed: Option<RaftIndex>,
     /// The follower's last entry, if known.
     stored: Option<RaftIndex>,
-    /// Whether a learner's first entries have been charged.
-    is_prepaid: bool,
 }
 
 impl Position {
@@ -129,13 +135,13 @@ impl Position {
     }
 }
 
-/// Returns the number of bytes to charge for the next request to a follower that is `entries` entries and
-/// `bytes` bytes behind. The `grown` entries that the leader has appended since the previous request are free.
-fn charge(entries: u64, bytes: u64, grown: u64) -> u64 {
-    let sent = entries.min(ENTRIES_PER_REQUEST_MAX);
-    let behind = sent.saturating_sub(grown);
+/// Estimates the next request to a follower that is `entries` entries and `bytes` bytes behind. Returns the number of its
+/// entries, and the bytes to charge if `free` of them cost nothing.
+fn charge(entries: u64, bytes: u64, free: u64) -> (u64, u64) {
     let each = bytes / entries.max(1);
-    (each * behind).min(READ_BYTES_MAX as u64)
+    let fitting = (READ_BYTES_MAX as u64 / each.max(1)).clamp(1, ENTRIES_PER_REQUEST_MAX);
+    let sent = entries.min(fitting);
+    (sent, each * sent.saturating_sub(free))
 }
 
 #[cfg(test)]
@@ -145,10 +151,10 @@ mod tests {
     #[test]
     fn new_entries_are_free_and_no_request_costs_more_than_one_read() {
         let full = ENTRIES_PER_REQUEST_MAX;
-        assert_eq!(charge(1_000_000, 100_000_000, 0), full * 100);
-        assert_eq!(charge(1_000_000, 100_000_000, full / 2), full / 2 * 100);
-        assert_eq!(charge(1_000_000, 100_000_000, full + 1), 0);
-        assert_eq!(charge(1000, 1000 << 20, 0), READ_BYTES_MAX as u64);
+        assert_eq!(charge(1_000_000, 100_000_000, 0), (full, full * 100));
+        assert_eq!(charge(1_000_000, 100_000_000, full / 2), (full, full / 2 * 100));
+        assert_eq!(charge(1_000_000, 100_000_000, full + 1), (full, 0));
+        assert_eq!(charge(1000, 1000 << 20, 0), (4, READ_BYTES_MAX as u64));
     }
 
     #[test]

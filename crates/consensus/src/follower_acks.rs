@@ -121,6 +121,11 @@ impl FollowerAcks {
         self.known.lock().failing.get(&member).map_or(Duration::ZERO, Instant::elapsed)
     }
 
+    /// Returns the last entry that the member has acknowledged, if any.
+    pub(crate) fn stored(&self, member: NodeId) -> Option<LogId> {
+        self.known.lock().members.get(&member)?.stored
+    }
+
     /// Returns whether the member has acknowledged all entries up to `last` to the leader identified by
     /// `vote`.
     pub(crate) fn has_stored(&self, member: NodeId, vote: Vote, last: Option<LogId>) -> bool {

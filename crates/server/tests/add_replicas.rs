@@ -117,4 +117,6 @@ async fn small_partitions_are_copied_no_faster_than_the_throttle_of_kafkas_tools
     assert!(moving > 0 || counted >= 27 * MIB, "30 MiB were copied, and {counted} bytes counted");
     kafka.alter_broker("1", &[(THROTTLE, &(1000 * MIB).to_string())]).await;
     until_moved(&admin).await;
+    let counted = sent().await;
+    assert!((27 * MIB..45 * MIB).contains(&counted), "30 MiB were copied, and {counted} bytes counted");
 }

@@ -305,7 +305,9 @@ impl RaftNetworkV2<Types> for Peer {
                 if let Err(error) = peer.until_reachable().await {
                     return Some((Err(error), None));
                 }
-                peer.throttle.wait(&peer.network, peer.target.node).await;
+                if !peer.is_for_heartbeats {
+                    peer.throttle.wait(&peer.network, peer.target.node).await;
+                }
                 let request = match peer.next(&mut input).await? {
                     Next::Request(request) => request,
                     Next::Skipped(upto) => return Some((Ok(Ok(upto)), None)),
