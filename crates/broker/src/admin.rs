@@ -4,6 +4,7 @@
 //! on the affected nodes then apply it.
 
 mod assign_replicas;
+mod catch_up;
 mod cluster_status;
 mod discard_damaged_data;
 mod elect_leaders;
@@ -31,6 +32,7 @@ use crate::remote::Remote;
 use crate::replicas::LocalReplicas;
 
 pub use assign_replicas::MovingPartition;
+pub use catch_up::CatchUp;
 pub use cluster_status::{ClusterStatus, NodeStatus, PartitionProblem};
 pub use elect_leaders::PreferredElection;
 pub use log_directory::{LogDirectory, ReplicaSize};

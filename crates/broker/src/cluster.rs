@@ -8,6 +8,7 @@
 
 mod access;
 mod describe;
+mod duplicate_node_id;
 mod kafka_brokers;
 mod known_nodes;
 mod lookup;

@@ -46,10 +46,10 @@ mod topics;
 mod upkeep;
 
 pub use admin::{
-    Admin, ClusterStatus, LogDirectory, MetadataQuorum, MetadataReplica, MovingPartition, NodeDescription,
-    NodeProgress, NodeStatus, PartitionProblem, PlannedMove, PlannedReassignment, PreferredElection,
-    ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaSize, ReplicationMetrics,
-    StopCheck, StuckPartition, TopicMetrics,
+    Admin, CatchUp, ClusterStatus, LogDirectory, MetadataQuorum, MetadataReplica, MovingPartition,
+    NodeDescription, NodeProgress, NodeStatus, PartitionProblem, PlannedMove, PlannedReassignment,
+    PreferredElection, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaSize,
+    ReplicationMetrics, StopCheck, StuckPartition, TopicMetrics,
 };
 pub use broker::Broker;
 pub use cluster::{

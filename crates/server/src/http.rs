@@ -62,8 +62,12 @@ pub(crate) struct Readiness {
 }
 
 impl Readiness {
+    /// Changes the health, unless the node is stopping.
     pub(crate) fn set(&self, health: Health) {
-        *self.health.lock() = health;
+        let mut current = self.health.lock();
+        if *current != Health::Stopping {
+            *current = health;
+        }
     }
 
     /// Sets the source of the metrics. Before this call, `/metrics` returns only process metrics.

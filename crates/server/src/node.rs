@@ -3,6 +3,7 @@
 //! A node never prints anything and never terminates the process. It accesses the machine only through its
 //! [`NodeEnvironment`].
 
+mod become_ready;
 mod bootstrap_or_join;
 mod discard_damaged_data;
 mod environment;
@@ -41,7 +42,7 @@ use crate::config::{NodeConfig, TlsConfig};
 use crate::error::{NodeFailure, ShutdownError, StartError};
 use crate::grpc::CallStats;
 use crate::grpc::{Forwarding, Groups, Grpc, Origin};
-use crate::http::{self, Health, Readiness};
+use crate::http::{self, Readiness};
 use crate::kafka::{self, KafkaOptions};
 use crate::listener::Listener;
 use crate::listener::admin_socket::{self, AdminSocket};
@@ -191,7 +192,6 @@ impl Node {
         if directory.shutdown() == Shutdown::PowerLost {
             broker.warn_of_power_loss();
         }
-        let health = broker.cluster().read_only().map_or(Health::Ready, Health::ReadOnly);
         let access = Access::new(Arc::clone(&broker), login, &config, stopping.clone());
         readiness.set_access(access.clone());
         let (calls, passed_on) = (CallStats::new(&config), forwarding.clone());
@@ -249,7 +249,7 @@ impl Node {
             tokio::spawn(kafka::serve(services, options, budgets, kafka_stats, incoming, stopping.clone()))
         });
         watch(&broker, directory.disk(), &report, &stopping);
-        readiness.set(health);
+        become_ready::become_ready(&broker, &readiness, &stopping);
         undo.disarm();
         stop_http.disarm();
         let listeners = [grpc_task, http_task].into_iter().chain(kafka_task).chain(amqp_task).collect();

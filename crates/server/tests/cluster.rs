@@ -133,3 +133,40 @@ async fn creating_a_topic_returns_within_the_deadline_and_counts_pending_partiti
         soon("it stops", node.stop()).await;
     }
 }
+
+#[tokio::test]
+async fn a_node_is_ready_only_once_it_has_reached_a_majority() {
+    let nodes = three_nodes().await;
+    until_healthy(&nodes[0], 3).await;
+    let mut stopped = Vec::new();
+    for node in nodes {
+        stopped.push((node.node.id(), node.node.grpc_address(), node.node.peer_address(), node.stop().await));
+    }
+    let mut start = async || {
+        let (node, grpc, peer, directory) = stopped.remove(0);
+        TestNode::start_in(directory, |config| NodeConfig { node, grpc, peer, ..config }).await
+    };
+    let first = start().await;
+    let (status, reason) = first.http("/readyz").await;
+    assert!(status == 503 && reason.contains("no majority"), "{status}: {reason}");
+    let second = start().await;
+    support::until_ready(&first).await;
+    support::until_ready(&second).await;
+}
+
+#[tokio::test]
+async fn a_second_process_with_the_id_of_a_running_node_is_refused() {
+    let nodes = three_nodes().await;
+    until_healthy(&nodes[0], 3).await;
+    // One of them leads the metadata.
+    for running in &nodes {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (node, seeds) = (running.node.id(), vec![nodes[0].node.grpc_address().to_string()]);
+        let config =
+            NodeConfig { node, seeds, ..NodeConfig::local(directory.path().join("data")).on_free_ports() };
+        let started = soon("it gives up", highwater_server::Node::start(config)).await;
+        let error = started.err().expect("refused").to_string();
+        assert!(error.contains(&format!("is already running at {}", running.node.grpc_address())), "{error}");
+    }
+    until_healthy(&nodes[0], 3).await;
+}

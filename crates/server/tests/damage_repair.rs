@@ -54,7 +54,7 @@ async fn is_whole_again(node: &TestNode, file: &PathBuf, whole: &[u8]) {
     assert_eq!(figure(node, "highwater_quarantined_segments ").await, 0);
     assert!(figure(node, "highwater_repaired_fetched_bytes_total ").await > 0);
     reads_all(node, RECORDS).await;
-    assert_eq!(node.http("/readyz").await.0, 200);
+    support::until_ready(node).await;
 }
 
 #[tokio::test]

@@ -119,7 +119,7 @@ async fn a_node_whose_journal_is_damaged_comes_back_as_a_new_member_and_keeps_th
     support::until_healthy(&nodes[0], 3).await;
     assert!(log_files(&node.partition_directory(&topic, 0)).len() >= 8, "it has every record again");
     reads_all(&node, RECORDS + 5).await;
-    assert_eq!(node.http("/readyz").await.0, 200);
+    support::until_ready(&node).await;
     // Stop one of the other replicas. The partition then accepts records only if the new replica counts
     // toward the majority.
     nodes.pop().expect("two").stop().await;

@@ -11,7 +11,7 @@ use highwater_server::NodeConfig;
 use highwater_types::NodeId;
 use support::clusters::leader;
 use support::kafka_client::KafkaClient;
-use support::{TestNode, append, soon, until_healthy, with_kafka};
+use support::{TestNode, append, soon, until_healthy, until_ready, with_kafka};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
@@ -69,6 +69,8 @@ async fn a_lagging_replica_is_not_in_sync_and_is_not_throttled_once_the_majority
     }
     nodes.push(start(lagging.0, directory, &nodes).await);
     until_in_sync(&nodes, &nodes[..2]).await;
+    let (status, reason) = nodes[2].http("/readyz").await;
+    assert_eq!(status, 503, "{reason}");
 
     let admin = Client::connect([nodes[0].node.grpc_address().to_string()]).expect("an address").admin();
     let check = admin.describe_node(id(&nodes[1])).await.expect("described").stop_check.expect("checked");
@@ -79,4 +81,5 @@ async fn a_lagging_replica_is_not_in_sync_and_is_not_throttled_once_the_majority
     let began = Instant::now();
     append(&mut log, "orders", 0, b"needs the lagging replica").await;
     assert!(began.elapsed() < Duration::from_secs(60), "{:?}", began.elapsed());
+    until_ready(&nodes[1]).await;
 }

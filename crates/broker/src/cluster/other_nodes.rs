@@ -3,7 +3,6 @@
 //! A node that has failed or lags behind delays a caller once, for a short time. It never makes a call fail.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -116,6 +115,6 @@ impl Cluster {
     /// just started, or is out of touch with the metadata leader.
     pub(crate) fn may_have_missed_changes(&self) -> bool {
         let leader = self.metadata_group.live_leader();
-        !self.is_registered.load(Ordering::Relaxed) || leader.is_none_or(|leader| !self.is_reachable(leader))
+        !self.is_registered() || leader.is_none_or(|leader| !self.is_reachable(leader))
     }
 }

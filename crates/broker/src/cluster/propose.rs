@@ -187,13 +187,14 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns `NOT_LEADER`, with a leader hint, if another node is the metadata leader. Returns `UNAVAILABLE`
-    /// if the sender belongs to another cluster.
+    /// if the sender belongs to another cluster, and `NODE_REMOVED` if it has the id of a running node.
     pub async fn receive_proposal(
         &self,
         cluster: ClusterId,
         command: Bytes,
     ) -> Result<RemoteProposed, BrokerError> {
         self.check_leads_metadata(cluster)?;
+        self.refuse_duplicate_node_id(&command).await?;
         let response = self.metadata.propose(&self.metadata_group, command).await?;
         Ok(RemoteProposed { response, metadata_version: self.version() })
     }

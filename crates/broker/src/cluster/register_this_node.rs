@@ -37,6 +37,11 @@ impl Cluster {
         self.register_until_accepted().await
     }
 
+    /// Returns whether a majority of the metadata group has accepted this process, which then had the newest metadata.
+    pub(crate) fn is_registered(&self) -> bool {
+        self.is_registered.load(Ordering::Relaxed)
+    }
+
     /// Registers this node again after a restart. A rejection means that the cluster has removed the node since
     /// its last run.
     async fn register_again(&self) {

@@ -19,7 +19,7 @@ impl CliError {
                  cancels it"
             )),
             Self::MustNotStop { node, is_in_maintenance: true, .. } => Some(format!(
-                "the node is in maintenance and leads nothing; `highwater node activate {node}` ends that. Run the \
+                "the node stays in maintenance; `highwater node activate {node}` ends that. Run the \
                  command again with --timeout to wait, or with --force to accept the outage"
             )),
             Self::MustNotStop { .. } => {

@@ -14,7 +14,7 @@ pub(super) fn families(is_ready: bool) -> Vec<Family> {
             .with(vec![("version", version)], 1),
         Family::gauge(
             "highwater_ready",
-            "1 if the node serves reads and writes, 0 if it is starting, stopping or read-only. /readyz \
+            "1 if the node serves reads and writes, 0 if it is starting, catching up, stopping or read-only. /readyz \
              returns the reason.",
         )
         .value(u64::from(is_ready)),

@@ -456,3 +456,13 @@ pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     })
     .await;
 }
+
+/// Waits until `/readyz` says that a node is ready.
+pub(crate) async fn until_ready(node: &TestNode) {
+    soon("the node is ready", async {
+        while node.http("/readyz").await.0 != 200 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+}

@@ -9,9 +9,9 @@ spec:
   ordinals:
     start: 1
   # Start all nodes at once, because none is ready until a majority is running. Updates still restart one node
-  # after another.
+  # after another, and a node is ready only once its replicas have caught up.
   podManagementPolicy: Parallel
-  # Gives the replicas of a restarted node time to catch up before the next node stops.
+  # Gives the leaders time to move back before the next node stops. Kubernetes before 1.34 ignores this for parallel pods.
   minReadySeconds: 30
   selector:
     matchLabels: {{- include "highwater.selector" . | nindent 6 }}

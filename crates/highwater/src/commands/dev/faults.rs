@@ -90,7 +90,14 @@ fn start(layout: &Layout, node: u8) -> Result<(), CliError> {
     let started = start_socket::request_start(layout.data(), node).map_err(no_answer)?;
     let pid = started.map_err(|refusal| CliError::NodeNotStarted { node, refusal })?;
     let deadline = Instant::now() + NODE_TIMEOUT;
-    while !is_ready(layout.http(node)) {
+    // Without a majority, the node cannot become ready. It has started once it has locked its data directory.
+    let running = layout.ids().filter(|other| *other == node || locked_by(&layout.folder(*other)).is_some());
+    let has_majority = running.count() > usize::from(layout.nodes() / 2);
+    let has_started = || match has_majority {
+        true => is_ready(layout.http(node)),
+        false => locked_by(&layout.folder(node)).is_some(),
+    };
+    while !has_started() {
         if Instant::now() >= deadline {
             return Err(CliError::NodeNotReady {
                 node,
