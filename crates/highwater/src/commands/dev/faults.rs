@@ -64,10 +64,12 @@ impl FaultCommand {
             Self::Resume(_) => {
                 format!("resumed node {node} (process {})", send_signal(&layout, node, NodeSignal::Resume)?)
             }
-            Self::Start(_) => {
-                start(&layout, node)?;
-                format!("node {node} is ready on {}", layout.grpc(node))
-            }
+            Self::Start(_) => match start(&layout, node)? {
+                true => format!("node {node} is ready on {}", layout.grpc(node)),
+                false => {
+                    format!("started node {node}; it becomes ready once a majority of the nodes is running")
+                }
+            },
         };
         print_text(&format!("{done}\n"))
     }
@@ -81,8 +83,9 @@ fn wait_until(condition: impl Fn() -> bool) {
     }
 }
 
-/// Tells the running `dev --nodes` process to start a node, and waits until the node is ready.
-fn start(layout: &Layout, node: u8) -> Result<(), CliError> {
+/// Tells the running `dev --nodes` process to start a node, and waits until the node is ready. Returns `false` if it
+/// has started but cannot become ready, because too few nodes are running.
+fn start(layout: &Layout, node: u8) -> Result<bool, CliError> {
     if let Some(pid) = locked_by(&layout.folder(node)) {
         return Err(CliError::NodeRuns { node, pid });
     }
@@ -112,5 +115,5 @@ fn start(layout: &Layout, node: u8) -> Result<(), CliError> {
         }
         sleep(POLL_INTERVAL);
     }
-    Ok(())
+    Ok(has_majority)
 }
