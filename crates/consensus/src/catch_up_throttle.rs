@@ -28,7 +28,7 @@ use crate::openraft_adapter::network::GroupNetwork;
 use crate::openraft_adapter::type_config::Types;
 use crate::raft_group::RaftGroupStatus;
 
-/// A voter is throttled only if it is more than this many bytes behind. Less can be in flight.
+/// A voter is throttled only if it is more than this many bytes behind. A smaller lag is normal under load.
 const IN_STEP_BYTES: u64 = 64 << 20;
 /// A voter that is at most this many entries behind is never throttled, regardless of their size.
 const IN_STEP_ENTRIES: u64 = 64;
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_entries_are_free_and_no_request_costs_more_than_one_read() {
+    fn new_entries_are_free_and_only_the_entries_of_one_request_are_charged() {
         let full = ENTRIES_PER_REQUEST_MAX;
         assert_eq!(charge(1_000_000, 100_000_000, 0), (full, full * 100));
         assert_eq!(charge(1_000_000, 100_000_000, full / 2), (full, full / 2 * 100));

@@ -68,7 +68,7 @@ impl RaftGroup {
         Some(statuses.collect())
     }
 
-    /// Looks at the lag of the other members, and returns those that keep up.
+    /// Samples the lag of the other members, and returns those that keep up.
     pub(crate) fn keeping_up(&self, raft: &Raft<Types, StateMachine>) -> BTreeSet<u64> {
         let (shared, term) = (&self.shared, self.shared.status.borrow().term);
         let metrics = raft.data_metrics();
@@ -77,7 +77,7 @@ impl RaftGroup {
         let others = metrics.replication.iter().flatten().filter(|(id, _)| **id != shared.node.0);
         let keeping_up = others.filter(|(id, matching)| {
             let (member, stored) = (NodeId(**id), matching.as_ref().map_or(0, |last| last.index + 1));
-            shared.lag.look(member, (term, shared.liveness.support_from(member, Duration::ZERO)), stored, end)
+            shared.lag.sample(member, (term, shared.liveness.support_from(member, Duration::ZERO)), stored, end)
         });
         keeping_up.map(|(id, _)| *id).collect()
     }

@@ -61,12 +61,12 @@ impl RaftGroupStatus {
     }
 
     /// Returns whether a node is in one of the voter sets.
-    pub(crate) fn is_voter(&self, node: NodeId) -> bool {
+    pub fn is_voter(&self, node: NodeId) -> bool {
         self.voters.iter().any(|set| set.contains(&node))
     }
 
     /// Returns the union of the voter sets.
-    pub(crate) fn all_voters(&self) -> BTreeSet<NodeId> {
+    pub fn all_voters(&self) -> BTreeSet<NodeId> {
         self.voters.iter().flatten().copied().collect()
     }
 }

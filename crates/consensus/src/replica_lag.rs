@@ -1,7 +1,7 @@
 //! Decides by time whether a member keeps up with its leader, as Kafka does. A number of entries or bytes would not do: a
 //! thousand entries are a few milliseconds of one partition, and a month of another.
 //!
-//! The leader sets a mark at the end of its log, and looks how long the member needs to reach it. Then it sets the next mark.
+//! The leader sets a mark at the end of its log, and measures how long the member takes to reach it. Then it sets the next mark.
 //!
 //! ```text
 //!              has the whole log, or reaches a mark within CATCH_UP_TIME_MAX
@@ -10,7 +10,7 @@
 //!              misses a mark for LAG_TIME_MAX; or new leader; or contact lost
 //! ```
 //!
-//! This costs nothing while entries are appended, but somebody has to look every few seconds.
+//! This costs nothing while entries are appended, but the leader has to sample the lag every few seconds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,7 +39,7 @@ pub(crate) struct ReplicaLag(Mutex<BTreeMap<NodeId, Lag>>);
 struct Lag {
     contact: Contact,
     kept_up: bool,
-    /// The end of the leader's log at an earlier time, unless the member had the whole log at the last look.
+    /// The end of the leader's log at an earlier time, unless the member had the whole log in the last sample.
     mark: Option<(u64, Instant)>,
 }
 
@@ -51,7 +51,7 @@ impl Lag {
 
 impl ReplicaLag {
     /// Notes where the logs of a member and of the leader end, both exclusive. Returns whether the member keeps up.
-    pub(crate) fn look(&self, member: NodeId, contact: Contact, stored: u64, end: u64) -> bool {
+    pub(crate) fn sample(&self, member: NodeId, contact: Contact, stored: u64, end: u64) -> bool {
         let (mut members, unknown) = (self.0.lock(), Lag { contact, kept_up: false, mark: None });
         let lag = members.entry(member).or_insert(unknown);
         if lag.contact != contact {
@@ -67,7 +67,7 @@ impl ReplicaLag {
         lag.keeps_up()
     }
 
-    /// Returns whether a member keeps up, as far as the last look has shown.
+    /// Returns whether a member keeps up, according to the last sample.
     pub(crate) fn keeps_up(&self, member: NodeId, contact: Contact) -> bool {
         self.0.lock().get(&member).is_some_and(|lag| lag.contact == contact && lag.keeps_up())
     }
@@ -87,7 +87,7 @@ mod tests {
         let lag = ReplicaLag::default();
         for step @ (seconds, stored, end, keeps_up) in steps {
             advance(Duration::from_secs(*seconds)).await;
-            assert_eq!(lag.look(MEMBER, CONTACT, *stored, *end), *keeps_up, "{step:?}");
+            assert_eq!(lag.sample(MEMBER, CONTACT, *stored, *end), *keeps_up, "{step:?}");
         }
         lag
     }
@@ -112,6 +112,6 @@ mod tests {
     async fn a_new_leader_takes_nothing_for_granted() {
         let (lag, later) = (play(&[(0, 5, 5, true)]).await, (Term(2), None));
         assert!(lag.keeps_up(MEMBER, CONTACT) && !lag.keeps_up(MEMBER, later));
-        assert!(!lag.look(MEMBER, later, 5, 900));
+        assert!(!lag.sample(MEMBER, later, 5, 900));
     }
 }

@@ -219,8 +219,8 @@ fn leaders_update(update: v1::FollowLeadersResponse) -> LeadersUpdate {
     LeadersUpdate { is_first: update.is_first, led: led.collect(), left: left.collect() }
 }
 
-/// Converts a `LedPartition` message. Returns `None` if the kind of topic id is
-/// unknown, which means that a newer version sent it.
+/// Converts a `LedPartition` message. Returns `None` if the kind of topic id is unknown, which means that a newer
+/// version sent it.
 fn led_partition(led: &v1::LedPartition) -> Option<(PartitionId, Leadership)> {
     let out_of_sync = led.out_of_sync_node_ids.iter().copied().map(NodeId).collect();
     Some((partition_id(&led.topic_id, led.partition)?, Leadership { term: Term(led.term), out_of_sync }))

@@ -1,7 +1,7 @@
 //! Decides when a node has caught up after its start: it has reached a majority, and each of its replicas has been in sync.
 //!
-//! Nothing that the node cannot mend by waiting holds it back: neither a damaged replica, nor a partition without a leader,
-//! nor a replica that is being moved to it, nor a new replica whose vote waits for another node.
+//! Replicas that waiting would not bring in sync do not count: damaged ones, those without a leader, and new ones whose vote
+//! depends on an unreachable node. Neither do replicas of a partition that is being moved.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub struct CatchUp {
 
 impl Admin {
     /// Returns what this node still waits for, or `None` once it has caught up. Call this regularly until then.
-    pub fn awaited(&self, progress: &mut CatchUp) -> Option<String> {
+    pub fn reason_not_ready(&self, progress: &mut CatchUp) -> Option<String> {
         if !self.cluster.is_registered() {
             let reason = "this node has reached no majority of its cluster since its start; start the other nodes, or check \
                           the network between them";

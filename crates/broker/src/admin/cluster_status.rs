@@ -123,7 +123,7 @@ impl Admin {
             return Err(BrokerError::new(ErrorCode::Unavailable, "the cluster has no identity yet"));
         };
         let status = self.cluster.metadata_group().status();
-        let metadata_voters: BTreeSet<NodeId> = status.voters.iter().flatten().copied().collect();
+        let metadata_voters: BTreeSet<NodeId> = status.all_voters();
         let is_moving = |(topic, id): &(&Arc<TopicRecord>, PartitionId)| {
             topic.partition(id.index).is_some_and(|record| record.reassignment.is_some())
         };
@@ -193,7 +193,7 @@ impl Admin {
         let own = node.id == self.cluster.node();
         let metadata = self.cluster.metadata_group().status();
         let metadata_role = metadata.leader.map(|_| {
-            if metadata.voters.iter().any(|voters| voters.contains(&node.id)) {
+            if metadata.is_voter(node.id) {
                 ReplicaRole::Voter
             } else if metadata.learners.contains(&node.id) {
                 ReplicaRole::Learner

@@ -87,7 +87,7 @@ impl Admin {
         let record = find_node(&reports.image, node)?.clone();
         let held = reports.image.placement_nodes().into_iter().find(|held| held.id == node);
         let status = self.node_status(&reports, &record, held.map(|held| (held.replicas, held.leaders)));
-        let voters = self.cluster.metadata_group().status().voters.iter().flatten().copied().collect();
+        let voters = self.cluster.metadata_group().status().all_voters();
         Ok(NodeDescription {
             status,
             stop_check: reports.check_stop(node, &voters),
@@ -135,7 +135,7 @@ impl Admin {
             progress.stuck.extend(stuck);
         }
         let metadata = self.cluster.metadata_group().status();
-        let voters: BTreeSet<NodeId> = metadata.voters.iter().flatten().copied().collect();
+        let voters: BTreeSet<NodeId> = metadata.all_voters();
         if !may_lead(node.mode) && metadata.leader == Some(node.id) {
             progress.is_metadata_leader_left =
                 !self.cluster.metadata_successors(&reports.image, node.id).is_empty();

@@ -17,7 +17,7 @@ use crate::node_report::ReplicaRole;
 pub struct StopCheck {
     /// The partitions, each with the reason.
     pub partitions: Vec<StuckPartition>,
-    /// The reason why the cluster's metadata would, if so.
+    /// Why the cluster's metadata would lose its majority. `None` if it would keep it.
     pub metadata: Option<String>,
 }
 
@@ -57,10 +57,11 @@ impl ClusterReports {
 
     /// Returns why no majority can rely on a node, whatever its replicas have stored.
     fn absence(&self, node: NodeId) -> Option<String> {
-        let is_resting = self.image.node(node).is_some_and(|record| record.mode == NodeMode::Maintenance);
+        let is_in_maintenance =
+            self.image.node(node).is_some_and(|record| record.mode == NodeMode::Maintenance);
         let why = match self.nodes.get(&node) {
             None | Some(Err(_)) => "does not answer",
-            Some(Ok(_)) if is_resting => "is in maintenance",
+            Some(Ok(_)) if is_in_maintenance => "is in maintenance",
             Some(Ok(report)) if !report.takes_records() => "cannot store anything",
             Some(Ok(_)) => return None,
         };

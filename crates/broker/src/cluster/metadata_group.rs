@@ -72,7 +72,7 @@ impl Cluster {
     /// Returns the metadata voters that could lead the metadata group instead of `node`.
     pub(crate) fn metadata_successors(&self, image: &MetadataImage, node: NodeId) -> Vec<NodeId> {
         let status = self.metadata_group.status();
-        let voters: BTreeSet<NodeId> = status.voters.iter().flatten().copied().collect();
+        let voters: BTreeSet<NodeId> = status.all_voters();
         let can_lead = |voter: &NodeId| {
             let record = image.node(*voter);
             *voter != node && record.is_some_and(|record| may_lead(record.mode)) && self.is_reachable(*voter)

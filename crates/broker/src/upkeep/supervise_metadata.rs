@@ -54,7 +54,7 @@ impl MetadataSupervisor {
         let image = cluster.image();
         raise_feature_level(&cluster, &image).await;
         self.exclusive_queues.delete_abandoned(&image).await;
-        let current: BTreeSet<NodeId> = status.voters.iter().flatten().copied().collect();
+        let current: BTreeSet<NodeId> = status.all_voters();
         let is_handing_over = self.hand_over_leadership(&image).await;
         if !group.status().is_leader {
             return Progress::Unsettled;

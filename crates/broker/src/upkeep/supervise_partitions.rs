@@ -24,7 +24,7 @@ use crate::replicas::LocalReplicas;
 
 /// Maximum number of topics that are marked as ready concurrently. Their commands share the syncs of the metadata log.
 const READY_AT_ONCE: usize = 32;
-/// Check interval while a replica is not in sync. No event signals that it is again, and rolling restarts wait for that.
+/// Check interval while a replica is not in sync. No event signals that it has caught up, and rolling restarts wait for that.
 const CATCH_UP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Supervises the partitions led by this node.
@@ -60,7 +60,7 @@ impl PartitionSupervisor {
             let (leaderships, is_catching_up) = leaderships(&image, &led);
             settled.retain(|id, _| leaderships.contains_key(id));
             self.leaders.set_own(leaderships);
-            // Only to measure the lag of its members.
+            // The lag of the metadata's replicas has to be sampled regularly too.
             self.cluster.metadata_group().member_statuses();
             let pause = |progress: Progress| match is_catching_up {
                 true => progress.pause().min(CATCH_UP_INTERVAL),

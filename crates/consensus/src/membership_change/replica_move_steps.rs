@@ -88,6 +88,7 @@ pub(super) fn next_step_of_leader(
     }
 }
 
+/// `lag` has the number of entries that each member is behind, or 0 if it keeps up with the leader.
 fn next_step(actual: &Actual, wanted: &Wanted, lag: &BTreeMap<u64, u64>) -> Step {
     if actual.configs.len() > 1 {
         // Complete a joint change started by an earlier leader before starting a new one.

@@ -21,9 +21,9 @@ pub(super) fn become_ready(broker: &Arc<Broker>, readiness: &Readiness, stopping
     }
     let (broker, readiness, mut progress) = (Arc::clone(broker), readiness.clone(), CatchUp::default());
     let mut is_ready = move || {
-        let awaited = broker.admin().awaited(&mut progress);
-        let is_ready = awaited.is_none();
-        readiness.set(awaited.map_or(Health::Ready, Health::Waiting));
+        let reason = broker.admin().reason_not_ready(&mut progress);
+        let is_ready = reason.is_none();
+        readiness.set(reason.map_or(Health::Ready, Health::Waiting));
         is_ready
     };
     if !is_ready() {

@@ -14,8 +14,8 @@ use crate::output::{print_json, print_text};
 use crate::views::StopCheck;
 use crate::wait::{PollResult, Wait};
 
-/// Time for which a command without `--timeout` asks again. A partition between two leaders has no replica in sync.
-pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+/// Time for which a command without `--timeout` asks again. While a partition changes its leader, no replica is in sync.
+pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 pub(crate) struct MayStopArgs {
@@ -36,7 +36,7 @@ struct Answer<'a> {
 
 pub(super) async fn run(args: &MayStopArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let node = args.node;
-    let give_up_at = Instant::now() + args.timeout.unwrap_or(PATIENCE);
+    let give_up_at = Instant::now() + args.timeout.unwrap_or(DEFAULT_TIMEOUT);
     let check = until_safe(node, give_up_at, client).await?.ok_or(CliError::NoStopCheck)?;
     match format {
         OutputFormat::Json => print_json(&Answer { node_id: node, check: &check })?,

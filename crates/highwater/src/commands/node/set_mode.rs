@@ -6,7 +6,7 @@ use highwater_client::{Client, v1};
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::may_stop::{PATIENCE, until_safe};
+use super::may_stop::{DEFAULT_TIMEOUT, until_safe};
 use super::{ModeArgs, NodeDetails, fetch_node};
 use crate::cli::OutputFormat;
 use crate::error::CliError;
@@ -49,12 +49,12 @@ pub(super) async fn run(
     if waits {
         progress = wait_until_done(&wait, node, client).await?;
     }
-    // The mode is set first. Of two nodes that are asked for at the same time, each then counts the other as stopped.
+    // The mode is set first. If two nodes enter maintenance at once, each check then counts the other node as stopped.
     if mode == v1::NodeMode::Maintenance && progress.is_done {
         let give_up_at = match args.wait.timeout() {
             _ if force || !waits => began,
             Some(timeout) => began + timeout,
-            None => Instant::now() + PATIENCE,
+            None => Instant::now() + DEFAULT_TIMEOUT,
         };
         match until_safe(node, give_up_at, client).await?.filter(|check| !check.may_stop) {
             Some(check) if force => say(&format!("warning: if node {node} stops, {}", check.summary())),
