@@ -63,6 +63,14 @@ async fn entries_that_do_not_fit_a_followers_log_are_refused_before_the_append()
         assert_eq!(log.bounds(), bounds, "{fault}");
         assert_eq!(host.failed().now_or_never(), None, "{fault}");
     }
+    // A stream of a leader that was deposed and elected again must not commit with what it has learned since.
+    let committed = Some(LogId { term: later, ..last });
+    let append = AppendEntries { vote, previous: bounds.1, entries: Vec::new(), committed };
+    let taken = host.receive(from, here, group_id(), PeerRequest::AppendEntries(append)).await;
+    assert!(
+        matches!(&taken, Err(RefusedRequest::Malformed { reason }) if reason.contains("later term than its leader")),
+        "{taken:?}"
+    );
     assert_eq!(cluster.produce(leader, 1).await.unwrap(), Offset(1));
     wait_until(|| cluster.values(follower) == expected(0..2)).await;
     assert_eq!(host.failed().now_or_never(), None);

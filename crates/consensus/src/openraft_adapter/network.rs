@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
 use highwater_storage::RaftLog;
-use highwater_types::{NodeId, RaftGroupId, mutant};
+use highwater_types::{NodeId, RaftGroupId, Term, mutant};
 use openraft::alias::{LogIdOf, SnapshotOf, VoteOf};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
@@ -168,6 +168,18 @@ impl Peer {
         Err(RPCError::Network(NetworkError::new(&AnyError::error(reason))))
     }
 
+    /// Returns an error if this node has entered a later term since the request's stream began.
+    ///
+    /// openraft reads the commit index after its own check. If the node is deposed and elected again in between, the old stream
+    /// sends the new commit index. A follower that is still in the old term would then commit entries that were overwritten.
+    /// The core saves a vote before it publishes a commit index of the new term, so this check is not too early.
+    fn check_still_leads(&self, term: Term) -> Result<(), RPCError<Types>> {
+        if self.network.log.vote().is_none_or(|vote| vote.term <= term) {
+            return Ok(());
+        }
+        Err(RPCError::Network(NetworkError::new(&AnyError::error(format!("term {term} is over")))))
+    }
+
     /// Records that a request failed, and wakes the group so that the leader sends another one. The group may
     /// already be parked if a newer request has succeeded.
     fn note_failure(&self) {
@@ -254,6 +266,7 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         let request = convert::append(request)
             .map_err(|error| RPCError::Unreachable(Unreachable::new(&AnyError::new(&error))))?;
+        self.check_still_leads(request.vote.term)?;
         let is_heartbeat = request.entries.is_empty();
         // Look up the current period of support before sending the request. The acknowledgement counts only if
         // the follower's node has supported this node without interruption since this point.

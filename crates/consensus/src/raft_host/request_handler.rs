@@ -148,6 +148,10 @@ async fn receive_append(
     append: AppendEntries,
 ) -> Result<PeerReply, RefusedRequest> {
     sent_by(from, append.vote.node)?;
+    // Nodes of earlier versions can send this; see `Peer::check_still_leads`.
+    if let Some(committed) = append.committed.filter(|committed| committed.term > append.vote.term) {
+        return Err(malformed(format!("it commits {committed}, which is of a later term than its leader")));
+    }
     check_entries(group, &append)?;
     group.shared.reservations.reserve(group.log(), &append.entries)?;
     let term = append.vote.term;
@@ -186,6 +190,8 @@ async fn receive_snapshot(
     let (vote, snapshot) = convert::raft_snapshot(transfer).map_err(|error| malformed(error.to_string()))?;
     let raft = group.raft().ok_or(ConsensusError::Stopped)?;
     let reply = raft.install_full_snapshot(vote, snapshot).await.map_err(|fatal| fatal_error(&fatal))?;
+    // If this replica already has the snapshot's entries, openraft answers before they are durable. The leader would count them.
+    group.log().sync().await.map_err(|_| ConsensusError::Stopped)?;
     Ok(PeerReply::Snapshot(convert::vote(&reply.vote)))
 }
 
