@@ -11,9 +11,9 @@
 #   docker compose -f deploy/compose.yaml exec node-1 /highwater consume first --from earliest --until-end
 #   docker compose -f deploy/compose.yaml exec node-1 /highwater user create billing --read first > billing.toml
 #
-# With such a login, programs in the network highwater_default can connect to the nodes, at the addresses in
-# the file, with a Kafka client, at node-1:9092,
-# or, with a RabbitMQ client, at node-1:5672. `down --volumes` deletes the certificates and all records.
+# With such a login, programs in the network highwater_default can connect to the nodes: at the addresses in the file,
+# with a Kafka client at node-1:9092, or with a RabbitMQ client at node-1:5672. Programs on this machine use localhost
+# instead, with the ports 17400, 17403 (Kafka) and 17404 (RabbitMQ). `down --volumes` deletes the certificates and all records.
 
 name: highwater
 
@@ -52,17 +52,20 @@ services:
     # In the image, this folder belongs to the nodes' user. A new volume that is mounted there gets the same
     # owner.
     volumes: ["secrets:/var/lib/highwater"]
-    command: [cluster, prepare, node-1, node-2, node-3, --out, /var/lib/highwater/secrets]
+    command: [cluster, prepare, node-1, node-2, node-3, --external, "localhost:17400,localhost:17410,localhost:17420", --out, /var/lib/highwater/secrets]
   node-1:
     <<: *node
+    ports: ["127.0.0.1:17400:7400", "127.0.0.1:17403:9094", "127.0.0.1:17404:5672"]
     volumes: ["data-1:/var/lib/highwater", "secrets:/etc/highwater:ro"]
     command: [serve, --config, /etc/highwater/secrets/node-1.toml]
   node-2:
     <<: *node
+    ports: ["127.0.0.1:17410:7400", "127.0.0.1:17413:9094", "127.0.0.1:17414:5672"]
     volumes: ["data-2:/var/lib/highwater", "secrets:/etc/highwater:ro"]
     command: [serve, --config, /etc/highwater/secrets/node-2.toml]
   node-3:
     <<: *node
+    ports: ["127.0.0.1:17420:7400", "127.0.0.1:17423:9094", "127.0.0.1:17424:5672"]
     volumes: ["data-3:/var/lib/highwater", "secrets:/etc/highwater:ro"]
     command: [serve, --config, /etc/highwater/secrets/node-3.toml]
 

@@ -1,9 +1,11 @@
 //! Operator requests: cluster status, node modes, node removal, reassignments, leader transfers and metrics.
 //!
 //! Requests that change the cluster only write the desired state to the metadata. The [`crate::upkeep`] tasks
-//! on the affected nodes then apply it.
+//! on the affected nodes then apply it. The [`balancer`] makes such requests in the place of an operator.
 
 mod assign_replicas;
+mod balancer;
+mod balancer_status;
 mod catch_up;
 mod cluster_status;
 mod discard_damaged_data;
@@ -14,8 +16,10 @@ mod metrics;
 mod node_report;
 mod nodes;
 mod partition_problems;
+mod presence;
 mod reassignments;
 mod remove_node;
+mod replace_node;
 mod stop_check;
 mod transfer_leader;
 
@@ -32,6 +36,7 @@ use crate::remote::Remote;
 use crate::replicas::LocalReplicas;
 
 pub use assign_replicas::MovingPartition;
+pub use balancer_status::Balancing;
 pub use catch_up::CatchUp;
 pub use cluster_status::{ClusterStatus, NodeStatus, PartitionProblem};
 pub use elect_leaders::PreferredElection;
@@ -40,6 +45,7 @@ pub use metadata_quorum::{MetadataQuorum, MetadataReplica};
 pub use metrics::{ReplicationMetrics, TopicMetrics};
 pub use nodes::{NodeDescription, NodeProgress, StuckPartition};
 use partition_problems::ClusterReports;
+use presence::Presence;
 pub use reassignments::{
     PlannedMove, PlannedReassignment, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress,
 };
@@ -56,6 +62,7 @@ pub struct Admin {
     random: Arc<dyn Random>,
     /// Start time of the node, on the monotonic clock.
     started_at: Instant,
+    presence: Presence,
     stopping: CancellationToken,
     /// Function that reports the state of this node's certificate and connections
     /// ([`NodeReport::tls`](crate::NodeReport::tls)). Unset on a node without TLS.
@@ -73,7 +80,18 @@ impl Admin {
         stopping: CancellationToken,
     ) -> Self {
         let (started_at, tls) = (Instant::now(), OnceLock::new());
-        Self { cluster, leaders, replicas, remote, clock, random, started_at, stopping, tls }
+        Self {
+            cluster,
+            leaders,
+            replicas,
+            remote,
+            clock,
+            random,
+            started_at,
+            presence: Presence::default(),
+            stopping,
+            tls,
+        }
     }
 
     /// Sets the function that reports the state of this node's certificate and connections.

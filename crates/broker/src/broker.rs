@@ -31,7 +31,7 @@ pub struct Broker {
     topics: Arc<Topics>,
     groups: ConsumerGroups,
     queues: Queues,
-    admin: Admin,
+    admin: Arc<Admin>,
     replicas: Arc<LocalReplicas>,
     clock: Arc<dyn Clock>,
     random: Arc<dyn Random>,
@@ -104,7 +104,7 @@ impl Broker {
                 Arc::clone(&random),
                 stopping.clone(),
             );
-            let admin = Admin::new(
+            let admin = Arc::new(Admin::new(
                 Arc::clone(&cluster),
                 Arc::clone(&leaders),
                 Arc::clone(&replicas),
@@ -112,7 +112,7 @@ impl Broker {
                 Arc::clone(&clock),
                 Arc::clone(&random),
                 stopping.clone(),
-            );
+            ));
             let disk_failure = Arc::new(DiskFailure::new());
             let upkeep = Upkeep {
                 cluster: Arc::clone(&cluster),
@@ -124,13 +124,17 @@ impl Broker {
                 disk_failure: Arc::clone(&disk_failure),
                 stopping: stopping.clone(),
             };
-            let tasks = upkeep
+            let mut tasks = upkeep
                 .start(
                     options.maintenance_interval,
                     options.scrub_bytes_per_second,
                     options.catch_up_bytes_per_second,
                 )
                 .await?;
+            let (balancer, stopped) = (Arc::clone(&admin), stopping.clone());
+            tasks.push(tokio::spawn(async move {
+                stopped.run_until_cancelled(balancer.balance()).await;
+            }));
             Ok(Arc::new(Self {
                 producer_ids: ProducerIds::new(Arc::clone(&cluster)),
                 cluster,

@@ -8,20 +8,20 @@
 
 mod access;
 mod describe;
-mod duplicate_node_id;
+
 mod kafka_brokers;
 mod known_nodes;
 mod lookup;
 mod metadata;
 mod metadata_group;
 mod missing_voters;
+mod node_locations;
 mod other_nodes;
 mod producer_ids;
 mod propose;
 mod register_this_node;
 mod settings;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -37,12 +37,12 @@ use crate::error::{BrokerError, LeaderHint};
 use crate::options::BrokerOptions;
 use crate::remote::Remote;
 
-pub(crate) use kafka_brokers::KAFKA_LISTENER;
-pub use kafka_brokers::KafkaBroker;
+pub use kafka_brokers::{KafkaBroker, KafkaListener};
 pub use known_nodes::{KnownNodes, NodeMembership};
 pub(crate) use lookup::{find_node, find_partition, find_topic, leader_hint, no_such_partition};
 pub(crate) use metadata::Metadata;
 pub(crate) use missing_voters::joining_voters;
+pub use node_locations::NodeLocation;
 pub use producer_ids::ProducerIds;
 pub use settings::SettingChanges;
 
@@ -50,6 +50,8 @@ pub use settings::SettingChanges;
 pub const CLIENT_LISTENER: &str = "grpc";
 /// Name of the peer listener in node registrations.
 pub const PEER_LISTENER: &str = "peer";
+/// Name of the gRPC address for clients outside the node's network.
+const EXTERNAL_CLIENT_LISTENER: &str = "grpc_external";
 
 /// The cluster's metadata and nodes.
 pub struct Cluster {
@@ -63,6 +65,7 @@ pub struct Cluster {
     /// Initial voters of the cluster.
     first_voters: Vec<NodeId>,
     metadata: Metadata,
+    known: KnownNodes,
     metadata_group: RaftGroup,
     host: Arc<RaftHost>,
     remote: Arc<dyn Remote>,
@@ -85,7 +88,7 @@ impl Cluster {
         clock: Arc<dyn Clock>,
         stopping: CancellationToken,
     ) -> Result<Arc<Self>, BrokerError> {
-        let metadata = known.metadata;
+        let metadata = known.metadata.clone();
         let metadata_group = metadata_group::start(&host, &metadata, options.founder).await?;
         Ok(Arc::new(Self {
             id: options.cluster,
@@ -94,6 +97,7 @@ impl Cluster {
             seeds: options.seeds.clone(),
             first_voters: options.first_voters.clone(),
             metadata,
+            known,
             metadata_group,
             host,
             remote,
@@ -195,13 +199,19 @@ pub(crate) fn may_lead(mode: NodeMode) -> bool {
 }
 
 fn own_registration(options: &BrokerOptions) -> NodeRegistration {
-    let client = (CLIENT_LISTENER.to_owned(), options.client_address.clone());
-    let peer = options.peer_address.clone().map(|address| (PEER_LISTENER.to_owned(), address));
-    let kafka = options.kafka_address.clone().map(|address| (KAFKA_LISTENER.to_owned(), address));
+    let addresses = [
+        (CLIENT_LISTENER, Some(&options.client_address)),
+        (PEER_LISTENER, options.peer_address.as_ref()),
+        (KafkaListener::Usual.name(), options.kafka_address.as_ref()),
+        (EXTERNAL_CLIENT_LISTENER, options.external.grpc.as_ref()),
+        (KafkaListener::External.name(), options.external.kafka.as_ref()),
+    ];
+    let addresses =
+        addresses.into_iter().filter_map(|(listener, address)| Some((listener.to_owned(), address?.clone())));
     NodeRegistration {
         id: options.node,
         incarnation: options.incarnation,
-        addresses: BTreeMap::from_iter([client].into_iter().chain(peer).chain(kafka)),
+        addresses: addresses.collect(),
         rack: options.rack.clone(),
         feature_level_newest: FeatureLevel::NEWEST,
         registered_at: TimestampMs::NONE,

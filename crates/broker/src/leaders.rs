@@ -1,11 +1,13 @@
 //! Table of the known partition leaders. Each node streams the partitions that it leads to all other nodes:
-//! first the full list, then updates. With each partition, it names the replicas that are not in sync.
+//! first the full list, then updates. With each partition, it names the replicas that are not in sync. It also says
+//! whether its disk is full.
 //!
 //! The table is kept only in memory and may be stale. A node that no longer leads a partition rejects requests
 //! for it with `NOT_LEADER`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
@@ -27,6 +29,9 @@ pub(crate) struct Leaders {
     news: watch::Sender<()>,
     /// Partitions led by this node.
     own: watch::Sender<Led>,
+    /// Nodes whose disks are full, including this one.
+    full_disks: watch::Sender<BTreeSet<NodeId>>,
+    is_own_disk_full: Arc<AtomicBool>,
 }
 
 impl Leaders {
@@ -35,6 +40,8 @@ impl Leaders {
             reported: RwLock::default(),
             news: watch::Sender::new(()),
             own: watch::Sender::new(Led::default()),
+            full_disks: watch::Sender::default(),
+            is_own_disk_full: Arc::default(),
         }
     }
 
@@ -92,9 +99,31 @@ impl Leaders {
             }
         }
         drop(reported);
+        self.note_disk(node, update.is_disk_full);
         if !update.led.is_empty() {
             self.news.send_replace(());
         }
+    }
+
+    /// Returns whether a node's disk was full when it last said so.
+    pub(crate) fn has_full_disk(&self, node: NodeId) -> bool {
+        self.full_disks.borrow().contains(&node)
+    }
+
+    /// Returns a receiver that is notified when a disk becomes full or has space again.
+    pub(crate) fn watch_disks(&self) -> watch::Receiver<BTreeSet<NodeId>> {
+        self.full_disks.subscribe()
+    }
+
+    /// Publishes whether the disk of this node, `own`, is full.
+    pub(crate) fn set_own_disk(&self, own: NodeId, is_full: bool) {
+        self.note_disk(own, is_full);
+        self.is_own_disk_full.store(is_full, Ordering::Relaxed);
+        self.own.send_modify(|_| ());
+    }
+
+    fn note_disk(&self, node: NodeId, is_full: bool) {
+        self.full_disks.send_if_modified(|full| if is_full { full.insert(node) } else { full.remove(&node) });
     }
 
     /// Waits until a node other than `before` reports that it leads the partition. Cancel-safe.
@@ -131,7 +160,10 @@ impl Leaders {
             let update = difference(before.as_ref(), &now);
             Some((update, (own, Some(now))))
         });
-        updates.boxed()
+        let is_full = Arc::clone(&self.is_own_disk_full);
+        updates
+            .map(move |update| LeadersUpdate { is_disk_full: is_full.load(Ordering::Relaxed), ..update })
+            .boxed()
     }
 }
 
@@ -142,6 +174,7 @@ fn difference(before: Option<&Led>, now: &Led) -> LeadersUpdate {
     let left = before.into_iter().flat_map(|before| before.iter()).filter(|(id, _)| !now.contains_key(*id));
     LeadersUpdate {
         is_first: before.is_none(),
+        is_disk_full: false,
         led: changed.map(|(id, leadership)| (*id, leadership.clone())).collect(),
         left: left.map(|(id, leadership)| (*id, leadership.term)).collect(),
     }

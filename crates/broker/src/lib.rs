@@ -15,7 +15,7 @@
 //! - [`Topics`]: topic creation, changes, descriptions and deletion.
 //! - [`ConsumerGroups`]: coordinator lookup, membership and committed offsets.
 //! - [`Queues`]: exchanges, queues and bindings, and the routing of messages to queues.
-//! - [`Admin`]: cluster status, node modes, reassignments, leader transfers, metrics.
+//! - [`Admin`]: cluster status, node modes, reassignments, leader transfers, metrics, and the balancer.
 //! - `upkeep`: background tasks, such as starting replicas, balancing leaders, retention and repair.
 //! - [`Cluster`]: the replicated metadata, its leader, and the nodes. `replicas`: the replicas on this node.
 //!   `leaders`: the known leader of each partition.
@@ -46,15 +46,15 @@ mod topics;
 mod upkeep;
 
 pub use admin::{
-    Admin, CatchUp, ClusterStatus, LogDirectory, MetadataQuorum, MetadataReplica, MovingPartition,
+    Admin, Balancing, CatchUp, ClusterStatus, LogDirectory, MetadataQuorum, MetadataReplica, MovingPartition,
     NodeDescription, NodeProgress, NodeStatus, PartitionProblem, PlannedMove, PlannedReassignment,
     PreferredElection, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaSize,
     ReplicationMetrics, StopCheck, StuckPartition, TopicMetrics,
 };
 pub use broker::Broker;
 pub use cluster::{
-    CLIENT_LISTENER, Cluster, KafkaBroker, KnownNodes, NodeMembership, PEER_LISTENER, ProducerIds,
-    SettingChanges,
+    CLIENT_LISTENER, Cluster, KafkaBroker, KafkaListener, KnownNodes, NodeLocation, NodeMembership,
+    PEER_LISTENER, ProducerIds, SettingChanges,
 };
 pub use error::{BrokerError, LeaderHint};
 pub use groups::{
@@ -65,7 +65,7 @@ pub use highwater_controller::{AccessRecords, ChangedDefaults, NodeMode, Setting
 pub use highwater_partition::{ActiveProducer, Fetched, FirstSequence, NewRecord, OffsetQuery, TrafficCounts};
 pub use highwater_storage::StoreMetrics;
 pub use node_report::{NodeReport, ReplicaRole, ReplicaState, TlsReport};
-pub use options::BrokerOptions;
+pub use options::{BrokerOptions, ExternalAddresses};
 pub use partitions::{
     ByteBudget, BytesPermit, Location, Partitions, PendingProduce, RequestMetrics, StartAt, Submission,
     Subscribe, Subscription, SubscriptionRead,
@@ -79,7 +79,7 @@ pub use request::{
 };
 pub use topics::{
     AddPartitions, AddedPartitions, AlterTopic, CreateTopic, CreatedTopic, ListTopics, ListedTopics,
-    PartitionDescription, PartitionOffsets, TopicDescription, TopicSummary, Topics,
+    PartitionDescription, PartitionOffsets, RestorableTopic, TopicDescription, TopicSummary, Topics,
 };
 
 /// Newest feature level supported by this build.

@@ -35,6 +35,8 @@ pub struct NodeReport {
     pub quarantined: Vec<(PartitionId, String)>,
     /// Replicas whose last start attempt failed with a temporary error, each with that error.
     pub failed: Vec<(PartitionId, String)>,
+    /// Replicas that have no log although their partition has had a leader: new ones, and those of a replaced disk.
+    pub empty: Vec<PartitionId>,
 }
 
 /// State of a node's certificate and connections.

@@ -20,6 +20,8 @@ pub struct BrokerOptions {
     pub peer_address: Option<String>,
     /// Address for Kafka clients, `host:port`. `None` for a node without a Kafka listener.
     pub kafka_address: Option<String>,
+    /// Addresses for clients outside this node's network.
+    pub external: ExternalAddresses,
     /// Rack of this node. Replicas of a partition are spread across racks.
     pub rack: Option<String>,
     /// Client addresses of other nodes in the cluster. This node contacts them to find the metadata leader if
@@ -46,4 +48,13 @@ pub struct BrokerOptions {
     /// Maximum transfer rate for repairs and for replicas that are catching up, in bytes per second. 0 means
     /// no limit.
     pub catch_up_bytes_per_second: u64,
+}
+
+/// A node's addresses for clients outside its network, `host:port`.
+#[derive(Debug, Clone, Default)]
+pub struct ExternalAddresses {
+    /// Address that leads to the gRPC listener.
+    pub grpc: Option<String>,
+    /// Address that leads to the external listener for Kafka clients.
+    pub kafka: Option<String>,
 }

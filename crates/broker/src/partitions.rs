@@ -8,6 +8,7 @@ mod byte_budget;
 mod fetch;
 mod in_flight_limit;
 mod leader_epoch;
+mod nearby_replica;
 mod offsets;
 mod produce;
 mod request_metrics;

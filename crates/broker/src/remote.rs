@@ -7,6 +7,7 @@ use futures_util::stream::BoxStream;
 use highwater_types::{ClusterId, ErrorCode, NodeId, PartitionId, Term};
 
 use crate::admin::MetadataQuorum;
+use crate::cluster::NodeLocation;
 use crate::error::BrokerError;
 use crate::node_report::NodeReport;
 
@@ -32,6 +33,18 @@ pub trait Remote: Send + Sync + 'static {
         cluster: ClusterId,
         command: Bytes,
     ) -> Result<RemoteProposed, BrokerError>;
+
+    /// Tells the seed at `address` where this node is, and returns where the seed knows nodes to be. Always calls the client
+    /// port. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the seed does not respond within a few seconds, or belongs to another cluster.
+    async fn find_nodes(
+        &self,
+        address: &str,
+        cluster: ClusterId,
+        own: &NodeLocation,
+    ) -> Result<Vec<NodeLocation>, BrokerError>;
 
     /// Fetches the report of `node`. Cancel-safe.
     ///
@@ -78,6 +91,8 @@ pub struct LeadersUpdate {
     pub led: Vec<(PartitionId, Leadership)>,
     /// Partitions that the node no longer leads, with the terms in which it led them.
     pub left: Vec<(PartitionId, Term)>,
+    /// Whether the node's disk is full, so that it should lead nothing.
+    pub is_disk_full: bool,
 }
 
 /// What a leader tells all nodes about its partition.
@@ -105,6 +120,15 @@ impl Remote for NoRemote {
         _cluster: ClusterId,
         _command: Bytes,
     ) -> Result<RemoteProposed, BrokerError> {
+        Err(unreachable_node(address))
+    }
+
+    async fn find_nodes(
+        &self,
+        address: &str,
+        _cluster: ClusterId,
+        _own: &NodeLocation,
+    ) -> Result<Vec<NodeLocation>, BrokerError> {
         Err(unreachable_node(address))
     }
 

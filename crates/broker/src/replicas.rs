@@ -12,6 +12,7 @@
 //! - A task claims a replica before it starts or retires it, so the two never happen concurrently ([`slot`]).
 
 mod damage;
+mod disk_use;
 mod log_options;
 mod replica_state;
 mod retire;

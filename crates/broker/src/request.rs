@@ -92,6 +92,8 @@ pub struct FetchOutcome {
     pub topic_id: Option<TopicId>,
     /// Fetched records, or the error for this partition.
     pub result: Result<Fetched, BrokerError>,
+    /// The follower that the client should read from instead. If it is set, the result has no records.
+    pub preferred_replica: Option<NodeId>,
 }
 
 /// An offset to look up in one partition.
@@ -151,6 +153,8 @@ pub struct ClusterDescription {
     pub cluster_id: ClusterId,
     /// Nodes with their client addresses, sorted by node id.
     pub nodes: Vec<(NodeId, String)>,
+    /// Pairs of a client address and the node's address for clients outside its network.
+    pub external_addresses: Vec<(String, String)>,
     /// Current metadata leader, if known.
     pub controller: Option<NodeId>,
     /// Metadata version that the description is based on.

@@ -7,15 +7,17 @@
 mod defaults;
 mod describe;
 mod requests;
+mod undelete;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_controller::{
-    ChangedDefaults, MetadataCommand, MetadataError, MetadataImage, PartitionPhase, TopicRecord, place,
+    ChangedDefaults, FeatureLevel, MetadataCommand, MetadataError, MetadataImage, NodeMode, PartitionPhase,
+    TopicRecord, place,
 };
 use highwater_types::limits::{PARTITIONS_PER_TOPIC_MAX, PARTITIONS_READY_WAIT_MS};
-use highwater_types::{Clock, ErrorCode, NodeId, Random, TopicId, TopicName};
+use highwater_types::{Clock, ErrorCode, NodeId, PartitionIndex, Random, TopicId, TopicName};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -30,6 +32,8 @@ pub use requests::{
     AddPartitions, AddedPartitions, AlterTopic, CreateTopic, CreatedTopic, ListTopics, ListedTopics,
     PartitionDescription, PartitionOffsets, TopicDescription, TopicSummary,
 };
+
+pub use undelete::RestorableTopic;
 
 /// Manages the topics of the cluster.
 pub struct Topics {
@@ -76,6 +80,7 @@ impl Topics {
         TopicName::new(&request.name)?;
         let topic = TopicId::draw(&*self.random);
         let image = self.cluster.image();
+        let is_placed = request.placement.is_some();
         let placement = match request.placement {
             Some(placement) => placement,
             None => {
@@ -102,8 +107,21 @@ impl Topics {
             return Ok(CreatedTopic { id, partitions, replication_factor, metadata_version, pending: 0 });
         }
         self.cluster.propose(&create).await?;
+        if is_placed {
+            self.pin(topic, 0).await;
+        }
         let AddedPartitions { metadata_version, pending } = self.wait_until_ready(topic, answer_by).await?;
         Ok(CreatedTopic { id: Some(topic), partitions, replication_factor, metadata_version, pending })
+    }
+
+    /// Keeps the balancer away from new partitions whose nodes a client has chosen.
+    async fn pin(&self, topic: TopicId, first: u32) {
+        let pin = MetadataCommand::PinPartitions { topic, first: PartitionIndex(first), is_pinned: true };
+        if self.cluster.image().has_level(FeatureLevel::SELF_CARE)
+            && let Err(error) = self.cluster.propose(&pin).await
+        {
+            tracing::warn!(%topic, %error, "new partitions were not pinned to their nodes, so the balancer may move them");
+        }
     }
 
     /// Assigns the replicas of new partitions to nodes.
@@ -116,7 +134,13 @@ impl Topics {
         if !(1..=PARTITIONS_PER_TOPIC_MAX).contains(&partitions) {
             return Err(refused(&MetadataError::PartitionCount { requested: u64::from(partitions) }));
         }
-        let nodes = image.placement_nodes();
+        let mut nodes = image.placement_nodes();
+        for node in nodes.iter_mut().filter(|node| node.mode == NodeMode::Serving) {
+            // Like a node in maintenance, one with a trouble is used only if the others do not suffice.
+            if image.node(node.id).is_some_and(|record| record.trouble.is_some()) {
+                node.mode = NodeMode::Maintenance;
+            }
+        }
         place(&nodes, partitions, replication_factor, self.random.next_u64()).map_err(|error| refused(&error))
     }
 
@@ -225,6 +249,7 @@ impl Topics {
             );
             return Err(about(BrokerError::new(ErrorCode::InvalidPartitions, message)));
         }
+        let is_placed = request.placement.is_some();
         let placement = match request.placement {
             Some(placement) => placement,
             None => self.place(&image, total - before, topic.replication_factor()).map_err(about)?,
@@ -234,6 +259,9 @@ impl Topics {
         let version = self.cluster.check_or_propose(&add, request.validate_only).await.map_err(about)?;
         if request.validate_only {
             return Ok(AddedPartitions { metadata_version: version, pending: 0 });
+        }
+        if is_placed {
+            self.pin(id, before).await;
         }
         self.wait_until_ready(id, answer_by).await.map_err(about)
     }

@@ -3,12 +3,14 @@
 //! | Task | Responsibility |
 //! | --- | --- |
 //! | [`connect_to_nodes`] | connections to other nodes |
+//! | [`find_nodes`] | new addresses of unreachable nodes |
 //! | [`supervise_metadata`] | voters and feature level, on the metadata leader; uses [`drain_nodes`] and [`delete_exclusive_queues`] |
 //! | [`reconcile_replicas`] | replicas running on this node |
 //! | [`supervise_partitions`] | members of the Raft groups led by this node |
 //! | [`balance_leaders`] | leadership transfers to other nodes |
 //! | [`wake_readers`] | long polls on leaders that have lost their quorum |
 //! | [`periodic_maintenance`] | retention and data removal; uses [`remove_deleted_topics`] and [`remove_replicas`] |
+//! | [`watch_disk`] | a full disk, and the space that is reserved for it |
 //! | [`checkpoints`] | checkpoint scheduling |
 //! | [`repair_corrupt_segments`], [`scrub`] | detection and repair of corrupt segments |
 //!
@@ -21,6 +23,7 @@ mod connect_to_nodes;
 mod delete_exclusive_queues;
 mod disk_failure;
 mod drain_nodes;
+mod find_nodes;
 mod periodic_maintenance;
 mod raise_feature_level;
 mod reconcile_replicas;
@@ -33,6 +36,7 @@ mod supervise_metadata;
 mod supervise_partitions;
 mod throttle_replication;
 mod wake_readers;
+mod watch_disk;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,6 +98,7 @@ impl Upkeep {
             let throttle = throttle_replication::throttle_replication(cluster, host, catch_up_bytes_per_second);
             tasks.push(tokio::spawn(self.until_stopped(throttle)));
             tasks.push(tokio::spawn(self.connect_to_nodes()));
+            tasks.push(tokio::spawn(self.until_stopped(find_nodes::find_nodes(Arc::clone(&self.cluster)))));
             tasks.push(tokio::spawn(self.supervise_metadata()));
             if let Err(error) = self.cluster.join().await {
                 self.stopping.cancel();
@@ -105,7 +110,11 @@ impl Upkeep {
         tasks.push(tokio::spawn(self.until_stopped(reconciler.run())));
         if !is_read_only {
             tasks.push(tokio::spawn(self.supervise_partitions()));
-            let balancer = LeaderBalancer::new(Arc::clone(&self.cluster), Arc::clone(&self.replicas));
+            let (cluster, leaders, replicas) = (&self.cluster, &self.leaders, &self.replicas);
+            tasks.push(tokio::spawn(
+                self.until_stopped(watch_disk::watch_disk(Arc::clone(leaders), Arc::clone(replicas))),
+            ));
+            let balancer = LeaderBalancer::new(Arc::clone(cluster), Arc::clone(leaders), Arc::clone(replicas));
             tasks.push(tokio::spawn(self.until_stopped(balancer.run())));
             tasks
                 .push(tokio::spawn(self.until_stopped(wake_readers::wake_readers(Arc::clone(&self.replicas)))));
@@ -139,7 +148,8 @@ impl Upkeep {
             Arc::clone(&self.random),
         );
         let exclusive_queues = ExclusiveQueues::new(Arc::clone(&self.cluster), Arc::clone(&self.clock));
-        self.until_stopped(MetadataSupervisor::new(Arc::clone(&self.cluster), drain, exclusive_queues).run())
+        let (cluster, leaders) = (Arc::clone(&self.cluster), Arc::clone(&self.leaders));
+        self.until_stopped(MetadataSupervisor::new(cluster, leaders, drain, exclusive_queues).run())
     }
 
     fn supervise_partitions(&self) -> BoxFuture<'static, ()> {

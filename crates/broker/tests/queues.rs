@@ -48,6 +48,7 @@ async fn start(disk: &SimDisk, epoch: u64) -> Arc<Broker> {
         cluster: ClusterId(Uuid::from_u128(1)),
         client_address: "127.0.0.1:1".to_owned(),
         kafka_address: None,
+        external: highwater_broker::ExternalAddresses::default(),
         peer_address: None,
         rack: None,
         seeds: Vec::new(),

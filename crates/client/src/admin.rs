@@ -23,10 +23,11 @@ use std::time::Duration;
 use highwater_proto::v1::{
     AddPartitionsRequest, AddPartitionsResponse, AlterTopicConfigsRequest, AlterTopicConfigsResponse,
     CreateTopicRequest, CreateTopicResponse, DeleteRecordsPartition, DeleteRecordsRequest,
-    DeleteRecordsResponse, DeleteRecordsResult, DeleteTopicRequest, DeleteTopicResponse,
-    DescribeClusterResponse, DescribeTopicsRequest, ErrorDetail, FoundOffset, ListOffsetsRequest,
-    ListTopicsRequest, OffsetPlace, OffsetQuery, OffsetResult, TopicDescription, TopicSummary,
-    delete_records_result, describe_topics_result, offset_query, offset_result,
+    DeleteRecordsResponse, DeleteRecordsResult, DeleteTopicRequest, DeleteTopicResponse, DeletedTopic,
+    DescribeClusterResponse, DescribeTopicsRequest, ErrorDetail, FoundOffset, ListDeletedTopicsRequest,
+    ListOffsetsRequest, ListTopicsRequest, OffsetPlace, OffsetQuery, OffsetResult, TopicDescription,
+    TopicSummary, UndeleteTopicRequest, UndeleteTopicResponse, delete_records_result, describe_topics_result,
+    offset_query, offset_result,
 };
 use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs};
 use tonic::Request;
@@ -99,6 +100,21 @@ impl Admin {
         /// Deletes a topic and its records.
         delete_topic, DeleteTopicRequest, DeleteTopicResponse
     );
+
+    change!(
+        /// Brings a deleted topic back, with its records and the offsets of its consumer groups.
+        undelete_topic, UndeleteTopicRequest, UndeleteTopicResponse
+    );
+
+    /// Lists the deleted topics that can be brought back, the most recently deleted one first. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster rejects the request or is unreachable.
+    pub async fn list_deleted_topics(&self) -> Result<Vec<DeletedTopic>, ClientError> {
+        let request = ListDeletedTopicsRequest { min_metadata_version: self.cluster.metadata_version_min() };
+        let call = |server: Server| async move { server.admin().list_deleted_topics(request).await };
+        Ok(self.cluster.connections.read_any(call).await?.topics)
+    }
 
     /// Creates a topic unless one with this name exists. An existing topic keeps its partitions and settings.
     /// Returns true if the topic was created.

@@ -243,6 +243,7 @@ impl Cluster {
     }
 
     fn update_nodes(&self, response: &DescribeClusterResponse) {
+        self.connections.set_external_addresses(&response.external_addresses);
         let mut cache = self.cache.write();
         if cache.update_nodes(&response.nodes) {
             let addresses = cache.addresses();

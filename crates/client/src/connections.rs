@@ -41,6 +41,8 @@ struct Pool {
     current: usize,
     /// Maps each unreachable server to the time of its latest failure.
     failed: BTreeMap<Arc<str>, Instant>,
+    /// Maps the address by which the cluster names a node to the one to connect to. Empty inside the cluster's network.
+    routes: BTreeMap<String, String>,
 }
 
 /// Servers of one cluster and their channels.
@@ -77,7 +79,8 @@ impl Connections {
         if let Some(server) = pool.servers.get(address) {
             return Ok(server.clone());
         }
-        let server = Server::dial(address, &self.config)?;
+        let server =
+            Server::dial(address, pool.routes.get(&**address).map_or(address, String::as_str), &self.config)?;
         pool.servers.insert(Arc::clone(address), server.clone());
         Ok(server)
     }
@@ -140,6 +143,25 @@ impl Connections {
     /// is outdated.
     pub(crate) fn rotate(&self) {
         self.pool.lock().rotate(Instant::now());
+    }
+
+    /// Connects to all nodes at their external addresses from now on, if the client was configured with one of these.
+    pub(crate) fn set_external_addresses<'a>(
+        &self,
+        external: impl IntoIterator<Item = (&'a String, &'a String)>,
+    ) {
+        let mut routes: BTreeMap<String, String> =
+            external.into_iter().map(|(usual, external)| (usual.clone(), external.clone())).collect();
+        if !routes
+            .values()
+            .any(|address| self.seeds.iter().any(|seed| seed.trim_start_matches("http://") == address))
+        {
+            routes.clear();
+        }
+        let mut pool = self.pool.lock();
+        let before = std::mem::replace(&mut pool.routes, routes);
+        let Pool { servers, routes, .. } = &mut *pool;
+        servers.retain(|address, _| before.get(&**address) == routes.get(&**address));
     }
 
     /// Replaces the list of cluster nodes and drops the channels to removed nodes.

@@ -61,6 +61,11 @@ pub trait TopicCatalog: Debug {
         true
     }
 
+    /// Returns whether a deleted topic can still be brought back. Consumer groups keep their offsets for that long.
+    fn may_return(&self, _topic: TopicId) -> bool {
+        false
+    }
+
     /// Returns whether a share group skips the records that a partition has when the group first reads it.
     fn starts_at_end(&self, _group: &GroupName) -> bool {
         false

@@ -53,6 +53,9 @@ impl FeatureLevel {
     /// Subscriptions to more than 1,000 topics, and more than 16,384 unacknowledged messages in a queue. Older nodes take
     /// the records of such groups for corrupt.
     pub const LARGE_GROUPS: Self = Self(13);
+    /// Automatic balancing, the replacement of nodes with consent, topics that are protected or brought back, and reads from
+    /// followers. Older nodes cannot decode the commands, and reject such reads.
+    pub const SELF_CARE: Self = Self(14);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every
@@ -60,7 +63,7 @@ impl FeatureLevel {
     /// This value must never change.
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
     /// Newest level supported by this build. All older levels are supported as well.
-    pub const NEWEST: Self = Self::LARGE_GROUPS;
+    pub const NEWEST: Self = Self::SELF_CARE;
 
     /// Returns true if this build supports the level.
     pub fn is_supported(self) -> bool {

@@ -7,6 +7,7 @@
 
 mod access;
 mod command;
+mod move_reason;
 mod nodes;
 mod response;
 mod routing;

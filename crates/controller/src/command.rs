@@ -13,8 +13,8 @@ use highwater_types::{
 use crate::cluster::{FeatureLevel, MetadataVersion, Recovery};
 use crate::codec;
 use crate::error::MetadataError;
-use crate::node::{NodeMode, NodeRegistration};
-use crate::partition_move::PartitionMove;
+use crate::node::{NodeMode, NodeRegistration, NodeTrouble};
+use crate::partition_move::{MoveReason, PartitionMove};
 use crate::settings::SettingsScope;
 
 /// A change to one setting.
@@ -135,7 +135,7 @@ pub enum MetadataCommand {
         /// Replicas of each new partition.
         placement: Vec<Vec<NodeId>>,
     },
-    /// Moves partitions to other nodes or reorders their replicas. All moves are applied, or none.
+    /// Moves partitions to other nodes or reorders their replicas, and pins them. All moves are applied, or none.
     ReassignPartitions {
         /// The moves, at most one per partition and at most [`highwater_types::limits::MOVES_PER_COMMAND_MAX`]
         /// in total.
@@ -169,7 +169,7 @@ pub enum MetadataCommand {
         /// Partitions that are ready.
         partitions: Vec<PartitionIndex>,
     },
-    /// Deletes a topic. Its name can be reused immediately, but its data is kept for `file.delete.delay.ms`.
+    /// Deletes a topic. Its name can be reused immediately, but its data is kept for a grace period.
     DeleteTopic {
         /// Topic to delete.
         topic: TopicId,
@@ -240,6 +240,57 @@ pub enum MetadataCommand {
         /// The changes, at most one per setting.
         changes: Vec<ConfigChange>,
     },
+    /// Starts moves that the cluster has planned itself. Unlike [`MetadataCommand::ReassignPartitions`], does not pin the
+    /// partitions.
+    MoveReplicas {
+        /// The moves, at most one per partition.
+        moves: Vec<PartitionMove>,
+        /// New replication factors, by topic.
+        replication_factors: BTreeMap<TopicId, u32>,
+        /// Why the replicas move. Only a drain may move a pinned partition.
+        reason: MoveReason,
+        /// Time of the request, by the proposer's clock.
+        at: TimestampMs,
+    },
+    /// Pins or unpins partitions; see [`crate::PartitionRecord::is_pinned`].
+    PinPartitions {
+        /// Topic of the partitions.
+        topic: TopicId,
+        /// First partition to change. All later ones change too.
+        first: PartitionIndex,
+        /// New state.
+        is_pinned: bool,
+    },
+    /// Records what the balancer has found out about a node.
+    SetNodeTrouble {
+        /// Node to change.
+        node: NodeId,
+        /// Incarnation observed by the proposer.
+        incarnation: Incarnation,
+        /// The node's trouble, or `None` if it is over.
+        trouble: Option<NodeTrouble>,
+    },
+    /// Records an operator's consent that an empty data directory replaces a node's, even if records are lost.
+    AllowReplacement {
+        /// Node whose data is given up.
+        node: NodeId,
+        /// Incarnation of the data directory that is given up.
+        incarnation: Incarnation,
+    },
+    /// Brings a deleted topic back, with its id, settings and data.
+    UndeleteTopic {
+        /// Deleted topic.
+        topic: TopicId,
+        /// Name for the topic, which may differ from its earlier one.
+        name: String,
+    },
+    /// Ends the time in which a deleted topic can be brought back. Only then may nodes erase its data.
+    PurgeTopic {
+        /// Deleted topic.
+        topic: TopicId,
+        /// Time of the deletion that the proposer has seen. A delayed command does not affect a later deletion.
+        deleted_at: TimestampMs,
+    },
 }
 
 impl MetadataCommand {
@@ -280,6 +331,12 @@ impl MetadataCommand {
                 _ => FeatureLevel::QUEUES,
             },
             Self::AlterSettings { .. } => FeatureLevel::DYNAMIC_SETTINGS,
+            Self::MoveReplicas { .. }
+            | Self::PinPartitions { .. }
+            | Self::SetNodeTrouble { .. }
+            | Self::AllowReplacement { .. }
+            | Self::UndeleteTopic { .. }
+            | Self::PurgeTopic { .. } => FeatureLevel::SELF_CARE,
         }
     }
 

@@ -13,6 +13,7 @@ mod reassignments;
 mod remove_node;
 mod routing;
 mod settings;
+mod undelete_topic;
 
 use std::sync::Arc;
 
@@ -127,7 +128,23 @@ pub(crate) fn decide(image: &MetadataImage, command: &MetadataCommand) -> Result
             partitions::add(image, *topic, *partitions_before, placement)
         }
         MetadataCommand::ReassignPartitions { moves, replication_factors, at } => {
-            reassignments::reassign(image, moves, replication_factors, *at)
+            reassignments::reassign(image, moves, replication_factors, None, *at)
+        }
+        MetadataCommand::MoveReplicas { moves, replication_factors, reason, at } => {
+            reassignments::reassign(image, moves, replication_factors, Some(*reason), *at)
+        }
+        MetadataCommand::PinPartitions { topic, first, is_pinned } => {
+            reassignments::pin(image, *topic, *first, *is_pinned)
+        }
+        MetadataCommand::SetNodeTrouble { node, incarnation, trouble } => {
+            node_mode::mark(image, *node, *incarnation, |record| record.trouble = *trouble)
+        }
+        MetadataCommand::AllowReplacement { node, incarnation } => {
+            node_mode::mark(image, *node, *incarnation, |record| record.may_be_replaced = true)
+        }
+        MetadataCommand::UndeleteTopic { topic, name } => undelete_topic::undelete(image, *topic, name),
+        MetadataCommand::PurgeTopic { topic, deleted_at } => {
+            Ok(undelete_topic::purge(image, *topic, *deleted_at))
         }
         MetadataCommand::CancelReassignments { partitions } => reassignments::cancel(image, partitions),
         MetadataCommand::ReassignmentDone { partition, replicas, since } => {

@@ -2,8 +2,11 @@
 //! delete the data only while the record exists.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use highwater_types::{NodeId, TimestampMs, TopicId, TopicName};
+
+use crate::topic::TopicRecord;
 
 /// A deleted topic whose data may still exist on some nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,8 +19,11 @@ pub struct DeletedTopic {
     pub partition_count: u32,
     /// Time of the deletion, by the proposer's clock.
     pub deleted_at: TimestampMs,
-    /// End of the grace period. No node may delete data before this time, by its own clock.
+    /// End of the grace period. No node may delete data before this time, by its own clock. A purge ends it early.
     pub data_kept_until: TimestampMs,
     /// Nodes that may still hold data for the topic. Never empty.
     pub holders: BTreeSet<NodeId>,
+    /// The topic as it was, while it can be brought back. No node erases any of its data during this time, and all of its
+    /// nodes are registered.
+    pub restorable: Option<Arc<TopicRecord>>,
 }

@@ -8,7 +8,7 @@ use highwater_types::{NodeId, PartitionId, PartitionIndex, TopicId};
 
 use crate::cluster::MetadataVersion;
 use crate::image::MetadataImage;
-use crate::node::NodeMode;
+use crate::node::{NodeMode, NodeRecord};
 use crate::partition::{PartitionPhase, PartitionRecord};
 use crate::topic::TopicRecord;
 
@@ -21,7 +21,7 @@ pub enum MetadataChange {
     ClusterRecovered,
     /// The cluster's feature level was raised.
     FeatureLevelRaised,
-    /// A node was registered, or its registration changed.
+    /// A node was registered, or its registration, its trouble or the consent to its replacement changed.
     NodeChanged(NodeId),
     /// A node registered with a wiped or replaced data directory. Its previous data is lost, so the node can no
     /// longer honor its votes and acknowledgements in Raft groups. Other parts of its registration may have
@@ -31,7 +31,7 @@ pub enum MetadataChange {
     NodeModeChanged(NodeId),
     /// A node was removed from the cluster.
     NodeRemoved(NodeId),
-    /// A topic was created.
+    /// A topic was created, or a deleted one was brought back.
     TopicCreated(TopicId),
     /// A topic's settings changed.
     TopicConfigChanged(TopicId),
@@ -44,7 +44,7 @@ pub enum MetadataChange {
     },
     /// A partition's Raft group was initialized.
     PartitionReady(PartitionId),
-    /// The target replicas of a partition, or their order, changed.
+    /// The target replicas of a partition, their order, or its pin changed.
     PartitionReassigned(PartitionId),
     /// A partition's Raft group has reached its target membership.
     PartitionSettled(PartitionId),
@@ -60,6 +60,8 @@ pub enum MetadataChange {
     },
     /// A topic was deleted. Nodes stop serving it but keep its data for the grace period.
     TopicDeleted(TopicId),
+    /// A deleted topic can no longer be brought back.
+    TopicPurged(TopicId),
     /// A node no longer holds a copy of a deleted topic's data. Other nodes still do.
     TopicDataRemoved {
         /// Deleted topic.
@@ -138,9 +140,10 @@ fn node_changes(old: &MetadataImage, new: &MetadataImage, changes: &mut Vec<Meta
             }
             continue;
         };
+        let state = |node: &NodeRecord| (node.registration(), node.trouble, node.may_be_replaced);
         if before.incarnation != node.incarnation {
             changes.push(MetadataChange::NodeReborn(node.id));
-        } else if before.registration() != node.registration() {
+        } else if state(before) != state(node) {
             changes.push(MetadataChange::NodeChanged(node.id));
         }
         if (before.mode, before.mode_since) != (node.mode, node.mode_since) {
@@ -196,7 +199,10 @@ fn changes_of_partition(
         changes.push(MetadataChange::PartitionReady(id));
     }
     let since = |partition: &PartitionRecord| partition.reassignment.as_ref().map(|moving| moving.since);
-    if old.replicas != new.replicas || (new.reassignment.is_some() && since(old) != since(new)) {
+    if old.replicas != new.replicas
+        || old.is_pinned != new.is_pinned
+        || (new.reassignment.is_some() && since(old) != since(new))
+    {
         changes.push(MetadataChange::PartitionReassigned(id));
     }
     if old.reassignment.is_some() && new.reassignment.is_none() {
@@ -215,6 +221,9 @@ fn deleted_topic_changes(old: &MetadataImage, new: &MetadataImage, changes: &mut
                 let gone = before.holders.difference(&deleted_topic.holders);
                 let removed = |node: &NodeId| MetadataChange::TopicDataRemoved { topic, node: *node };
                 changes.extend(gone.map(removed));
+                if before.restorable.is_some() && deleted_topic.restorable.is_none() {
+                    changes.push(MetadataChange::TopicPurged(topic));
+                }
             }
         }
     }

@@ -349,6 +349,23 @@ pub enum MetadataError {
         /// End of the grace period.
         until: TimestampMs,
     },
+    /// The topic has `deletion.protection=true`.
+    #[error(
+        "topic '{name}' is protected from deletion; to delete it, first set its deletion.protection to false"
+    )]
+    TopicProtected {
+        /// Name of the topic.
+        name: TopicName,
+    },
+    /// The deleted topic's data is being erased, or is gone.
+    #[error("the deleted topic {topic} can no longer be brought back")]
+    NotRestorable {
+        /// Deleted topic.
+        topic: TopicId,
+    },
+    /// The balancer tried to move a partition that an operator has placed.
+    #[error("an operator has placed it")]
+    Pinned,
     /// The bytes cannot be decoded.
     #[error("a metadata {what} is malformed: {detail}")]
     Malformed {
@@ -455,6 +472,9 @@ impl MetadataError {
             | Self::TooManyAccessRecords { .. }
             | Self::Routing(_)
             | Self::TopicNotDeleted { .. }
+            | Self::TopicProtected { .. }
+            | Self::NotRestorable { .. }
+            | Self::Pinned
             | Self::GracePeriod { .. } => ErrorCode::InvalidRequest,
             Self::TopicName(_) | Self::ReservedTopicName { .. } | Self::TopicNameCollides { .. } => {
                 ErrorCode::InvalidTopicName

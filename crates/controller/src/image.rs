@@ -19,7 +19,7 @@ use highwater_types::{ConfigError, Incarnation, NodeId, PartitionId, PartitionIn
 use immutable_chunkmap::map::Map;
 
 use crate::access::AccessRecords;
-use crate::cluster::{ClusterRecord, MetadataVersion};
+use crate::cluster::{ClusterRecord, FeatureLevel, MetadataVersion};
 use crate::decision::Effect;
 use crate::deleted_topic::DeletedTopic;
 use crate::error::MetadataError;
@@ -86,6 +86,11 @@ impl MetadataImage {
         self.cluster.as_ref()
     }
 
+    /// Returns whether the cluster has reached a feature level.
+    pub fn has_level(&self, level: FeatureLevel) -> bool {
+        self.cluster().is_some_and(|cluster| cluster.feature_level >= level)
+    }
+
     /// Returns the node with the given id, if registered.
     pub fn node(&self, id: NodeId) -> Option<&NodeRecord> {
         self.nodes.get(&id)
@@ -146,14 +151,19 @@ impl MetadataImage {
         self.topic(id.topic)?.partition(id.index)
     }
 
+    /// Returns all partitions with their topics, ordered by id.
+    pub fn partitions(&self) -> impl Iterator<Item = (PartitionId, &TopicRecord, &PartitionRecord)> {
+        self.topics().flat_map(|topic| {
+            let partitions = (0..).map(PartitionIndex).zip(&topic.partitions);
+            partitions.map(|(index, record)| (PartitionId { topic: topic.id, index }, topic.as_ref(), record))
+        })
+    }
+
     /// Returns the partitions for which the node might hold data: those assigned to the node, and those that
     /// are moving away from it.
     pub fn held_by(&self, node: NodeId) -> impl Iterator<Item = (&TopicRecord, PartitionIndex)> {
-        self.topics().flat_map(move |topic| {
-            let partitions = (0..).map(PartitionIndex).zip(&topic.partitions);
-            let held = partitions.filter(move |(_, partition)| partition.is_held_by(node));
-            held.map(|(index, _)| (topic.as_ref(), index))
-        })
+        let held = self.partitions().filter(move |(_, _, record)| record.is_held_by(node));
+        held.map(|(id, topic, _)| (topic, id.index))
     }
 
     /// Returns the record of the deleted topic with the given id.

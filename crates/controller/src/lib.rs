@@ -61,12 +61,14 @@ pub use deleted_topic::DeletedTopic;
 pub use delta::{MetadataChange, MetadataDelta};
 pub use error::MetadataError;
 pub use image::MetadataImage;
-pub use node::{NodeMode, NodeRecord, NodeRegistration};
+pub use node::{NodeMode, NodeRecord, NodeRegistration, NodeTrouble};
 pub use partition::{PartitionPhase, PartitionRecord, Reassignment};
-pub use partition_move::PartitionMove;
+pub use partition_move::{MoveReason, PartitionMove};
 pub use placement::{PlacementNode, place};
 pub use plan::{
-    DrainPlan, Stuck, metadata_voter_count, plan_balance, plan_drain, plan_metadata_voters, plan_replication,
+    BalancerMoves, BalancerPlan, DiskUse, DrainPlan, NodeCondition, Observations, Obstacle, PartitionCondition,
+    Stuck, metadata_voter_count, plan_balance, plan_drain, plan_metadata_voters, plan_next_moves,
+    plan_replication, plan_troubles,
 };
 pub use response::{MetadataResponse, Outcome, Refusal};
 pub use retired_incarnations::{RetiredIncarnation, RetiredIncarnations};

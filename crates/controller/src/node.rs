@@ -30,6 +30,17 @@ impl fmt::Display for NodeMode {
     }
 }
 
+/// A lasting problem of a node. The balancer records it, and moves replicas away from the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NodeTrouble {
+    /// The node has not answered for `balance.dead.node.ms`.
+    Dead,
+    /// The node's disk has reached `disk.nearly.full.percent`.
+    DiskNearlyFull,
+    /// The node's disk takes no more records.
+    DiskFull,
+}
+
 /// Registration data reported by a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeRegistration {
@@ -66,6 +77,10 @@ pub struct NodeRecord {
     pub mode: NodeMode,
     /// Time of the last mode change, by the proposer's clock. `None` if the mode was never changed.
     pub mode_since: Option<TimestampMs>,
+    /// What the balancer has found wrong with the node.
+    pub trouble: Option<NodeTrouble>,
+    /// Whether an operator has given up this data directory. If the node returns with it, the consent ends.
+    pub may_be_replaced: bool,
 }
 
 impl NodeRecord {
@@ -80,12 +95,21 @@ impl NodeRecord {
             registered_at: said.registered_at,
             mode: NodeMode::Serving,
             mode_since: None,
+            trouble: None,
+            may_be_replaced: false,
         }
     }
 
-    /// Returns the record updated with a new registration. The mode is preserved.
+    /// Returns the record updated with a new registration. The mode is preserved, and so is the trouble of the same disk.
     pub(crate) fn updated(&self, said: &NodeRegistration) -> Self {
-        Self { mode: self.mode, mode_since: self.mode_since, ..Self::new(said) }
+        let is_same_disk = self.incarnation == said.incarnation;
+        let trouble = self.trouble.filter(|trouble| is_same_disk && *trouble != NodeTrouble::Dead);
+        Self { mode: self.mode, mode_since: self.mode_since, trouble, ..Self::new(said) }
+    }
+
+    /// Returns whether the cluster cannot count on the node to store anything.
+    pub fn is_out_of_service(&self) -> bool {
+        matches!(self.trouble, Some(NodeTrouble::Dead | NodeTrouble::DiskFull))
     }
 
     /// Returns true if the registration contains the same data as this record, apart from the time of

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use highwater_types::{Incarnation, NodeId, TimestampMs};
 
 use crate::cluster::MetadataVersion;
+use crate::partition_move::MoveReason;
 
 /// Initialization phase of a partition's Raft group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -45,6 +46,8 @@ pub struct Reassignment {
     pub since: MetadataVersion,
     /// Time at which the current replicas were requested, by the proposer's clock.
     pub started_at: TimestampMs,
+    /// Why the cluster has started this change. `None` if an operator has.
+    pub reason: Option<MoveReason>,
 }
 
 /// Metadata record of one partition.
@@ -60,6 +63,8 @@ pub struct PartitionRecord {
     pub initial: Option<Arc<[(NodeId, Incarnation)]>>,
     /// Replica change in progress, if any.
     pub reassignment: Option<Arc<Reassignment>>,
+    /// Whether an operator has chosen the replicas or the preferred leader. The balancer then leaves the partition alone.
+    pub is_pinned: bool,
 }
 
 impl PartitionRecord {
@@ -67,6 +72,11 @@ impl PartitionRecord {
     /// members of its Raft group.
     pub fn leaving(&self) -> &[NodeId] {
         self.reassignment.as_ref().map_or(&[], |moving| &moving.leaving)
+    }
+
+    /// Returns whether the partition is neither being created nor being moved.
+    pub fn is_at_rest(&self) -> bool {
+        self.phase == PartitionPhase::Ready && self.reassignment.is_none()
     }
 
     /// Returns the nodes that might hold data for the partition: first the replicas, then the leaving nodes.

@@ -13,3 +13,22 @@ pub struct PartitionMove {
     /// Replicas observed by the planner. The move is rejected if they have changed since.
     pub replicas_before: Vec<NodeId>,
 }
+
+/// Why the cluster moves a replica by itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MoveReason {
+    /// An operator is draining its node.
+    Drain,
+    /// Its node has not answered for a long time.
+    DeadNode,
+    /// An internal topic has fewer replicas than the cluster can give it.
+    InternalTopic,
+    /// The disk of its node is full or nearly full.
+    FullDisk,
+    /// It shares a rack with another replica of its partition.
+    Racks,
+    /// Its node has more replicas than others.
+    ReplicaCount,
+    /// Its node is the preferred leader of more partitions than others. Only the order of the replicas changes.
+    LeaderCount,
+}

@@ -35,7 +35,9 @@ pub struct PlacementNode {
 impl PlacementNode {
     /// Creates the entry for a registered node, with all counts set to zero.
     pub(crate) fn empty(node: &NodeRecord) -> Self {
-        Self { id: node.id, rack: node.rack.clone(), mode: node.mode, replicas: 0, leaders: 0 }
+        // Like a node in maintenance, one that is out of service gets replicas only if there are too few others.
+        let mode = if node.is_out_of_service() { node.mode.max(NodeMode::Maintenance) } else { node.mode };
+        Self { id: node.id, rack: node.rack.clone(), mode, replicas: 0, leaders: 0 }
     }
 }
 

@@ -6,12 +6,17 @@
 //! of a partition only if no other node can take the replica.
 
 mod balance;
+mod balancer;
 mod choose_target_node;
 mod drain;
 mod metadata_voters;
 mod replication_factor;
 
 pub use balance::plan_balance;
+pub use balancer::{
+    BalancerMoves, BalancerPlan, DiskUse, NodeCondition, Observations, Obstacle, PartitionCondition,
+    plan_next_moves, plan_troubles,
+};
 pub use drain::{DrainPlan, Stuck, plan_drain};
 pub use metadata_voters::{metadata_voter_count, plan_metadata_voters};
 pub use replication_factor::plan_replication;

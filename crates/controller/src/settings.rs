@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_types::dynamic_settings::{REPLICATION_THROTTLES, group_setting, node_setting};
+use highwater_types::dynamic_settings::{
+    BALANCE_ENABLE, CLUSTER_SETTINGS, REPLICATION_THROTTLES, group_setting, node_setting,
+};
 use highwater_types::topic_config::Setting;
 use highwater_types::{ConfigError, ConfigOverrides, NodeId, TopicConfig};
 
@@ -51,7 +53,7 @@ impl SettingsRecords {
     /// Returns a group's value for a setting, or `None` if the group has no value of its own.
     pub fn of_group(&self, group: &str, name: &str) -> Option<&str> {
         // Heartbeats call this function, and most clusters have no such settings.
-        if self.0.is_empty() {
+        if !matches!(self.0.last_key_value(), Some((SettingsScope::Group(_), _))) {
             return None;
         }
         self.get(&SettingsScope::Group(group.to_owned())).get(name).map(String::as_str)
@@ -60,6 +62,28 @@ impl SettingsRecords {
     /// Like [`Self::of_group`], for a setting in milliseconds.
     pub fn duration_of_group(&self, group: &str, name: &str) -> Option<Duration> {
         self.of_group(group, name)?.parse().ok().map(Duration::from_millis)
+    }
+
+    /// Returns the value of one of the [`CLUSTER_SETTINGS`].
+    fn of_cluster(&self, name: &str) -> &str {
+        let setting = CLUSTER_SETTINGS.iter().find(|setting| setting.name == name);
+        let default = setting.expect("the name is a constant of the table").default;
+        self.get(&SettingsScope::Cluster).get(name).map_or(default, String::as_str)
+    }
+
+    /// Returns the value of a numeric one of the [`CLUSTER_SETTINGS`].
+    pub fn number_of_cluster(&self, name: &str) -> u64 {
+        self.of_cluster(name).parse().expect("settings are checked before they are stored")
+    }
+
+    /// Like [`Self::number_of_cluster`], for a setting in milliseconds.
+    pub fn duration_of_cluster(&self, name: &str) -> Duration {
+        Duration::from_millis(self.number_of_cluster(name))
+    }
+
+    /// Returns whether the cluster moves replicas and leaders by itself.
+    pub fn is_balancing(&self) -> bool {
+        self.of_cluster(BALANCE_ENABLE) == "true"
     }
 
     /// Returns the defaults that were changed for a node. If `node` is `None`, returns only those that were changed

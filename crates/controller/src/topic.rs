@@ -1,5 +1,6 @@
 //! Existing topics. All partitions of a topic have the same number of replicas.
 
+use highwater_types::topic_config::DELETION_PROTECTION;
 use highwater_types::{ConfigOverrides, PartitionIndex, TimestampMs, TopicConfig, TopicId, TopicName};
 
 use crate::error::MetadataError;
@@ -33,6 +34,11 @@ impl TopicRecord {
     pub fn replication_factor(&self) -> u32 {
         let replicas = self.partitions.first().map_or(0, |partition| partition.replicas.len());
         u32::try_from(replicas).expect("replicas are bounded by the nodes")
+    }
+
+    /// Returns whether the topic must not be deleted.
+    pub fn is_protected(&self) -> bool {
+        self.overrides.get(DELETION_PROTECTION).is_some_and(|value| value == "true")
     }
 
     /// Returns the partition with the given index.

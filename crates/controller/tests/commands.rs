@@ -254,6 +254,12 @@ fn data_of_a_deleted_topic_is_forgotten_only_after_the_grace_period_and_by_every
     assert!(state.image().topic(topic_id(1)).is_none());
     let early = refuse(&mut state, &forget(1, 1, TimestampMs(until.0 - 1)));
     assert!(matches!(early, MetadataError::GracePeriod { .. }));
+    // The topic can be brought back until it is purged, whatever a node's clock says.
+    assert!(matches!(refuse(&mut state, &forget(1, 1, until)), MetadataError::GracePeriod { .. }));
+    repeat(&mut state, &MetadataCommand::PurgeTopic { topic: topic_id(1), deleted_at: until });
+    accept(&mut state, &purge(1));
+    let undelete = MetadataCommand::UndeleteTopic { topic: topic_id(1), name: "a".to_owned() };
+    assert_eq!(refuse(&mut state, &undelete), MetadataError::NotRestorable { topic: topic_id(1) });
     repeat(&mut state, &forget(1, 2, until));
     accept(&mut state, &forget(1, 1, until));
     assert!(state.image().deleted_topic(topic_id(1)).is_some());
@@ -276,6 +282,7 @@ fn a_topic_created_again_under_its_name_is_another_topic() {
     assert_eq!((successor.id, successor.partition_count()), (topic_id(2), 3));
     assert!(successor.overrides.is_empty());
     assert!(image.deleted_topic(topic_id(1)).is_some());
+    accept(&mut state, &purge(1));
     accept(&mut state, &forget(1, 1, TimestampMs(i64::MAX)));
     assert_eq!(state.image().topic_by_name("a"), image.topic_by_name("a"));
 }
@@ -287,6 +294,7 @@ fn a_delayed_delete_of_the_first_topic_does_not_touch_its_successor() {
     accept(&mut state, &delete(1));
     accept(&mut state, &create(2, "a", 1));
     repeat(&mut state, &delete(1));
+    accept(&mut state, &purge(1));
     for node in [1, 2] {
         accept(&mut state, &forget(1, node, TimestampMs(i64::MAX)));
     }

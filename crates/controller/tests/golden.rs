@@ -10,8 +10,8 @@ use highwater_access::{
     RuleUser, ScramCredential,
 };
 use highwater_controller::{
-    ConfigChange, FeatureLevel, MetadataCommand, MetadataState, MetadataVersion, NodeMode, Recovery,
-    SettingsScope,
+    ConfigChange, FeatureLevel, MetadataCommand, MetadataState, MetadataVersion, MoveReason, NodeMode,
+    NodeTrouble, Recovery, SettingsScope,
 };
 use highwater_routing::{
     Argument, Binding, ConnectionId, Destination, ExchangeKind, ExchangeProperties, NodeProcess, Overflow,
@@ -290,6 +290,39 @@ fn level_11() -> Vec<MetadataCommand> {
     commands
 }
 
+/// Command history that covers the commands and records added in feature level 14.
+fn level_14() -> Vec<MetadataCommand> {
+    let mut commands = cluster_at(FeatureLevel(14));
+    let incarnation = |id| node(id).incarnation;
+    let moves = vec![to(partition(1, 0), &[1, 2], &[3, 2])];
+    commands.extend([
+        create(1, "orders", 3),
+        ready(1, 0..3),
+        MetadataCommand::PinPartitions { topic: topic_id(1), first: PartitionIndex(2), is_pinned: true },
+        MetadataCommand::MoveReplicas {
+            moves,
+            replication_factors: [].into(),
+            reason: MoveReason::Racks,
+            at: NOW,
+        },
+        MetadataCommand::SetNodeTrouble {
+            node: NodeId(1),
+            incarnation: incarnation(1),
+            trouble: Some(NodeTrouble::DiskFull),
+        },
+        MetadataCommand::AllowReplacement { node: NodeId(2), incarnation: incarnation(2) },
+        create(2, "kept", 1),
+        delete(2),
+        create(3, "back", 1),
+        delete(3),
+        MetadataCommand::UndeleteTopic { topic: topic_id(3), name: "renamed".into() },
+        create(4, "purged", 1),
+        delete(4),
+        purge(4),
+    ]);
+    commands
+}
+
 fn golden(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name)
 }
@@ -357,6 +390,11 @@ fn a_log_and_a_snapshot_of_level_10_are_read_and_written_unchanged() {
 #[test]
 fn a_log_and_a_snapshot_of_level_11_are_read_and_written_unchanged() {
     compare("level-11", &level_11());
+}
+
+#[test]
+fn a_log_and_a_snapshot_of_level_14_are_read_and_written_unchanged() {
+    compare("level-14", &level_14());
 }
 
 #[test]

@@ -91,7 +91,15 @@ fn an_emptied_or_removed_node_does_not_delay_the_cleanup_of_a_deleted_topic() {
     let emptied = state.apply(&reborn(1, 1)).delta.changes;
     let (gone, kept) = (topic_id(1), topic_id(2));
     let removed = MetadataChange::TopicDataRemoved { topic: kept, node: NodeId(1) };
-    assert_eq!(emptied, [MetadataChange::NodeReborn(NodeId(1)), removed, MetadataChange::TopicForgotten(gone)]);
+    assert_eq!(
+        emptied,
+        [
+            MetadataChange::NodeReborn(NodeId(1)),
+            MetadataChange::TopicPurged(kept),
+            removed,
+            MetadataChange::TopicForgotten(gone)
+        ]
+    );
     let left = state.apply(&remove(4)).delta.changes;
     assert_eq!(left, [MetadataChange::NodeRemoved(NodeId(4)), MetadataChange::TopicForgotten(kept)]);
     assert_eq!(state.image().deleted_topics().count(), 0);

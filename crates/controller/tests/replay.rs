@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 use highwater_controller::{
     ConfigChange, FeatureLevel, MetadataChange, MetadataCommand, MetadataDelta, MetadataError, MetadataImage,
-    MetadataState, MetadataVersion, NodeMode, PartitionMove, PartitionPhase, place, plan_balance, plan_drain,
+    MetadataState, MetadataVersion, NodeMode, NodeTrouble, PartitionMove, PartitionPhase, place, plan_balance,
+    plan_drain,
 };
 use highwater_routing::{
     Arguments, Binding, ConnectionId, Destination, ExchangeKind, ExchangeProperties, NodeProcess, Policy,
@@ -49,7 +50,15 @@ fn draw_topic(random: &mut Seeded, state: &MetadataState) -> MetadataCommand {
     let placement = place(&nodes, partitions, replicas, random.next()).unwrap_or_default();
     let names = ["a", "b.c", "b_c", "d", "__highwater_e", "not a name"];
     let name = names[usize::try_from(random.below(6)).expect("small")];
-    match random.below(10) {
+    let deleted_at = state.image().deleted_topic(topic_id(id)).map_or(at, |deleted| deleted.deleted_at);
+    match random.below(13) {
+        10 => MetadataCommand::UndeleteTopic { topic: topic_id(id), name: name.to_owned() },
+        11 => MetadataCommand::PurgeTopic { topic: topic_id(id), deleted_at },
+        12 => MetadataCommand::PinPartitions {
+            topic: topic_id(id),
+            first: PartitionIndex(partitions),
+            is_pinned: replicas > 1,
+        },
         0..=2 => {
             let settings = [("segment.bytes", "8192"), ("min.insync.replicas", "2")];
             let given = usize::try_from(random.below(3)).expect("small");
@@ -82,7 +91,18 @@ fn draw_topic(random: &mut Seeded, state: &MetadataState) -> MetadataCommand {
 
 fn draw_node(random: &mut Seeded, state: &MetadataState) -> MetadataCommand {
     let id = random.below(7);
-    match random.below(6) {
+    let incarnation = state.image().node(NodeId(id)).map_or(Incarnation(1), |node| node.incarnation);
+    match random.below(8) {
+        6 => MetadataCommand::AllowReplacement { node: NodeId(id), incarnation },
+        7 => {
+            let troubles =
+                [None, Some(NodeTrouble::Dead), Some(NodeTrouble::DiskNearlyFull), Some(NodeTrouble::DiskFull)];
+            MetadataCommand::SetNodeTrouble {
+                node: NodeId(id),
+                incarnation,
+                trouble: troubles[usize::try_from(random.below(4)).expect("small")],
+            }
+        }
         0 => register(id),
         1 => reborn(id.max(1), random.below(4)),
         2 | 3 => {
@@ -258,6 +278,11 @@ fn check_invariants(image: &MetadataImage) {
     assert_eq!(partitions(image).len(), image.partition_count() as usize);
     for deleted_topic in image.deleted_topics() {
         assert!(!deleted_topic.holders.is_empty() && deleted_topic.holders.is_subset(&registered));
+        let partitions = deleted_topic.restorable.iter().flat_map(|topic| &topic.partitions);
+        assert!(
+            partitions.flat_map(|record| record.holders()).all(|node| registered.contains(&node)),
+            "{deleted_topic:?}"
+        );
     }
     for node in image.nodes() {
         assert_eq!(image.retired().find(node.id, node.incarnation), None, "{node:?}");
@@ -333,8 +358,8 @@ fn every_command_keeps_the_state_consistent_and_nodes_leave_only_settled_groups(
     if std::env::var("SEED").is_err() {
         assert_eq!(
             kinds.len(),
-            17,
-            "histories see every kind of change but those of users, settings and recoveries: {kinds:?}"
+            19,
+            "histories see every kind of change but those of users and recoveries: {kinds:?}"
         );
     }
 }

@@ -73,6 +73,10 @@ impl TopicCatalog for CatalogWithGroupTopics {
         self.catalog.timeouts(group)
     }
 
+    fn may_return(&self, topic: TopicId) -> bool {
+        self.catalog.may_return(topic)
+    }
+
     fn is_topic_begun_known(&self) -> bool {
         self.catalog.is_topic_begun_known()
     }
@@ -113,7 +117,9 @@ pub(crate) fn change(state: &GroupsState, catalog: &dyn TopicCatalog) -> TopicsC
         let begun = group.first_counts().map(|first| first.topic);
         let topics: BTreeSet<TopicId> =
             group.offsets().map(|(partition, _)| partition.topic).chain(begun).collect();
-        deleted.extend(topics.into_iter().filter(|topic| catalog.by_id(*topic).is_none()));
+        deleted.extend(
+            topics.into_iter().filter(|topic| catalog.by_id(*topic).is_none() && !catalog.may_return(*topic)),
+        );
     }
     let shared =
         state.share_groups().flat_map(|(_, group)| group.ledgers().map(|(partition, _)| partition.topic));

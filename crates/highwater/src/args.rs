@@ -1,5 +1,6 @@
 //! Argument parsers and checks shared by several commands.
 
+pub(crate) mod config;
 mod offset_check;
 mod partitions;
 pub(crate) mod position;

@@ -184,6 +184,8 @@ pub(crate) enum CliError {
     Secrets { path: PathBuf, cause: io::Error },
     #[error("{host:?} is invalid or listed twice: use different names or IP addresses, with a port if needed")]
     InvalidHost { host: String },
+    #[error("--external has {given} addresses for {nodes} nodes: give one for each node")]
+    ExternalAddresses { given: usize, nodes: usize },
     #[error("cannot start: {0}")]
     Start(io::Error),
 }
@@ -209,6 +211,7 @@ impl CliError {
             | Self::Settings { .. }
             | Self::BadUrl { .. }
             | Self::InvalidHost { .. }
+            | Self::ExternalAddresses { .. }
             | Self::NoSuchNode { .. }
             | Self::NoTerminalToConfirm { .. }
             | Self::PortTooHigh { .. } => 2,

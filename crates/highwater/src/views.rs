@@ -4,6 +4,7 @@
 //! module neither calls the cluster nor prints anything.
 
 mod cluster_status;
+mod configs;
 mod group;
 mod group_member;
 mod group_partition;
@@ -22,6 +23,7 @@ mod stop_check;
 mod tests;
 
 pub(crate) use cluster_status::ClusterStatus;
+pub(crate) use configs::{config_table, configs_json};
 pub(crate) use group::{GroupProtocolView, GroupStateView, GroupView, LagView, lag_table};
 pub(crate) use group_partition::GroupPartitionView;
 pub(crate) use node::{NodeMode, NodeView, node_table};

@@ -69,7 +69,11 @@ fn every_compose_container_has_valid_settings() {
         let command =
             command.replace("/var/lib/highwater/secrets", secrets).replace("/etc/highwater/secrets", secrets);
         let mut process = Command::new(BINARY);
-        process.args(command.split(", ")).args(more).env_clear().envs(variables.iter().copied());
+        process
+            .args(command.split(", ").map(|word| word.trim_matches('"')))
+            .args(more)
+            .env_clear()
+            .envs(variables.iter().copied());
         let output = process.output().expect("the binary runs");
         assert!(output.status.success(), "{command}: {}", text(&output.stderr));
     };
@@ -77,9 +81,28 @@ fn every_compose_container_has_valid_settings() {
     let key = std::fs::read(folder.path().join("ca.key")).expect("it was written");
     run(prepare, &[]);
     assert!(std::fs::read(folder.path().join("ca.key")).expect("there") == key, "each `up` prepares again");
-    for node in nodes {
+    for (id, node) in (1..).zip(nodes) {
         run(node, &["--check"]);
+        let settings =
+            std::fs::read_to_string(folder.path().join(format!("node-{id}.toml"))).expect("it was written");
+        for (name, inside) in [("grpc_external", 7400), ("kafka_external", 9094)] {
+            let advertised =
+                settings.lines().find_map(|line| line.strip_prefix(&format!("{name} = \"localhost:")));
+            let port = advertised.expect("it is advertised").trim_end_matches('"');
+            assert!(
+                compose.contains(&format!("127.0.0.1:{port}:{inside}")),
+                "{name} of node {id} is not published"
+            );
+        }
     }
+}
+
+#[test]
+fn the_unit_allows_the_call_that_finds_cached_pages() {
+    let unit = read("highwater.service");
+    let mut allowed =
+        unit.lines().filter_map(|line| line.strip_prefix("SystemCallFilter=@")).flat_map(str::split_whitespace);
+    assert!(allowed.any(|call| call == "mincore"));
 }
 
 #[test]

@@ -41,7 +41,7 @@ pub use new_record::NewRecord;
 pub use partition::{Partition, PartitionDescription};
 pub use producer_state::FirstSequence;
 pub use raft_replica::AppliedHandle;
-pub use read::{Fetched, OffsetQuery};
+pub use read::{Fetched, OffsetQuery, ReadFrom};
 pub use retention::RetentionPass;
 pub use traffic::{Traffic, TrafficCounts};
 pub use waiters::{DataWaiter, WaitRegistration};

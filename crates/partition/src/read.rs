@@ -43,6 +43,15 @@ impl Fetched {
     }
 }
 
+/// The replicas that may serve a read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReadFrom {
+    /// Only the leader.
+    Leader,
+    /// Also a follower, for the offsets in its log. Only the leader can tell that any other offset is out of range.
+    AnyReplica,
+}
+
 /// An offset to look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetQuery {
@@ -74,10 +83,23 @@ impl<R: Replica> Partition<R> {
     /// - [`PartitionError::NotLeader`] if this node does not lead the partition.
     /// - [`PartitionError::ReadFailed`] or [`PartitionError::Damaged`] if the segments could not be read.
     pub async fn fetch(&self, offset: Offset, max_bytes: usize) -> Result<Fetched, PartitionError> {
+        self.fetch_from(ReadFrom::Leader, offset, max_bytes).await
+    }
+
+    /// Like [`Partition::fetch`], but may also read from a follower.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Partition::fetch`].
+    pub async fn fetch_from(
+        &self,
+        source: ReadFrom,
+        offset: Offset,
+        max_bytes: usize,
+    ) -> Result<Fetched, PartitionError> {
         let replica = &self.inner.replica;
         let leader_epoch = replica.status().term.into();
         // Check before reading the watermarks, so that the watermarks are at least as recent as the check.
-        let high_watermark_is_exact = self.check_readable(offset)?;
+        let high_watermark_is_exact = self.check_readable(source, offset)?;
         let watermarks = replica.watermarks();
         let below = watermarks.high_watermark();
         let mut fetched = Fetched {
@@ -100,7 +122,7 @@ impl<R: Replica> Partition<R> {
             Ok(slices) => slices,
             Err(error) => {
                 // Retention might have removed the segment since the check.
-                self.check_readable(offset)?;
+                self.check_readable(source, offset)?;
                 return Err(error);
             }
         };
@@ -112,8 +134,16 @@ impl<R: Replica> Partition<R> {
     /// Checks that this replica can serve reads at `offset`. The offset must be between the log start and the
     /// high watermark, both inclusive. Returns true if the high watermark is exact, which only a serving leader
     /// can guarantee.
-    fn check_readable(&self, offset: Offset) -> Result<bool, PartitionError> {
+    fn check_readable(&self, source: ReadFrom, offset: Offset) -> Result<bool, PartitionError> {
         let serving = self.inner.serving_status();
+        if source == ReadFrom::AnyReplica
+            && matches!(serving, Err(PartitionError::NotLeader { leader: Some(_) }))
+        {
+            let watermarks = self.inner.replica.watermarks();
+            if (watermarks.log_start()..=watermarks.log_end()).contains(&offset) {
+                return Ok(false);
+            }
+        }
         if let Err(error @ (PartitionError::NotLeader { .. } | PartitionError::Stopped)) = serving {
             return Err(error);
         }
@@ -163,9 +193,15 @@ impl<R: Replica> Partition<R> {
     /// A waiter can be registered with several partitions. Keep the registration for as long as the reader
     /// waits.
     pub fn register(&self, waiter: &Arc<DataWaiter>, from: Offset) -> WaitRegistration {
+        self.register_on(ReadFrom::Leader, waiter, from)
+    }
+
+    /// Like [`Partition::register`], for a reader that may also read from a follower.
+    pub fn register_on(&self, source: ReadFrom, waiter: &Arc<DataWaiter>, from: Offset) -> WaitRegistration {
         let registration = self.inner.applied.waiters.register(Arc::clone(waiter));
         // Check after registering, so that no wake-up is missed in between.
-        if self.inner.replica.watermarks().high_watermark() > from || self.check_readable(from).is_err() {
+        if self.inner.replica.watermarks().high_watermark() > from || self.check_readable(source, from).is_err()
+        {
             waiter.wake();
         }
         registration

@@ -35,6 +35,8 @@ pub(crate) struct Bootstrap {
     /// Whether this node is configured to bootstrap the cluster.
     founds: bool,
     stage: Mutex<Stage>,
+    /// Why the cluster does not let this node join yet.
+    obstacle: Mutex<Option<String>>,
     assignments: mpsc::Sender<PendingAssignment>,
 }
 
@@ -89,6 +91,7 @@ impl Bootstrap {
             accepts_assignment: config.first_voters.is_empty(),
             founds: config.founds(),
             stage: Mutex::new(Stage::Opening),
+            obstacle: Mutex::default(),
             assignments,
         };
         (Arc::new(bootstrap), receiver)
@@ -96,6 +99,10 @@ impl Bootstrap {
 
     pub(crate) fn set_stage(&self, stage: Stage) {
         *self.stage.lock() = stage;
+    }
+
+    pub(crate) fn set_obstacle(&self, obstacle: Option<String>) {
+        *self.obstacle.lock() = obstacle;
     }
 
     /// Returns the response to `Identify`.
@@ -128,6 +135,9 @@ impl Bootstrap {
 
     /// Explains why the node is not serving yet, and what the operator can do about it.
     pub(crate) fn unavailable_reason(&self) -> String {
+        if let Some(obstacle) = self.obstacle.lock().clone() {
+            return obstacle;
+        }
         let (node, address) = (self.node, &self.address);
         match *self.stage.lock() {
             Stage::Opening | Stage::InCluster { is_member: true, .. } => self.opening(),

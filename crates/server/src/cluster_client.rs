@@ -11,7 +11,8 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use highwater_broker::{
-    BrokerError, KnownNodes, LeadersUpdate, Leadership, MetadataQuorum, NodeReport, Remote, RemoteProposed,
+    BrokerError, KnownNodes, LeadersUpdate, Leadership, MetadataQuorum, NodeLocation, NodeReport, Remote,
+    RemoteProposed,
 };
 use highwater_peer::PeerTransport;
 use highwater_proto::internal::v1;
@@ -22,7 +23,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::grpc::convert::broker_error::from_status;
 use crate::grpc::convert::metadata_quorum::read_quorum;
-use crate::grpc::convert::node_report::{node_report, partition_id};
+use crate::grpc::convert::node_report::{node_report, partition_id, read_location, write_location};
 
 /// Creates a channel to a gRPC endpoint, over the real network or a simulated one.
 pub type Dial = Arc<dyn Fn(Endpoint) -> Channel + Send + Sync>;
@@ -179,6 +180,21 @@ impl Remote for ClusterClient {
         Ok(RemoteProposed { response: answer.response, metadata_version: answer.metadata_version })
     }
 
+    async fn find_nodes(
+        &self,
+        address: &str,
+        cluster: ClusterId,
+        own: &NodeLocation,
+    ) -> Result<Vec<NodeLocation>, BrokerError> {
+        // Not through `channels`: the metadata may say that the seed's address belongs to another node.
+        let mut client = ClusterServiceClient::new((self.channels.dial)(endpoint(address)?));
+        let request =
+            v1::FindNodesRequest { cluster_id: cluster.to_string(), sender: Some(write_location(own)) };
+        let found = tokio::time::timeout(CONNECT_TIMEOUT, client.find_nodes(request)).await;
+        let found = found.map_err(|_| no_answer(address))?.map_err(|status| from_status(&status))?;
+        Ok(found.into_inner().nodes.into_iter().map(read_location).collect())
+    }
+
     async fn report(&self, node: NodeId, address: &str) -> Result<NodeReport, BrokerError> {
         let mut client = self.client(address)?.max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         let reported = client.report_node(v1::ReportNodeRequest {}).await;
@@ -216,7 +232,12 @@ impl Remote for ClusterClient {
 fn leaders_update(update: v1::FollowLeadersResponse) -> LeadersUpdate {
     let left = update.left.iter().filter_map(led_partition).map(|(id, leadership)| (id, leadership.term));
     let led = update.led.iter().filter_map(led_partition);
-    LeadersUpdate { is_first: update.is_first, led: led.collect(), left: left.collect() }
+    LeadersUpdate {
+        is_first: update.is_first,
+        is_disk_full: update.is_disk_full,
+        led: led.collect(),
+        left: left.collect(),
+    }
 }
 
 /// Converts a `LedPartition` message. Returns `None` if the kind of topic id is unknown, which means that a newer

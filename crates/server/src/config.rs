@@ -17,6 +17,8 @@ pub const PEER_PORT: u16 = 7401;
 pub const HTTP_PORT: u16 = 7402;
 /// Default port for Kafka clients.
 pub const KAFKA_PORT: u16 = 9092;
+/// Default port for Kafka clients outside the cluster's network.
+pub const KAFKA_EXTERNAL_PORT: u16 = 9094;
 /// Default port for RabbitMQ clients.
 pub const AMQP_PORT: u16 = 5672;
 
@@ -42,6 +44,12 @@ pub struct NodeConfig {
     pub kafka: Option<SocketAddr>,
     /// Kafka address that this node advertises to clients, as host:port. Defaults to the address it listens on.
     pub advertised_kafka: Option<String>,
+    /// Second address to listen on for Kafka clients, for those outside the cluster's network. Needs [`NodeConfig::kafka`].
+    pub kafka_external: Option<SocketAddr>,
+    /// Address that the clients of the second listener are told, as host:port. Defaults to the address it listens on.
+    pub advertised_kafka_external: Option<String>,
+    /// Address at which clients outside the cluster's network reach the gRPC listener, as host:port.
+    pub advertised_grpc_external: Option<String>,
     /// Address to listen on for RabbitMQ clients (AMQP 0-9-1). With port 0, the system chooses a port. `None` disables
     /// the listener.
     pub amqp: Option<SocketAddr>,
@@ -167,6 +175,9 @@ impl NodeConfig {
             advertised_peer: None,
             kafka: None,
             advertised_kafka: None,
+            kafka_external: None,
+            advertised_kafka_external: None,
+            advertised_grpc_external: None,
             amqp: None,
             auto_create_topics: false,
             broker_ids_from_zero: false,
@@ -228,7 +239,7 @@ impl NodeConfig {
         self.grpc.set_port(0);
         self.http.set_port(0);
         self.peer.set_port(0);
-        for address in [&mut self.kafka, &mut self.amqp].into_iter().flatten() {
+        for address in [&mut self.kafka, &mut self.kafka_external, &mut self.amqp].into_iter().flatten() {
             address.set_port(0);
         }
         self

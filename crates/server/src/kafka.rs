@@ -79,7 +79,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt as _};
-use highwater_broker::{Broker, ByteBudget};
+use highwater_broker::{Broker, ByteBudget, KafkaListener};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -98,6 +98,7 @@ pub(crate) use request_stats::RequestStats;
 /// Kafka listener settings.
 #[derive(Debug, Clone)]
 pub(crate) struct KafkaOptions {
+    listener: KafkaListener,
     /// Whether a metadata request for an unknown topic creates the topic.
     auto_create_topics: bool,
     /// Whether clients may send passwords and tokens without TLS.
@@ -110,9 +111,10 @@ pub(crate) struct KafkaOptions {
 }
 
 impl KafkaOptions {
-    /// Returns the listener's settings for a node. `listening` is the address of the listener.
-    pub(crate) fn of(config: &NodeConfig, listening: SocketAddr) -> Self {
+    /// Returns the listener's settings for a node. `listening` is the address of its usual listener.
+    pub(crate) fn of(config: &NodeConfig, listener: KafkaListener, listening: SocketAddr) -> Self {
         Self {
+            listener,
             auto_create_topics: config.auto_create_topics,
             allows_plaintext_passwords: config.allows_plaintext_passwords,
             ids: BrokerIds::of(config),
@@ -123,6 +125,7 @@ impl KafkaOptions {
 }
 
 /// What the listener needs from the node.
+#[derive(Clone)]
 pub(crate) struct Services {
     pub(crate) broker: Arc<Broker>,
     pub(crate) access: Access,

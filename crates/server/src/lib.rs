@@ -43,7 +43,8 @@ use crate::listener::connection_limit::{Slots, limited};
 
 pub use cluster_client::Dial;
 pub use config::{
-    AMQP_PORT, FirstVoter, GRPC_PORT, HTTP_PORT, KAFKA_PORT, NodeConfig, OidcConfig, PEER_PORT, TlsConfig,
+    AMQP_PORT, FirstVoter, GRPC_PORT, HTTP_PORT, KAFKA_EXTERNAL_PORT, KAFKA_PORT, NodeConfig, OidcConfig,
+    PEER_PORT, TlsConfig,
 };
 pub use embedded::EmbeddedNode;
 pub use error::{NodeFailure, ShutdownError, StartError};

@@ -33,6 +33,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub struct Listener {
     address: SocketAddr,
     incoming: BoxStream<'static, io::Result<Box<dyn ClientStream>>>,
+    /// Listener for clients of the same protocol that are outside the cluster's network.
+    pub(crate) external: Option<Box<Self>>,
 }
 
 impl Listener {
@@ -43,7 +45,7 @@ impl Listener {
         incoming: impl Stream<Item = io::Result<IO>> + Send + 'static,
     ) -> Self {
         let incoming = incoming.map(|accepted| accepted.map(|io| Box::new(io) as Box<dyn ClientStream>));
-        Self { address, incoming: incoming.boxed() }
+        Self { address, incoming: incoming.boxed(), external: None }
     }
 
     /// Adds TLS to the listener's connections. `plain` determines whether clients without TLS are accepted as
@@ -56,7 +58,7 @@ impl Listener {
                 Box::new(tls.accept(io, address, application, plain)) as Box<dyn ClientStream>
             })
         });
-        Self { address: self.address, incoming: incoming.boxed() }
+        Self { address: self.address, incoming: incoming.boxed(), external: self.external }
     }
 
     /// Listens on a TCP port. With port 0, the system chooses a port.

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
-use highwater_broker::{Broker, ByteBudget, KnownNodes, TlsReport};
+use highwater_broker::{Broker, ByteBudget, KafkaListener, KnownNodes, TlsReport};
 use highwater_storage::directory::{self, DataDirectory, Shutdown};
 use highwater_storage::disk::{Disk, blocking};
 use highwater_tls::{CredentialsError, NodeTls, Reloaded};
@@ -72,6 +72,7 @@ pub struct Node {
     http: SocketAddr,
     peer: SocketAddr,
     kafka: Option<SocketAddr>,
+    kafka_external: Option<SocketAddr>,
     amqp: Option<SocketAddr>,
     tls: Option<NodeTls>,
     directory: DataDirectory,
@@ -120,10 +121,13 @@ impl Node {
         Self::begin(config, environment).boxed()
     }
 
-    async fn begin(config: NodeConfig, environment: NodeEnvironment) -> Result<Self, StartError> {
+    async fn begin(config: NodeConfig, mut environment: NodeEnvironment) -> Result<Self, StartError> {
         let (grpc, http, peer) =
             (environment.grpc.address(), environment.http.address(), environment.peer.address());
         let kafka = environment.kafka.as_ref().map(Listener::address);
+        let external_listener =
+            environment.kafka.as_mut().and_then(|usual| usual.external.take()).map(|external| *external);
+        let kafka_external = external_listener.as_ref().map(Listener::address);
         let amqp = environment.amqp.as_ref().map(Listener::address);
         let (report, failure) = watch::channel(None);
         let (stopping, cut) = (CancellationToken::new(), CancellationToken::new());
@@ -161,7 +165,7 @@ impl Node {
         let mut incoming = stream::select(accept(environment.grpc, grpc_slots), calls).boxed();
         let starting = NodeStart {
             config: &config,
-            addresses: Addresses { grpc, peer, kafka },
+            addresses: Addresses { grpc, peer, kafka, kafka_external },
             join: ClusterJoin::new(Arc::clone(&bootstrap), readiness.clone(), assignments),
             report: report.clone(),
             clock: environment.clock,
@@ -242,23 +246,35 @@ impl Node {
             report.clone(),
             stopping.clone(),
         ));
-        let kafka_task = environment.kafka.map(|listener| {
-            let options = KafkaOptions::of(&config, listener.address());
-            let incoming = accept(listener, kafka_slots);
-            let services = kafka::Services { broker: Arc::clone(&broker), access, share_calls };
-            tokio::spawn(kafka::serve(services, options, budgets, kafka_stats, incoming, stopping.clone()))
+        let services = kafka::Services { broker: Arc::clone(&broker), access, share_calls };
+        let kafka_listeners =
+            [(KafkaListener::Usual, environment.kafka), (KafkaListener::External, external_listener)];
+        let kafka_tasks = kafka_listeners.into_iter().filter_map(|(kind, listener)| {
+            let (options, incoming) =
+                (KafkaOptions::of(&config, kind, kafka?), accept(listener?, kafka_slots.clone()));
+            let stats = Arc::clone(&kafka_stats);
+            Some(tokio::spawn(kafka::serve(
+                services.clone(),
+                options,
+                budgets.clone(),
+                stats,
+                incoming,
+                stopping.clone(),
+            )))
         });
+        let listeners = [grpc_task, http_task].into_iter().chain(kafka_tasks).chain(amqp_task).collect();
         watch(&broker, directory.disk(), &report, &stopping);
         become_ready::become_ready(&broker, &readiness, &stopping);
         undo.disarm();
         stop_http.disarm();
-        let listeners = [grpc_task, http_task].into_iter().chain(kafka_task).chain(amqp_task).collect();
+
         Ok(Self {
             config,
             grpc,
             http,
             peer,
             kafka,
+            kafka_external,
             amqp,
             tls,
             directory,
@@ -292,6 +308,11 @@ impl Node {
     /// Returns the Kafka listen address, or `None` if the node does not serve Kafka clients.
     pub fn kafka_address(&self) -> Option<SocketAddr> {
         self.kafka
+    }
+
+    /// Returns the listen address for Kafka clients outside the cluster's network, if the node has one.
+    pub fn kafka_external_address(&self) -> Option<SocketAddr> {
+        self.kafka_external
     }
 
     /// Returns the listen address for RabbitMQ clients, or `None` if the node does not serve them.

@@ -42,7 +42,8 @@ const CLERK: Client = Client::User("clerk");
 
 /// The calls for which a login is enough. They list only what the user is allowed to see, or return only replies to the
 /// user's own requests.
-const OPEN_TO_USERS: [&str; 5] = [
+const OPEN_TO_USERS: [&str; 6] = [
+    "/highwater.v1.AdminService/ListDeletedTopics",
     "/highwater.v1.AdminService/DescribeCluster",
     "/highwater.v1.AdminService/ListTopics",
     "/highwater.v1.GroupService/ListGroups",

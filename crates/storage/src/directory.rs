@@ -8,6 +8,7 @@
 //! ├── recovery        record of the last `highwater recover --unsafe`, if any
 //! ├── boot            shutdown state of the last process, with its boot id and mount
 //! ├── lock            locked by the running process; contains its pid
+//! ├── reserve         disk space that is kept for the next start
 //! ├── journal/        write-ahead journal shared by all Raft groups
 //! ├── checkpoint/     state of all Raft groups as of the last checkpoint
 //! ├── topics/         segments and indexes, by topic id and partition
@@ -31,6 +32,7 @@ mod is_data_directory;
 pub mod layout;
 mod lock;
 mod replace_incarnation;
+pub mod reserve;
 mod unsafe_recovery;
 
 use std::io;

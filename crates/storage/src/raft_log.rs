@@ -294,6 +294,16 @@ impl RaftLog {
         );
     }
 
+    /// Waits until everything that was submitted to this log so far is durable.
+    ///
+    /// # Errors
+    /// Returns an error if the journal has failed or is closed.
+    pub async fn sync(&self) -> Result<(), JournalError> {
+        let (done, completed) = crate::journal::completion();
+        self.submit(Vec::new(), true, done);
+        completed.await.map(drop)
+    }
+
     /// Records the id of the last committed entry. The id is persisted with the next append, without an extra
     /// sync.
     pub fn save_committed(&self, committed: Option<LogId>) {

@@ -1,9 +1,11 @@
-//! Settings of groups and nodes that can be changed while the cluster runs. Their names are Kafka's.
+//! Settings of groups, of nodes and of the cluster that can be changed while it runs. Those that Kafka has keep their names.
 //!
 //! The settings of nodes are the defaults for topic settings, under the names of the topic settings. Each default can
 //! be changed for the whole cluster and for a single node.
 
-use crate::topic_config::{ConfigError, SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting, SettingType, nearest};
+use crate::topic_config::{
+    ConfigError, DELETION_PROTECTION, SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting, SettingType, nearest,
+};
 
 /// Minimum time between two assignments of a consumer group.
 pub const CONSUMER_ASSIGNMENT_INTERVAL: &str = "consumer.assignment.interval.ms";
@@ -93,6 +95,51 @@ pub const REPLICATION_THROTTLES: &[Setting] = &[
 const THROTTLE: &str =
     "Bytes per second that the node sends to replicas that catch up. Replaces replication.catch_up_rate.";
 
+/// Whether the cluster moves replicas and leaders by itself.
+pub const BALANCE_ENABLE: &str = "balance.enable";
+/// Time for which nodes and topics must have existed before they affect the balance.
+pub const BALANCE_DELAY: &str = "balance.delay.ms";
+/// Time without an answer after which a node's replicas are rebuilt on other nodes.
+pub const BALANCE_DEAD_NODE: &str = "balance.dead.node.ms";
+/// Share of a disk at which it counts as nearly full.
+pub const DISK_NEARLY_FULL: &str = "disk.nearly.full.percent";
+/// Time for which a deleted topic can be brought back.
+pub const TOPIC_UNDELETE: &str = "topic.undelete.ms";
+
+/// Settings of the whole cluster that Kafka does not have, ordered by name.
+pub const CLUSTER_SETTINGS: &[Setting] = &[
+    Setting::without_field(
+        BALANCE_DEAD_NODE,
+        number(1000, i64::MAX),
+        "900000",
+        "Time without an answer after which a node's replicas are rebuilt on other nodes.",
+    ),
+    Setting::without_field(
+        BALANCE_DELAY,
+        number(0, i64::MAX),
+        "120000",
+        "Time for which all nodes must have been up before replicas and leaders are evened out. Younger topics do not count.",
+    ),
+    Setting::without_field(
+        BALANCE_ENABLE,
+        SettingType::Choice { supported: &["true", "false"], unsupported: &[] },
+        "false",
+        "Whether the cluster moves replicas and leaders by itself. A new cluster starts with true.",
+    ),
+    Setting::without_field(
+        DISK_NEARLY_FULL,
+        number(20, 100),
+        "90",
+        "Share of a disk, in percent, at which deleted topics are erased early and replicas move to other nodes.",
+    ),
+    Setting::without_field(
+        TOPIC_UNDELETE,
+        number(0, i64::MAX),
+        "21600000",
+        "Time for which a deleted topic can be brought back, unless the topic sets file.delete.delay.ms.",
+    ),
+];
+
 /// Returns the settings of nodes that are not defaults for topics.
 pub fn settings_of_nodes_only() -> impl Iterator<Item = &'static Setting> {
     REPLICATION_THROTTLES.iter().chain(NODE_SETTINGS_WITHOUT_EFFECT)
@@ -127,7 +174,7 @@ const NODE_SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
 ];
 
 /// Topic settings whose default cannot be changed, neither for the cluster nor for a node.
-const FIXED_DEFAULTS: [&str; 2] = ["durability", "file.delete.delay.ms"];
+const FIXED_DEFAULTS: [&str; 3] = [DELETION_PROTECTION, "durability", "file.delete.delay.ms"];
 /// Topic setting whose default must be the same on all nodes, because the metadata depends on it.
 const CLUSTER_DEFAULT: &str = "min.insync.replicas";
 
@@ -145,7 +192,9 @@ pub fn group_setting(name: &str) -> Result<&'static Setting, ConfigError> {
 /// # Errors
 /// Returns an error if there is no such setting, or if it cannot be changed while the cluster runs.
 pub fn node_setting(name: &str, is_of_one_node: bool) -> Result<&'static Setting, ConfigError> {
-    let all = || SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).chain(settings_of_nodes_only());
+    let of_cluster = if is_of_one_node { &[] } else { CLUSTER_SETTINGS };
+    let all =
+        || SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).chain(settings_of_nodes_only()).chain(of_cluster);
     let setting = all().find(|setting| setting.name == name).ok_or_else(|| unknown("nodes", name, all()))?;
     let reason = match setting.name {
         name if FIXED_DEFAULTS.contains(&name) => "set it for each topic",
@@ -170,7 +219,7 @@ mod tests {
 
     #[test]
     fn the_tables_are_sorted_and_contain_valid_defaults() {
-        for table in [GROUP_SETTINGS, REPLICATION_THROTTLES, NODE_SETTINGS_WITHOUT_EFFECT] {
+        for table in [GROUP_SETTINGS, CLUSTER_SETTINGS, REPLICATION_THROTTLES, NODE_SETTINGS_WITHOUT_EFFECT] {
             assert!(table.iter().map(|setting| setting.name).is_sorted());
             for setting in table {
                 assert_eq!(setting.canonical(setting.default).as_deref(), Ok(setting.default));

@@ -26,6 +26,12 @@ pub const RETIRED_INCARNATIONS_MAX: usize = 4096;
 /// Maximum number of partitions reassigned by one metadata command. A topic's replication factor is changed by
 /// a single command, which reassigns all partitions of the topic.
 pub const MOVES_PER_COMMAND_MAX: usize = PARTITIONS_PER_TOPIC_MAX as usize;
+/// Maximum number of moves that the cluster runs at a time by itself. The limit leaves disk and network bandwidth for
+/// producers.
+pub const MOVES_AT_ONCE: usize = 16;
+/// Maximum number of partitions in deleted topics that can still be brought back. Each is part of every checkpoint, so the
+/// oldest topics are erased beyond this number.
+pub const RESTORABLE_PARTITIONS_MAX: u32 = PARTITIONS_PER_TOPIC_MAX;
 /// Maximum number of partitions listed as examples in an error message.
 pub const REFUSAL_EXAMPLES_MAX: usize = 5;
 

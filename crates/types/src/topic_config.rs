@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 pub use config_error::ConfigError;
 pub use kafka_settings::{SETTINGS_WITHOUT_EFFECT, UNSUPPORTED_SETTINGS, UnsupportedSetting};
 pub use setting::{ConfigEntry, ConfigSource, Setting, SettingType};
-pub use settings_table::SETTINGS;
+pub use settings_table::{DELETION_PROTECTION, FILE_DELETE_DELAY, SETTINGS};
 pub use suggestion::nearest;
 
 /// Settings that a topic overrides, as a map from name to value. All other settings have their defaults.

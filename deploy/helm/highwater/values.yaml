@@ -16,6 +16,18 @@ storage:
   # Storage class. If empty, the cluster's default is used.
   className: ""
 
+# A service for each node, for clients outside Kubernetes. The nodes need `highwater cluster prepare --external`.
+external:
+  enabled: false
+  # LoadBalancer, or ClusterIP behind a gateway of your own.
+  type: LoadBalancer
+  # Annotations of each service. NODE stands for the number of its node.
+  #   external-dns.alpha.kubernetes.io/hostname: highwater-NODE.example.com
+  annotations: {}
+
+# Before a node stops, it waits up to this long until the others have a majority in sync without it.
+stopWaitSeconds: 300
+
 # Memory beyond a few hundred MB serves as page cache.
 resources:
   requests:

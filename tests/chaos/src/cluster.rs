@@ -178,14 +178,21 @@ impl Cluster {
         }
     }
 
-    /// Drops the report of a node's exit if the last line of the node's log contains `reason`. Faults call this
-    /// for exits that they cause.
-    pub fn forgive_end(&mut self, id: u8, reason: &str) {
-        let prefix = format!("node {id} ended");
-        let is_explained = |end: &String| {
-            end.starts_with(&prefix) && end.lines().last().is_some_and(|last| last.contains(reason))
-        };
-        self.unexpected_ends.retain(|end| !is_explained(end));
+    /// Returns a second process with a node's id, on the same machine but with other ports and an empty data directory.
+    pub fn twin(&mut self, id: u8) -> Node {
+        let configuration = self.secrets.as_ref().map(|secrets| secrets.node_file(id));
+        let beside = self.machine(id).disk.mounted_at().with_file_name("twin");
+        let mut twin = create_node(id, beside.clone(), configuration);
+        twin.set_log(beside.with_extension("log"));
+        for (listener, port) in
+            [("GRPC", 7500), ("PEER", 7501), ("HTTP", 7502), ("KAFKA", 7503), ("AMQP", 7504)]
+        {
+            twin.set_environment(
+                format!("HIGHWATER_LISTEN_{listener}"),
+                format!("{}:{port}", Party::Node(id).address()),
+            );
+        }
+        twin
     }
 
     /// Returns the unexpected node exits since the previous call.
@@ -240,6 +247,13 @@ fn create_machine(
     let own = directory.join(format!("machine-{id}"));
     std::fs::create_dir_all(&own).map_err(TestError::io("creating a machine's directory"))?;
     let disk = LoopDisk::with_size(&own, disk_mib)?;
+    let mut node = create_node(id, disk.mounted_at().join("node"), configuration);
+    node.set_log(directory.join(format!("node-{id}.log")));
+    let clock = faketime.map(|library| FakeClock::install(&mut node, library, own.join("time"))).transpose()?;
+    Ok(Machine { id, node, disk, clock, is_supervised: false, ended_at: None })
+}
+
+fn create_node(id: u8, data: PathBuf, configuration: Option<PathBuf>) -> Node {
     let is_insecure = configuration.is_none();
     let configuration = configuration.into_iter().flat_map(|file| [OsString::from("--config"), file.into()]);
     let launch = Launch {
@@ -247,8 +261,7 @@ fn create_machine(
         arguments: [OsString::from("serve")].into_iter().chain(configuration).collect(),
         address: grpc(id),
     };
-    let mut node = Node::with_launch(disk.mounted_at().join("node"), launch);
-    node.set_log(directory.join(format!("node-{id}.log")));
+    let mut node = Node::with_launch(data, launch);
     let voters: Vec<String> = NODES.iter().map(|id| format!("{id}@{}", grpc(*id))).collect();
     let others: Vec<String> = NODES.iter().filter(|other| **other != id).map(|id| grpc(*id)).collect();
     let settings = [
@@ -270,8 +283,7 @@ fn create_machine(
         node.set_environment(format!("HIGHWATER_{name}"), value);
     }
     node.set_environment("HIGHWATER_DATA_DIR", node.data().to_owned());
-    let clock = faketime.map(|library| FakeClock::install(&mut node, library, own.join("time"))).transpose()?;
-    Ok(Machine { id, node, disk, clock, is_supervised: false, ended_at: None })
+    node
 }
 
 pub(crate) fn grpc(id: u8) -> String {

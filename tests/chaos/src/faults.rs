@@ -2,6 +2,7 @@
 
 mod disks;
 mod links;
+mod operator;
 mod processes;
 
 use highwater_crash::TestError;
@@ -47,6 +48,7 @@ pub async fn run(cluster: &mut Cluster, id: u8, fault: &Fault) -> Result<String,
         FaultKind::PowerOfOne => disks::power_of_one(cluster, id, duration).await,
         FaultKind::FullDisk => disks::full(cluster, id, duration, random).await,
         FaultKind::FailedSync => disks::failed_sync(cluster, id, random).await,
+        FaultKind::Operator => operator::believe_every_word(cluster, id).await,
         FaultKind::Member => {
             // Long enough for the member's session to expire.
             cluster.wait(duration + SESSION_TIMEOUT).await?;

@@ -142,6 +142,14 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
         effects.entry(*kind).or_default().pause_max = *pause;
     }
     let mut history = state.history.lock();
+    if let Some(pause) =
+        unavailability.longest().get(&FaultKind::Operator).filter(|pause| **pause > limits.takeover)
+    {
+        history.add(
+            Violation::NotHealed,
+            format!("writes paused for {pause:.1?}, although only safe nodes were stopped"),
+        );
+    }
     history.finish();
     Ok(Summary {
         seed: plan.seed,

@@ -49,11 +49,13 @@ pub enum FaultKind {
     Member,
     /// Replaces the certificates of all nodes. Only in runs with TLS.
     Renew,
+    /// Starts a twin of a node, restarts each node as soon as the cluster calls that safe, and boots one without its data.
+    Operator,
 }
 
 impl FaultKind {
     /// All kinds of faults.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Kill,
         Self::Isolate,
         Self::OneWay,
@@ -69,6 +71,7 @@ impl FaultKind {
         Self::Clock,
         Self::Member,
         Self::Renew,
+        Self::Operator,
     ];
 
     /// Returns the name used on the command line and in the output.
@@ -89,6 +92,7 @@ impl FaultKind {
             Self::Clock => "clock",
             Self::Member => "member",
             Self::Renew => "renew",
+            Self::Operator => "operator",
         }
     }
 }

@@ -8,6 +8,7 @@ mod consumer;
 mod final_check;
 pub(crate) mod group_member;
 mod kafka_connection;
+pub(crate) mod operator;
 mod producer;
 mod queue_load;
 pub(crate) mod queue_worker;
@@ -28,6 +29,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::clock::MachineClock;
+use crate::console::Console;
 use crate::group_checker::GroupChecker;
 use crate::machine::{name_of, session_timeout};
 use crate::network::{GRPC_PORT, Identity, SimNetwork};
@@ -79,6 +81,8 @@ pub(crate) struct Load {
     pub(crate) has_lone: bool,
     /// True if an administrator moves leaders and replicas, and drains and removes nodes, under load.
     pub(crate) administers: bool,
+    /// True if an operator causes all faults.
+    pub(crate) has_operator: bool,
     pub(crate) nodes: u64,
     /// Number of consumer group members.
     pub(crate) members: u32,
@@ -116,8 +120,15 @@ impl CheckedGroup {
 impl Load {
     pub(crate) fn draw(seed: u64, options: &Options, has_lone: bool) -> Self {
         let chance = SeededRandom::new(seed, "load");
-        let administers = chance.one_in(2);
-        let most = if administers { *chance.pick(&[3, 4]) } else { 3 };
+        let has_operator = options.has_operator;
+        let administers = chance.one_in(2) && !has_operator;
+        let most = if administers {
+            *chance.pick(&[3, 4])
+        } else if has_operator {
+            *chance.pick(&[4, 5])
+        } else {
+            3
+        };
         let topics = (0..chance.within(1..3)).map(|topic| (format!("t{topic}"), 1 + topic_partitions(&chance)));
         let members = *SeededRandom::new(seed, "groups").pick(&[0, 2, 3]);
         let members = if options.has_classic_group { members.max(2) } else { members };
@@ -131,7 +142,8 @@ impl Load {
             churns: chance.one_in(3),
             // The check expects the topic's only replica to stay on its node, but an administrator might move
             // it.
-            has_lone: has_lone && !administers,
+            has_lone: (has_lone && !administers) || has_operator,
+            has_operator,
             administers,
             nodes: options.nodes.unwrap_or(most),
             members,
@@ -203,6 +215,7 @@ pub(crate) struct Shared {
     single_replica_node: Mutex<Option<u64>>,
     /// Node whose disk was emptied, if any.
     pub(crate) emptied: Mutex<Option<u64>>,
+    pub(crate) console: Arc<Console>,
 }
 
 impl Shared {
@@ -237,6 +250,7 @@ impl Shared {
             topic_ids: Mutex::default(),
             single_replica_node: Mutex::default(),
             emptied: Mutex::default(),
+            console: Arc::default(),
         }
     }
 
@@ -272,6 +286,9 @@ impl Shared {
         }
         if self.load.administers && machine == 1 {
             tasks.push(tokio::spawn(administrator::run(self.clone())));
+        }
+        if self.load.has_operator && machine == 1 {
+            tasks.push(tokio::spawn(operator::run(self.clone())));
         }
         self.reach(Phase::Settle).await;
         if machine == 0 {

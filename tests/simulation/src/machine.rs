@@ -35,6 +35,8 @@ const JOURNAL: JournalOptions = JournalOptions {
 const FIRST_VOTERS: u64 = 3;
 /// Number of parts of the internal topic for groups. The leader of a part coordinates its groups and queues.
 pub(crate) const GROUP_SHARDS: u32 = 2;
+/// Where the files of a disk are while it counts as not mounted. A node ignores a directory of this name.
+const UNMOUNTED: &str = "lost+found";
 /// Timeout for a node to start.
 pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -113,6 +115,12 @@ impl Machine {
         }
     }
 
+    /// Makes this a second machine with a copy of the node's configuration.
+    pub(crate) fn become_twin(&mut self, seed: u64) {
+        self.name = "twin".to_owned();
+        self.random = Arc::new(SeededRandom::new(seed, "twin"));
+    }
+
     /// Returns the current state of the node.
     pub(crate) fn state(&self) -> NodeState {
         self.state.lock().clone()
@@ -134,8 +142,12 @@ impl Machine {
             self.disk.crash();
         }
         self.disk.clear_faults();
+        self.remove_all_but("");
+    }
+
+    fn remove_all_but(&self, kept: &str) {
         let root = Path::new("");
-        for name in self.disk.list(root).unwrap_or_default() {
+        for name in self.disk.list(root).unwrap_or_default().into_iter().filter(|name| name != kept) {
             let path = Path::new(&name);
             if self.disk.remove_file(path).is_err() {
                 // The path is a directory.
@@ -143,6 +155,34 @@ impl Machine {
             }
         }
         self.disk.sync_dir(root).expect("the disk has no faults any more");
+    }
+
+    /// Hides all files, so that the node finds an empty directory.
+    pub(crate) fn unmount(&self) {
+        let names = self.disk.list(Path::new("")).expect("the disk has no faults");
+        self.disk.create_dir_all(Path::new(UNMOUNTED)).expect("the disk has no faults");
+        for name in names {
+            self.disk
+                .rename(Path::new(&name), &Path::new(UNMOUNTED).join(&name))
+                .expect("the disk has no faults");
+        }
+    }
+
+    /// Replaces the files with those that were hidden.
+    pub(crate) fn mount(&self) {
+        self.remove_all_but(UNMOUNTED);
+        for name in self.disk.list(Path::new(UNMOUNTED)).expect("the disk was unmounted") {
+            self.disk
+                .rename(&Path::new(UNMOUNTED).join(&name), Path::new(&name))
+                .expect("the disk has no faults");
+        }
+        self.discard_unmounted();
+    }
+
+    /// Deletes the files that were hidden.
+    pub(crate) fn discard_unmounted(&self) {
+        self.disk.remove_dir_all(Path::new(UNMOUNTED)).expect("the disk was unmounted");
+        self.disk.sync_dir(Path::new("")).expect("the disk has no faults");
     }
 
     /// Flips a random bit in a random file. Returns the path and the byte position, or `None` if there is no

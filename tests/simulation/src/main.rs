@@ -6,6 +6,7 @@
 //! cargo run -p simulation -- --seed 42                         seed 42 again
 //! cargo run -p simulation -- --seeds 100 --classic-group       the same with a group of Kafka's clients
 //! cargo run -p simulation -- --seeds 100 --only-queue          little else than workers of a queue
+//! cargo run -p simulation -- --seeds 100 --operator            an operator who believes every word
 //! cargo run -p simulation -- --seeds 100 --tls                 the same with certificates and logins
 //! cargo run -p simulation -- --seed 42 --trace                 seed 42 again, printing every event
 //! cargo run -p simulation --features mutants -- --mutant all   how many seeds it takes to find each bug
@@ -16,6 +17,7 @@
 mod certificates;
 mod clients;
 mod clock;
+mod console;
 mod faults;
 mod group_checker;
 mod known_bugs;
@@ -59,6 +61,10 @@ struct Arguments {
     /// Run workers of a queue with every seed, and keep all other load to a minimum.
     #[arg(long, conflicts_with = "classic_group")]
     only_queue: bool,
+    /// Instead of random faults, let an operator stop whichever node the cluster calls safe, start twins and forget to mount
+    /// disks, while the balancer runs.
+    #[arg(long, conflicts_with_all = ["only_queue", "faults"])]
+    operator: bool,
     /// Use TLS for all connections. Nodes and clients log in with certificates.
     #[arg(long)]
     tls: bool,
@@ -90,6 +96,7 @@ impl Arguments {
             nodes: self.nodes,
             has_classic_group: self.classic_group,
             has_only_queue: self.only_queue,
+            has_operator: self.operator,
             has_tls: self.tls,
             faults: self.faults.clone(),
             mutant: self.mutant.clone(),

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use turmoil::Builder;
 
 use crate::certificates::Certificates;
-use crate::clients::{Load, Phase, Shared, classic_member, group_member, queue_worker};
+use crate::clients::{Load, Phase, Shared, classic_member, group_member, operator, queue_worker};
 use crate::faults::{FaultKind, Schedule};
 use crate::machine::{Machine, NodeState, START_TIMEOUT};
 use crate::network::Identity;
@@ -40,6 +40,8 @@ pub(crate) struct Options {
     pub(crate) has_classic_group: bool,
     /// True if workers of a queue are almost the only load.
     pub(crate) has_only_queue: bool,
+    /// True if an operator causes all faults.
+    pub(crate) has_operator: bool,
     /// True if all connections use TLS, and nodes and clients log in with certificates.
     pub(crate) has_tls: bool,
     /// Kinds of faults, or empty to let the seed decide.
@@ -67,7 +69,10 @@ pub(crate) fn run(options: &Options) -> Outcome {
     let panics = collect_panics(&trace);
     let seed = options.seed;
     let (phase, phases) = watch::channel(Phase::Prepare);
-    let schedule = Schedule::draw(seed, &options.faults);
+    let mut schedule = Schedule::draw(seed, &options.faults);
+    if options.has_operator {
+        (schedule.kinds, schedule.length) = (Vec::new(), operator::SHIFT);
+    }
     // Do not combine a single-replica topic with disk corruption, because the topic might stay unavailable
     // until an operator intervenes.
     let has_lone =
@@ -121,9 +126,26 @@ fn build<'a>(
         .build();
     let machine = |node| {
         let certificate = certificates.map(|certificates| certificates.of_node(NodeId(node)));
-        Arc::new(Machine::new(options.seed, node, options.has_classic_group, certificate, Arc::clone(trace)))
+        Machine::new(options.seed, node, options.has_classic_group, certificate, Arc::clone(trace))
     };
-    let machines: Vec<_> = (1..=shared.load.nodes).map(machine).collect();
+    let machines: Vec<_> = (1..=shared.load.nodes).map(machine).map(Arc::new).collect();
+    let twin = options.has_operator.then(|| {
+        let mut twin = machine(1 + options.seed % shared.load.nodes);
+        twin.become_twin(options.seed);
+        Arc::new(twin)
+    });
+    if let Some(twin) = twin.clone() {
+        sim.host(twin.name.clone().as_str(), move || {
+            let twin = Arc::clone(&twin);
+            async move {
+                if twin.state() == NodeState::Starting {
+                    twin.run().await;
+                }
+                Ok(())
+            }
+        });
+    }
+    shared.console.connect(machines.clone(), twin);
     for machine in &machines {
         machine.disk.set_sync_delay(0..SYNC_MS_MAX);
         let software = Arc::clone(machine);
@@ -182,7 +204,7 @@ fn build<'a>(
     });
     let disturbed = Arc::clone(shared);
     let disturbed = Box::new(move |until| disturbed.queue.disturbed(until));
-    let others = Clients { names: clients, members, crashed, disturbed };
+    let others = Clients { names: clients, members, crashed, disturbed, console: Arc::clone(&shared.console) };
     Simulator::new(sim, machines, others, (options.seed, schedule), Arc::clone(trace))
 }
 

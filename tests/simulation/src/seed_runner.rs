@@ -182,6 +182,9 @@ fn seed_arguments(arguments: &Arguments, seed: u64) -> Vec<String> {
     if arguments.only_queue {
         line.push("--only-queue".to_owned());
     }
+    if arguments.operator {
+        line.push("--operator".to_owned());
+    }
     if arguments.tls {
         line.push("--tls".to_owned());
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use turmoil::Sim;
 
+use crate::console::{Console, Order};
 use crate::faults::{FaultKind, Schedule};
 use crate::links::Links;
 use crate::machine::{Machine, NodeState};
@@ -37,6 +38,8 @@ enum Action {
     Capacity(usize, Option<u64>),
     /// Cuts power to a machine whose scheduled power cut is still waiting for a disk operation.
     CutPower(usize),
+    /// Gives a node its disk back, unless it has joined without it.
+    Mount(usize),
 }
 
 /// Machines that do not run nodes.
@@ -49,6 +52,7 @@ pub(crate) struct Clients {
     pub(crate) crashed: Box<dyn Fn(&str)>,
     /// Called with the end of each fault that affects connections or the speed of nodes.
     pub(crate) disturbed: Box<dyn Fn(Duration)>,
+    pub(crate) console: Arc<Console>,
 }
 
 /// The simulated machines, their network, and the planned faults.
@@ -133,6 +137,7 @@ impl<'a> Simulator<'a> {
         for action in std::mem::take(&mut self.planned).into_values() {
             match action {
                 Action::Start(_)
+                | Action::Mount(_)
                 | Action::Restore(..)
                 | Action::Release(..)
                 | Action::Capacity(..)
@@ -172,6 +177,10 @@ impl<'a> Simulator<'a> {
         {
             let action = entry.remove();
             self.act(action);
+        }
+        let order = self.clients.console.orders.lock().pop_front();
+        if let Some(order) = order.filter(|_| self.has_faults) {
+            self.obey(order);
         }
         self.sim.step()?;
         self.supervise();
@@ -230,6 +239,15 @@ impl<'a> Simulator<'a> {
                 self.sim.bounce(name.as_str());
             }
             Action::Start(index) => self.start(index),
+            Action::Mount(index) if self.machines[index].state() == NodeState::Running => {
+                self.machines[index].discard_unmounted()
+            }
+            Action::Mount(index) => {
+                self.note(format_args!("{} gets its disk back", self.machines[index].name));
+                self.kill(index);
+                self.machines[index].mount();
+                self.start(index);
+            }
             Action::Cut(from, to) => self.links.cut(&self.sim, &from, &to),
             Action::Restore(from, to) => self.links.restore(&self.sim, &from, &to),
             Action::Hold(a, b) => self.sim.hold(a.as_str(), b.as_str()),
@@ -249,6 +267,28 @@ impl<'a> Simulator<'a> {
                     self.cut_power(index);
                     self.after(RESTART_DELAY_MS, Action::Start(index));
                 }
+            }
+        }
+    }
+
+    fn obey(&mut self, order: Order) {
+        self.note(format_args!("the operator: {order:?}"));
+        match order {
+            Order::Stop { index, for_ms } => {
+                self.kill(index);
+                self.after(for_ms, Action::Start(index));
+            }
+            Order::BootUnmounted { index, for_ms } => {
+                self.kill(index);
+                self.machines[index].unmount();
+                self.start(index);
+                self.after(for_ms, Action::Mount(index));
+            }
+            Order::StartTwin => {
+                let twin = self.clients.console.twin.lock().clone().expect("a run with an operator has a twin");
+                twin.empty_disk();
+                twin.set_state(NodeState::Starting);
+                self.sim.bounce(twin.name.as_str());
             }
         }
     }

@@ -45,6 +45,12 @@ fn members_of_a_classic_group_process_every_record_under_faults() {
 }
 
 #[test]
+fn an_operator_who_believes_every_word_loses_nothing_and_causes_no_outage() {
+    let output = simulate(&["--operator", "--seed", "1"]);
+    assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
+}
+
+#[test]
 fn workers_of_a_queue_lose_no_message_under_faults() {
     let output = simulate(&["--only-queue", "--seed", "1", "--seeds", "4"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");

@@ -13,8 +13,8 @@ use highwater_controller::{NodeRecord, TopicRecord};
 use highwater_types::{ClusterId, ErrorCode, NodeId, PartitionId};
 use tokio::time::timeout;
 
-use super::{Admin, ClusterReports};
-use crate::cluster::{CLIENT_LISTENER, KAFKA_LISTENER, PEER_LISTENER, joining_voters};
+use super::{Admin, Balancing, ClusterReports};
+use crate::cluster::{CLIENT_LISTENER, KafkaListener, PEER_LISTENER, joining_voters};
 use crate::error::BrokerError;
 use crate::node_report::{NodeReport, ReplicaRole};
 
@@ -56,6 +56,8 @@ pub struct ClusterStatus {
     pub awaited: Vec<NodeId>,
     /// Nodes that will become voters of the metadata group but are still learners, sorted by id.
     pub joining: Vec<NodeId>,
+    /// What the cluster moves by itself.
+    pub balancing: Balancing,
 }
 
 impl ClusterStatus {
@@ -67,7 +69,10 @@ impl ClusterStatus {
             && self.awaited.is_empty()
             && self.joining.is_empty()
             && problems.iter().all(|problems| problems.is_empty())
-            && self.nodes.iter().all(|node| node.report.as_ref().is_ok_and(NodeReport::takes_records))
+            && self
+                .nodes
+                .iter()
+                .all(|node| node.is_vacated || node.report.as_ref().is_ok_and(NodeReport::takes_records))
     }
 }
 
@@ -88,6 +93,10 @@ pub struct NodeStatus {
     pub replicas: u32,
     /// Number of partitions whose preferred leader is this node.
     pub preferred_leaders: u32,
+    /// Number of partitions that have no other replica.
+    pub only_replicas: usize,
+    /// Whether the node is out of service, and has neither replicas nor a vote any more.
+    pub is_vacated: bool,
     /// Whether this node and the [`ClusterStatus::answering_node`] can reach each other.
     pub is_reachable: bool,
     /// Time since the [`ClusterStatus::answering_node`] last heard from this node.
@@ -109,6 +118,8 @@ pub struct PartitionProblem {
     pub nodes: Vec<NodeId>,
     /// Description of the problem.
     pub reason: String,
+    /// Whether the partition will never have a leader again, because too many of its replicas were on lost disks.
+    pub is_lost: bool,
 }
 
 impl Admin {
@@ -133,6 +144,7 @@ impl Admin {
             controller: self.cluster.metadata_group().live_leader(),
             awaited: self.cluster.missing_first_voters(image),
             joining: joining_voters(image, &metadata_voters),
+            balancing: self.balancing(&reports),
             metadata_voters,
             metadata_version: image.version().0,
             answering_node: self.cluster.node(),
@@ -205,11 +217,16 @@ impl Admin {
         let (replicas, preferred_leaders) = held.unwrap_or_default();
         let address = |listener: &str| node.addresses.get(listener).cloned().unwrap_or_default();
         let not_asked = || BrokerError::new(ErrorCode::Unavailable, "the node was not asked");
+        let held = || {
+            reports.image.partitions().map(|(_, _, record)| record).filter(|record| record.is_held_by(node.id))
+        };
         NodeStatus {
             record: node.clone(),
+            only_replicas: held().filter(|record| record.holders().all(|holder| holder == node.id)).count(),
+            is_vacated: node.is_out_of_service() && !metadata.is_voter(node.id) && held().next().is_none(),
             address: address(CLIENT_LISTENER),
             peer_address: address(PEER_LISTENER),
-            kafka_address: address(KAFKA_LISTENER),
+            kafka_address: address(KafkaListener::Usual.name()),
             metadata_role,
             replicas,
             preferred_leaders,

@@ -63,12 +63,13 @@ impl Admin {
 }
 
 /// Returns the partitions that still need their replica on `node`, each with the reason.
-fn partitions_needing(reports: &ClusterReports, node: NodeId) -> Vec<(String, String)> {
+pub(super) fn partitions_needing(reports: &ClusterReports, node: NodeId) -> Vec<(String, String)> {
     let held = reports
         .partitions()
         .filter(|(topic, id)| topic.partition(id.index).is_some_and(|record| record.is_held_by(node)));
     let missing = held.filter_map(|(topic, id)| {
-        let why = why_needed(reports, id, node)?;
+        let is_alone = topic.partition(id.index)?.holders().all(|holder| holder == node);
+        let why = if is_alone { "this is its only replica".to_owned() } else { why_needed(reports, id, node)? };
         Some((format!("{}-{}", topic.name, id.index), why))
     });
     missing.collect()
@@ -84,6 +85,12 @@ fn why_needed(reports: &ClusterReports, id: PartitionId, node: NodeId) -> Option
         return Some(format!("its leader, node {leader}, does not miss this replica yet"));
     };
     let is_voter = |state: &ReplicaState| state.role == Some(ReplicaRole::Voter);
+    // A replica without a vote has confirmed nothing.
+    let has_no_vote =
+        |state: &ReplicaState| matches!(state.role, Some(ReplicaRole::Learner | ReplicaRole::Missing));
+    if states.iter().any(|state| state.node == node && has_no_vote(state)) {
+        return None;
+    }
     let in_sync =
         states.iter().filter(|state| is_voter(state) && state.node != node && state.is_in_sync).count();
     // Count all voters. A rejoining node may still be listed as a voter although it acknowledges nothing yet.
@@ -93,16 +100,19 @@ fn why_needed(reports: &ClusterReports, id: PartitionId, node: NodeId) -> Option
         .then(|| format!("only {in_sync} of its {of} replicas are voters in sync without this one"))
 }
 
-/// Creates the error for a rejected request. It lists a few of the partitions that need the node's replica.
-fn refusal(node: NodeId, missing: &[(String, String)]) -> BrokerError {
+/// Lists a few of the partitions that need a node's replica.
+pub(super) fn examples(needing: &[(String, String)]) -> String {
     let shown: Vec<String> =
-        missing.iter().take(REFUSAL_EXAMPLES_MAX).map(|(name, why)| format!("{name}: {why}")).collect();
-    let more = if missing.len() > shown.len() { "; …" } else { "" };
+        needing.iter().take(REFUSAL_EXAMPLES_MAX).map(|(name, why)| format!("{name}: {why}")).collect();
+    format!("{}{}", shown.join("; "), if needing.len() > shown.len() { "; …" } else { "" })
+}
+
+fn refusal(node: NodeId, missing: &[(String, String)]) -> BrokerError {
     let count = missing.len();
     let message = format!(
-        "what node {node} has stored may be needed: {count} of its partitions do not go on without it ({}{more}). Bring the other \
+        "what node {node} has stored may be needed: {count} of its partitions do not go on without it ({}). Bring the other \
          nodes up; the records of a partition that only this node has come back from a backup, or go with its topic",
-        shown.join("; ")
+        examples(missing)
     );
     BrokerError::new(ErrorCode::Unavailable, message)
 }

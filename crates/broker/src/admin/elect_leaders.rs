@@ -44,6 +44,11 @@ impl Admin {
             let reason = format!("the preferred leader, node {preferred}, leads nothing in mode '{mode}'");
             return Ok(PreferredElection::Unavailable(reason));
         }
+        if self.leaders.has_full_disk(preferred) {
+            return Ok(PreferredElection::Unavailable(format!(
+                "the preferred leader, node {preferred}, has a full disk"
+            )));
+        }
         if !self.cluster.is_reachable(preferred) {
             let reason = format!("the preferred leader, node {preferred}, cannot be reached");
             return Ok(PreferredElection::Unavailable(reason));

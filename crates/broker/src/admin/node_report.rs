@@ -2,7 +2,7 @@
 //! problems.
 
 use highwater_consensus::RaftGroup;
-use highwater_storage::disk::blocking;
+use highwater_controller::PartitionPhase;
 use highwater_types::limits;
 
 use super::Admin;
@@ -13,19 +13,14 @@ impl Admin {
     pub async fn node_report(&self) -> NodeReport {
         let groups = self.replicas.groups();
         let size = |group: &RaftGroup| group.log().segments().map_or(0, |segments| segments.size_bytes());
-        let disk = self.replicas.host().store().disk();
-        let (total, free) = {
-            let measured = std::sync::Arc::clone(disk);
-            blocking(&**disk, move || (measured.total_bytes(), measured.free_bytes())).await
-        };
-        let is_full = free.as_ref().is_ok_and(|free| self.replicas.host().store().is_full(*free));
-        let free = free.map(|free| if is_full { free.min(limits::DISK_RESERVE_BYTES) } else { free });
+        let disk = self.replicas.disk_use().await;
+        let free = disk.total_bytes - disk.used_bytes;
         let mut report = NodeReport {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime: self.started_at.elapsed(),
             metadata_version: self.cluster.version(),
-            disk_total_bytes: total.unwrap_or(0),
-            disk_free_bytes: free.unwrap_or(0),
+            disk_total_bytes: disk.total_bytes,
+            disk_free_bytes: if disk.is_full { free.min(limits::DISK_RESERVE_BYTES) } else { free },
             data_bytes: groups.iter().map(|(_, group)| size(group)).sum(),
             replicas: u32::try_from(groups.len()).unwrap_or(u32::MAX),
             read_only: self.cluster.read_only(),
@@ -37,6 +32,10 @@ impl Admin {
         let image = self.cluster.image();
         for (id, group) in groups {
             let status = group.status();
+            let has_log = status.voters.iter().flatten().next().is_some() || status.quarantined.is_some();
+            if !has_log && image.partition(id).is_some_and(|record| record.phase == PartitionPhase::Ready) {
+                report.empty.push(id);
+            }
             if !status.is_serving {
                 continue;
             }

@@ -1,7 +1,7 @@
 //! Finds partitions that are unavailable, under-replicated or corrupt, by comparing the nodes' reports with the
 //! metadata. Pure: the result depends only on these inputs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_controller::{MetadataImage, PartitionRecord, TopicRecord};
@@ -57,23 +57,45 @@ impl ClusterReports {
         nodes: Vec<NodeId>,
         reason: String,
     ) -> PartitionProblem {
-        PartitionProblem { topic: topic.name.as_str().to_owned(), id, leader: self.leader(id), nodes, reason }
+        PartitionProblem {
+            topic: topic.name.as_str().to_owned(),
+            id,
+            leader: self.leader(id),
+            nodes,
+            reason,
+            is_lost: false,
+        }
     }
 
     /// Returns the partitions without a leader.
     pub(super) fn unavailable(&self) -> Vec<PartitionProblem> {
         let failed = self.reasons_by_partition(|report| &report.failed);
         let leaderless = self.partitions().filter(|(_, id)| !self.led.contains_key(id));
+        let empty: BTreeSet<(PartitionId, NodeId)> = self
+            .nodes
+            .iter()
+            .flat_map(|(node, report)| report.iter().flat_map(|report| &report.empty).map(|id| (*id, *node)))
+            .collect();
         let problems = leaderless.filter_map(|(topic, id)| {
-            let replicas = topic.partition(id.index)?.replicas.to_vec();
+let record = topic.partition(id.index)?;
+let voters = record.reassignment.as_ref().map_or(&record.replicas, |moving| &moving.before);
+let wiped: Vec<NodeId> = voters.iter().copied().filter(|node| empty.contains(&(id, *node))).collect();
+if wiped.len() * 2 >= voters.len() {
+let reason = match voters.len() {
+1 => format!("its only replica is gone: it was in an earlier data directory of node {}", list(&wiped)),
+of => format!("{} of its {of} replicas are gone with earlier data directories ({}), and the rest are no majority", wiped.len(), list(&wiped)),
+};
+return Some(PartitionProblem { is_lost: true, ..self.problem(topic, id, wiped, reason) });
+}
+let replicas = record.replicas.to_vec();
             let silent: Vec<NodeId> = replicas.iter().copied().filter(|node| !self.answers(*node)).collect();
             let reason = match silent.as_slice() {
                 [] => match failed.get(&id) {
                     None => "it has no leader at the moment".to_owned(),
                     Some(failed) => format!("it has no leader: {}", not_started(failed)),
                 },
-                silent => format!(
-                    "it has no leader: {} of its {} replicas cannot be reached ({})",
+                [only] if replicas.len() == 1 => format!("its only replica is on node {only}, which cannot be reached"),
+silent => format!( "it has no leader: {} of its {} replicas cannot be reached ({})",
                     silent.len(),
                     replicas.len(),
                     list(silent)
@@ -126,7 +148,7 @@ impl ClusterReports {
 
     /// Collects the reasons that `of` extracts from each report, grouped by partition and paired with the
     /// reporting node.
-    fn reasons_by_partition(
+    pub(super) fn reasons_by_partition(
         &self,
         of: impl Fn(&NodeReport) -> &[(PartitionId, String)],
     ) -> BTreeMap<PartitionId, Vec<(NodeId, &str)>> {

@@ -31,6 +31,7 @@ impl Admin {
     /// leader in time. After a `TIMEOUT`, the node remains the preferred leader and takes over as soon as it
     /// can.
     pub async fn transfer_leader(&self, partition: &PartitionRef, to: NodeId) -> Result<u64, BrokerError> {
+        self.cluster.refresh().await?;
         let image = self.cluster.image();
         let name = &partition.topic.name;
         let about = |error: BrokerError| error.with_topic(name).with_partition(partition.index);
@@ -40,12 +41,19 @@ impl Admin {
         let replicas_before = replicas.clone();
         replicas.retain(|node| *node != to);
         replicas.insert(0, to);
-        let prefer = MetadataCommand::ReassignPartitions {
-            moves: vec![PartitionMove { partition: id, replicas, replicas_before }],
-            replication_factors: BTreeMap::new(),
-            at: self.clock.now(),
+        // A reassignment pins the partition, which an election of the preferred leader must not do.
+        let version = match replicas == replicas_before {
+            true => image.version().0,
+            false => {
+                let moves = vec![PartitionMove { partition: id, replicas, replicas_before }];
+                let prefer = MetadataCommand::ReassignPartitions {
+                    moves,
+                    replication_factors: BTreeMap::new(),
+                    at: self.clock.now(),
+                };
+                self.cluster.propose(&prefer).await.map_err(about)?.version.0
+            }
         };
-        let version = self.cluster.propose(&prefer).await.map_err(about)?.version.0;
         let leads = async {
             while self.leaders.current(&self.replicas, id) != Some(to) {
                 sleep(POLL_INTERVAL).await;
@@ -82,6 +90,9 @@ impl Admin {
         if !may_lead(node.mode) {
             let message = format!("node {to} is {} and leads nothing; set it active first", node.mode);
             return Err(BrokerError::invalid_request(message));
+        }
+        if self.leaders.has_full_disk(to) {
+            return Err(BrokerError::invalid_request(format!("node {to} has a full disk and leads nothing")));
         }
         if !self.cluster.is_reachable(to) {
             return Err(BrokerError::invalid_request(format!("node {to} cannot be reached")));

@@ -6,7 +6,7 @@ use highwater_access::{AccessRule, Quota, QuotaEntity, ScramCredential};
 use highwater_controller::{AccessRecords, MetadataCommand};
 use highwater_types::{ErrorCode, NodeId, TimestampMs};
 
-use super::{Cluster, KnownNodes};
+use super::Cluster;
 use crate::error::BrokerError;
 
 impl Cluster {
@@ -18,7 +18,7 @@ impl Cluster {
     /// Returns true if the cluster might still include nodes of an earlier release. These nodes send requests
     /// to other nodes on the client port instead of the peer port.
     pub fn may_have_released_nodes(&self) -> bool {
-        !KnownNodes { metadata: self.metadata.clone() }.all_serve_calls_on_peer_port()
+        !self.known.all_serve_calls_on_peer_port()
     }
 
     /// Returns whether the node is in the cluster's metadata.
@@ -36,7 +36,7 @@ impl Cluster {
         node: NodeId,
         issued_at: Option<TimestampMs>,
     ) -> Result<(), BrokerError> {
-        let removed_at = KnownNodes { metadata: self.metadata.clone() }.removed_at(node);
+        let removed_at = self.known.removed_at(node);
         match issued_at.zip(removed_at) {
             Some((issued_at, removed_at)) if issued_at < removed_at => {
                 let message = format!(
@@ -57,7 +57,7 @@ impl Cluster {
     /// # Errors
     /// Returns an error if the metadata cannot be changed.
     pub(super) async fn revoke_before_rejoin(&self, node: NodeId) -> Result<(), BrokerError> {
-        let removed_at = KnownNodes { metadata: self.metadata.clone() }.removed_at(node);
+        let removed_at = self.known.removed_at(node);
         match removed_at.filter(|_| !self.has_node(node) && !self.may_have_released_nodes()) {
             Some(removed_at) => {
                 self.revoke_certificates(&AccessRecords::revoked_node(node), removed_at).await.map(drop)

@@ -2,7 +2,7 @@
 
 use highwater_controller::{MetadataError, Recovery};
 
-use super::{CLIENT_LISTENER, Cluster};
+use super::{CLIENT_LISTENER, Cluster, EXTERNAL_CLIENT_LISTENER};
 use crate::error::BrokerError;
 use crate::request::{ClusterDescription, ClusterRecovery};
 
@@ -20,7 +20,14 @@ impl Cluster {
         let nodes = image
             .nodes()
             .map(|node| (node.id, node.addresses.get(CLIENT_LISTENER).cloned().unwrap_or_default()));
+        let external = image.nodes().filter_map(|node| {
+            Some((
+                node.addresses.get(CLIENT_LISTENER)?.clone(),
+                node.addresses.get(EXTERNAL_CLIENT_LISTENER)?.clone(),
+            ))
+        });
         Ok(ClusterDescription {
+            external_addresses: external.collect(),
             cluster_id: cluster.id,
             nodes: nodes.collect(),
             controller: self.metadata_group.live_leader(),

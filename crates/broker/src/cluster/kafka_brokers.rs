@@ -5,8 +5,24 @@ use highwater_types::NodeId;
 
 use super::Cluster;
 
-/// Name under which a node registers its address for Kafka clients.
-pub(crate) const KAFKA_LISTENER: &str = "kafka";
+/// One of a node's listeners for Kafka clients. A client is told the addresses of the listener that it has connected to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KafkaListener {
+    /// The listener for clients in the cluster's network.
+    Usual,
+    /// The listener for clients outside of it.
+    External,
+}
+
+impl KafkaListener {
+    /// Returns the name under which a node registers its address.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Usual => "kafka",
+            Self::External => "kafka_external",
+        }
+    }
+}
 
 /// A node with a Kafka listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,22 +40,22 @@ pub struct KafkaBroker {
 impl Cluster {
     /// Returns the reachable nodes with a Kafka listener, ordered by id. Excludes unreachable nodes, because
     /// clients would run into a timeout when they connect to one.
-    pub fn kafka_brokers(&self) -> Vec<KafkaBroker> {
-        self.image().nodes().filter_map(|node| self.as_kafka_broker(node)).collect()
+    pub fn kafka_brokers(&self, listener: KafkaListener) -> Vec<KafkaBroker> {
+        self.image().nodes().filter_map(|node| self.as_kafka_broker(node, listener)).collect()
     }
 
     /// Returns a node's Kafka listener, or `None` if the node is unreachable or has no such listener.
-    pub fn kafka_broker(&self, node: NodeId) -> Option<KafkaBroker> {
-        self.as_kafka_broker(self.image().node(node)?)
+    pub fn kafka_broker(&self, node: NodeId, listener: KafkaListener) -> Option<KafkaBroker> {
+        self.as_kafka_broker(self.image().node(node)?, listener)
     }
 
-    fn as_kafka_broker(&self, node: &NodeRecord) -> Option<KafkaBroker> {
-        kafka_broker(node).filter(|broker| self.is_reachable(broker.node))
+    fn as_kafka_broker(&self, node: &NodeRecord, listener: KafkaListener) -> Option<KafkaBroker> {
+        kafka_broker(node, listener).filter(|broker| self.is_reachable(broker.node))
     }
 }
 
-fn kafka_broker(node: &NodeRecord) -> Option<KafkaBroker> {
-    let (host, port) = node.addresses.get(KAFKA_LISTENER)?.rsplit_once(':')?;
+fn kafka_broker(node: &NodeRecord, listener: KafkaListener) -> Option<KafkaBroker> {
+    let (host, port) = node.addresses.get(listener.name())?.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
     Some(KafkaBroker { node: node.id, host, port: port.parse().ok()?, rack: node.rack.clone() })
 }

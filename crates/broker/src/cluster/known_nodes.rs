@@ -4,8 +4,13 @@
 //! starting. Only nodes that are known to have been removed or replaced are rejected immediately. A node that
 //! is missing from the metadata may have just joined.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use highwater_controller::{AccessRecords, FeatureLevel, MetadataImage};
 use highwater_types::{Incarnation, NodeId, TimestampMs};
+use parking_lot::RwLock;
+use tokio::sync::watch;
 
 use super::{CLIENT_LISTENER, Metadata, PEER_LISTENER};
 
@@ -13,6 +18,10 @@ use super::{CLIENT_LISTENER, Metadata, PEER_LISTENER};
 #[derive(Clone)]
 pub struct KnownNodes {
     pub(super) metadata: Metadata,
+    /// The peer addresses in use. One that a seed has told can be newer than the one in the metadata.
+    pub(super) peer_addresses: Arc<RwLock<BTreeMap<NodeId, String>>>,
+    /// Why the cluster does not let this node join yet.
+    pub(super) obstacle: watch::Sender<Option<String>>,
 }
 
 /// Membership status of a node.
@@ -32,7 +41,12 @@ pub enum NodeMembership {
 impl KnownNodes {
     /// Creates an instance without metadata. Until there is metadata, every node counts as a member.
     pub fn new() -> Self {
-        Self { metadata: Metadata::new() }
+        Self { metadata: Metadata::new(), peer_addresses: Arc::default(), obstacle: watch::Sender::new(None) }
+    }
+
+    /// Returns a receiver for the reason why the cluster lets this node wait before it may join.
+    pub fn obstacles(&self) -> watch::Receiver<Option<String>> {
+        self.obstacle.subscribe()
     }
 
     /// Returns the membership status of a node with the given incarnation.
@@ -79,8 +93,7 @@ impl KnownNodes {
     /// Returns true if all nodes accept calls from other nodes on their peer port. Nodes that run an older
     /// version use the client port for these calls.
     pub fn all_serve_calls_on_peer_port(&self) -> bool {
-        let image = self.metadata.image();
-        image.cluster().is_some_and(|cluster| cluster.feature_level >= FeatureLevel::CALLS_ON_PEER_PORT)
+        self.metadata.image().has_level(FeatureLevel::CALLS_ON_PEER_PORT)
     }
 
     /// Returns the peer address of the node with the given client address. Returns `None` if the node is
@@ -90,10 +103,10 @@ impl KnownNodes {
             return None;
         }
         let image = self.metadata.image();
-        let mut addresses = image.nodes().map(|node| &node.addresses);
-        let found = addresses
-            .find(|addresses| addresses.get(CLIENT_LISTENER).is_some_and(|address| address == client_address));
-        found?.get(PEER_LISTENER).cloned()
+        let node = image.nodes().find(|node| {
+            node.addresses.get(CLIENT_LISTENER).is_some_and(|address| address == client_address)
+        })?;
+        self.peer_addresses.read().get(&node.id).or_else(|| node.addresses.get(PEER_LISTENER)).cloned()
     }
 
     /// Waits until the node with the given incarnation has been removed or replaced. Cancel-safe.

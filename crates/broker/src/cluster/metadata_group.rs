@@ -87,9 +87,9 @@ impl Cluster {
         current: &BTreeSet<NodeId>,
     ) -> Option<BTreeSet<NodeId>> {
         let alive = image.nodes().map(|node| node.id).filter(|node| self.is_reachable(*node));
-        // An unreachable node remains a voter until an operator removes it from the cluster.
+        // An unreachable node remains a voter until it is removed from the cluster, or counts as dead.
         let registered = current.iter().filter(|node| image.node(**node).is_some()).copied();
         let candidates: BTreeSet<NodeId> = registered.chain(alive).collect();
-        plan_metadata_voters(image, current, metadata_voter_count(current.len()), &candidates).ok()
+        plan_metadata_voters(image, current, metadata_voter_count(image, current.len()), &candidates).ok()
     }
 }

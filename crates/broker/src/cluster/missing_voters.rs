@@ -29,7 +29,7 @@ fn missing(image: &MetadataImage, first_voters: &[NodeId]) -> Vec<NodeId> {
 /// metadata replica is out of service, because the current voters are then unknown.
 pub(crate) fn joining_voters(image: &MetadataImage, voters: &BTreeSet<NodeId>) -> Vec<NodeId> {
     let nodes = image.nodes().map(|node| node.id).collect();
-    let planned = plan_metadata_voters(image, voters, metadata_voter_count(voters.len()), &nodes);
+    let planned = plan_metadata_voters(image, voters, metadata_voter_count(image, voters.len()), &nodes);
     match planned {
         Ok(planned) if !voters.is_empty() && planned.len() > voters.len() => {
             planned.difference(voters).copied().collect()

@@ -187,16 +187,29 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns `NOT_LEADER`, with a leader hint, if another node is the metadata leader. Returns `UNAVAILABLE`
-    /// if the sender belongs to another cluster, and `NODE_REMOVED` if it has the id of a running node.
+    /// if the sender belongs to another cluster.
     pub async fn receive_proposal(
         &self,
         cluster: ClusterId,
         command: Bytes,
     ) -> Result<RemoteProposed, BrokerError> {
         self.check_leads_metadata(cluster)?;
-        self.refuse_duplicate_node_id(&command).await?;
+
         let response = self.metadata.propose(&self.metadata_group, command).await?;
         Ok(RemoteProposed { response, metadata_version: self.version() })
+    }
+
+    /// Checks that the sender of a call belongs to the same cluster.
+    pub(super) fn check_cluster(&self, cluster: ClusterId) -> Result<(), BrokerError> {
+        if cluster == self.id {
+            return Ok(());
+        }
+        let message = format!(
+            "the sender belongs to cluster {cluster}, this node to cluster {}: one of them has the wrong address",
+            self.id
+        );
+        // `UNAVAILABLE` makes the sender try the other addresses it knows, which might belong to the right cluster.
+        Err(BrokerError::new(ErrorCode::Unavailable, message))
     }
 
     /// Checks that this node is the metadata leader and that the sender belongs to the same cluster.
@@ -204,15 +217,7 @@ impl Cluster {
     /// # Errors
     /// Returns the same errors as [`Cluster::receive_proposal`].
     pub(crate) fn check_leads_metadata(&self, cluster: ClusterId) -> Result<(), BrokerError> {
-        if cluster != self.id {
-            let message = format!(
-                "the sender belongs to cluster {cluster}, this node to cluster {}: one of them has the wrong address",
-                self.id
-            );
-            // `UNAVAILABLE` makes the sender try the other addresses it knows, which might belong to the
-            // right cluster.
-            return Err(BrokerError::new(ErrorCode::Unavailable, message));
-        }
+        self.check_cluster(cluster)?;
         let status = self.metadata_group.status();
         if !status.is_leader {
             let code = match status.leader {

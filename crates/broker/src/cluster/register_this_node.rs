@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use highwater_controller::{FeatureLevel, MetadataCommand, NodeRegistration};
 use highwater_types::ErrorCode;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use super::{Cluster, KnownNodes, NodeMembership};
+use super::{Cluster, NodeMembership};
 use crate::error::BrokerError;
 
 /// Maximum time to wait until the local metadata contains this node's registration. The node then registers
@@ -17,6 +17,12 @@ use crate::error::BrokerError;
 const SHOWN_WITHIN: Duration = Duration::from_secs(5);
 /// Interval between log messages while the node waits to join.
 const STILL_WAITING: Duration = Duration::from_secs(10);
+
+/// Interval between two attempts while the cluster needs the data of this node's earlier directory.
+const ASK_AGAIN: Duration = Duration::from_secs(1);
+/// Time before such a refusal is logged, and between two of them. Right after a node has stopped, its partitions still hold
+/// elections, and the refusal ends by itself.
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(3);
 
 impl Cluster {
     /// Registers this node, bootstrapping the cluster first if necessary. Returns once this node has the
@@ -55,10 +61,9 @@ impl Cluster {
     /// Waits until this node is no longer a member of the cluster, and returns the reason. Cancel-safe.
     pub async fn removed(&self) -> String {
         let NodeRegistration { id: node, incarnation, .. } = &self.own;
-        let known = KnownNodes { metadata: self.metadata.clone() };
         let mut rejection = self.rejection.subscribe();
         tokio::select! {
-            membership = known.removed(*node, *incarnation) => {
+            membership = self.known.removed(*node, *incarnation) => {
                 let fate = match membership {
                     NodeMembership::Replaced { by } => format!("has another data directory now, of incarnation {by}"),
                     NodeMembership::Removed | NodeMembership::Member => "was removed from the cluster".to_owned(),
@@ -72,6 +77,7 @@ impl Cluster {
 
     /// Registers this node, retrying until a metadata leader responds.
     async fn register_until_accepted(&self) -> Result<(), BrokerError> {
+        let (mut logged, mut logged_at) = (String::new(), Instant::now());
         loop {
             let registering = async {
                 let register = self.registration();
@@ -97,6 +103,14 @@ impl Cluster {
                 }
                 Err(error) if error.code == ErrorCode::Timeout => {
                     tracing::warn!(%error, "the cluster has not accepted this node yet; trying again");
+                }
+                Err(BrokerError { code: ErrorCode::Throttled, message, .. }) => {
+                    if message != logged && logged_at.elapsed() >= REFUSAL_LOG_INTERVAL {
+                        tracing::warn!("{message}");
+                        (logged, logged_at) = (message.clone(), Instant::now());
+                    }
+                    self.known.obstacle.send_replace(Some(message));
+                    sleep(ASK_AGAIN).await;
                 }
                 Err(error) => return Err(error),
             }

@@ -1,9 +1,12 @@
 //! Settings of groups and nodes that can be changed while the cluster runs.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_controller::{ConfigChange, MetadataCommand, SettingsRecords, SettingsScope};
 use highwater_types::ConfigOverrides;
+use highwater_types::dynamic_settings::{CLUSTER_SETTINGS, REPLICATION_THROTTLES, node_setting};
+use highwater_types::topic_config::{ConfigEntry, ConfigSource};
 
 use super::Cluster;
 use crate::error::BrokerError;
@@ -29,6 +32,26 @@ impl Cluster {
     /// Returns the changed settings in this node's metadata.
     pub fn settings(&self) -> Arc<SettingsRecords> {
         Arc::clone(self.image().settings())
+    }
+
+    /// Returns the cluster's own settings, the throttles, and the defaults for topics that were changed, ordered by name.
+    pub fn cluster_settings(&self) -> Vec<ConfigEntry> {
+        let settings = self.settings();
+        let defaults = CLUSTER_SETTINGS.iter().chain(REPLICATION_THROTTLES).map(|setting| ConfigEntry {
+            setting,
+            value: setting.default.to_owned(),
+            source: ConfigSource::Default,
+        });
+        let changed = settings.get(&SettingsScope::Cluster).iter().filter_map(|(name, value)| {
+            Some(ConfigEntry {
+                setting: node_setting(name, false).ok()?,
+                value: value.clone(),
+                source: ConfigSource::Cluster,
+            })
+        });
+        let by_name: BTreeMap<_, _> =
+            defaults.chain(changed).map(|entry| (entry.setting.name, entry)).collect();
+        by_name.into_values().collect()
     }
 
     /// Changes settings of a group, of a node or of the whole cluster. If `validate_only` is set, validates the change

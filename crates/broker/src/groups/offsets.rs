@@ -221,6 +221,8 @@ impl ConsumerGroups {
             }
         };
         if all {
+            // A group keeps its offsets for a deleted topic while the topic can be brought back.
+            fetched.retain(|fetched| image.deleted_topic(fetched.partition.topic).is_none());
             fetched.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
             return Ok(fetched.into_iter().map(Ok).collect());
         }
@@ -237,7 +239,8 @@ pub(super) fn partitions_with_start(image: &MetadataImage, group: &Group) -> BTr
         let now = image.topic(topic).map_or(0, |record| record.partition_count());
         (count..now).map(move |index| PartitionId { topic, index: PartitionIndex(index) })
     });
-    group.offsets().map(|(partition, _)| partition).chain(added).collect()
+    let committed = group.offsets().map(|(partition, _)| partition);
+    committed.filter(|partition| image.deleted_topic(partition.topic).is_none()).chain(added).collect()
 }
 
 /// Resolves a partition reference from a request. If the reference contains a topic id, does not check whether

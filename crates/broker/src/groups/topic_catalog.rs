@@ -44,12 +44,6 @@ pub(crate) fn topic_catalog(image: MetadataImage) -> Catalog {
 #[derive(Debug)]
 struct ImageCatalog(MetadataImage);
 
-impl ImageCatalog {
-    fn has(&self, level: FeatureLevel) -> bool {
-        self.0.cluster().is_some_and(|cluster| cluster.feature_level >= level)
-    }
-}
-
 impl TopicCatalog for ImageCatalog {
     fn by_name(&self, name: &TopicName) -> Option<TopicPartitions> {
         self.0.topic_by_name(name.as_str()).and_then(|topic| partitions(topic))
@@ -80,20 +74,24 @@ impl TopicCatalog for ImageCatalog {
         }
     }
 
+    fn may_return(&self, topic: TopicId) -> bool {
+        self.0.deleted_topic(topic).is_some_and(|deleted| deleted.restorable.is_some())
+    }
+
     fn is_topic_begun_known(&self) -> bool {
-        self.has(FeatureLevel::GROUP_TOPICS_BEGUN)
+        self.0.has_level(FeatureLevel::GROUP_TOPICS_BEGUN)
     }
 
     fn is_classic_known(&self) -> bool {
-        self.has(FeatureLevel::CLASSIC_GROUPS)
+        self.0.has_level(FeatureLevel::CLASSIC_GROUPS)
     }
 
     fn is_share_known(&self) -> bool {
-        self.has(FeatureLevel::QUEUES)
+        self.0.has_level(FeatureLevel::QUEUES)
     }
 
     fn are_large_groups_known(&self) -> bool {
-        self.has(FeatureLevel::LARGE_GROUPS)
+        self.0.has_level(FeatureLevel::LARGE_GROUPS)
     }
 
     fn starts_at_end(&self, group: &GroupName) -> bool {

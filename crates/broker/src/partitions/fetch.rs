@@ -4,8 +4,8 @@
 
 use std::collections::HashSet;
 
-use highwater_partition::{DataWaiter, Fetched, PartitionError};
-use highwater_types::{Offset, limits};
+use highwater_partition::{DataWaiter, Fetched, PartitionError, ReadFrom};
+use highwater_types::{NodeId, Offset, limits};
 use tokio::time::{Instant, sleep_until};
 
 use super::request_metrics::Operation;
@@ -28,6 +28,14 @@ impl Partitions {
     /// # Errors
     /// Returns an error if the request as a whole is invalid, or if the node is shutting down.
     pub async fn fetch(&self, request: Fetch) -> Result<Vec<FetchOutcome>, BrokerError> {
+        self.fetch_near(request, &[]).await
+    }
+
+    /// Like [`Partitions::fetch`], for a client that would rather read from the nodes in `near`(KIP-392).
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Partitions::fetch`].
+    pub async fn fetch_near(&self, request: Fetch, near: &[NodeId]) -> Result<Vec<FetchOutcome>, BrokerError> {
         check(&request)?;
         let deadline = Instant::now() + request.max_wait;
         let min_bytes = request.min_bytes.max(1);
@@ -36,7 +44,7 @@ impl Partitions {
             let routes: Vec<_> =
                 request.partitions.iter().map(|p| self.route_by(&image, &p.topic, p.partition)).collect();
             drop(image);
-            let pass = self.read_all(&request, &routes).await;
+            let pass = self.read_all(&request, &routes, near).await;
             if pass.is_final || pass.bytes >= min_bytes || Instant::now() >= deadline {
                 return Ok(self.count_outcomes(&request, &routes, pass.outcomes));
             }
@@ -46,7 +54,9 @@ impl Partitions {
                 .iter()
                 .zip(read_up_to)
                 .filter_map(|(route, read)| Some((route.as_ref().ok()?, read.ok()?)))
-                .map(|(route, read)| route.partition.register(&waiter, read.next_offset))
+                .map(|(route, read)| {
+                    route.partition.register_on(self.source_for(route, near), &waiter, read.next_offset)
+                })
                 .collect();
             drop(pass);
             let is_gone = |route: &Route| self.check_route(route).is_err();
@@ -60,7 +70,7 @@ impl Partitions {
             };
             drop(registrations);
             if !woken {
-                let outcomes = self.read_all(&request, &routes).await.outcomes;
+                let outcomes = self.read_all(&request, &routes, near).await.outcomes;
                 return Ok(self.count_outcomes(&request, &routes, outcomes));
             }
         }
@@ -83,16 +93,27 @@ impl Partitions {
         outcomes
     }
 
-    async fn read_all(&self, request: &Fetch, routes: &[Result<Route, BrokerError>]) -> Pass {
+    async fn read_all(&self, request: &Fetch, routes: &[Result<Route, BrokerError>], near: &[NodeId]) -> Pass {
         let mut pass = Pass { outcomes: Vec::with_capacity(routes.len()), bytes: 0, is_final: false };
         for (wanted, route) in request.partitions.iter().zip(routes) {
             let outcome = match route {
                 Ok(route) => {
-                    let left = request.max_bytes.saturating_sub(pass.bytes);
-                    let result = self.read_one(wanted, route, left, pass.bytes == 0).await;
-                    FetchOutcome { topic_id: Some(route.topic.id), result }
+                    let follower = self.nearby_follower(route, near);
+                    // The leader checks the offset before it sends the client on, because only it can tell one that is out of range.
+                    let (left, is_first) = if follower.is_some() {
+                        (0, false)
+                    } else {
+                        (request.max_bytes.saturating_sub(pass.bytes), pass.bytes == 0)
+                    };
+                    let result =
+                        self.read_one(wanted, route, self.source_for(route, near), left, is_first).await;
+                    let preferred_replica = follower.filter(|_| result.is_ok());
+                    pass.is_final |= preferred_replica.is_some();
+                    FetchOutcome { topic_id: Some(route.topic.id), result, preferred_replica }
                 }
-                Err(error) => FetchOutcome { topic_id: None, result: Err(error.clone()) },
+                Err(error) => {
+                    FetchOutcome { topic_id: None, result: Err(error.clone()), preferred_replica: None }
+                }
             };
             match &outcome.result {
                 Ok(fetched) => {
@@ -113,13 +134,14 @@ impl Partitions {
         &self,
         wanted: &FetchPartition,
         route: &Route,
+        source: ReadFrom,
         bytes_left: usize,
         is_first: bool,
     ) -> Result<Fetched, BrokerError> {
         self.check_leader_epoch(route, wanted.leader_epoch)?;
         let max_bytes = wanted.max_bytes.min(bytes_left);
         let began = Instant::now();
-        let read = route.partition.fetch(wanted.offset, max_bytes).await;
+        let read = route.partition.fetch_from(source, wanted.offset, max_bytes).await;
         let mut fetched = read.map_err(|error| {
             if matches!(error, PartitionError::Damaged { .. }) {
                 self.replicas.damage().notify_found();

@@ -296,7 +296,7 @@ mod tests {
     /// concurrently.
     fn topic(phase: PartitionPhase, initial: Option<Arc<[(NodeId, Incarnation)]>>) -> TopicRecord {
         let replicas = Arc::from([NodeId(1), NodeId(2), NodeId(3)]);
-        let placed = PartitionRecord { replicas, phase, initial, reassignment: None };
+        let placed = PartitionRecord { replicas, phase, initial, reassignment: None, is_pinned: false };
         TopicRecord {
             id: fixtures::id(0).topic,
             name: TopicName::new("orders").expect("a name"),

@@ -1,6 +1,6 @@
 //! Balances leadership: if another replica leads a partition, transfers leadership back to the partition's
-//! preferred leader. A node that is in maintenance or being drained hands over all its partitions, to any
-//! replica that can take over.
+//! preferred leader. A node that is in maintenance, is being drained or has a full disk hands over all its
+//! partitions, to any replica that can take over.
 //!
 //! ```text
 //! check all led partitions ─▶ waiting ─▶ in progress ─▶ transferred
@@ -29,6 +29,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::SETTLE;
 use crate::cluster::Cluster;
+use crate::leaders::Leaders;
 use crate::replicas::LocalReplicas;
 
 /// Maximum number of concurrent transfers.
@@ -48,6 +49,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// Transfers the leadership of partitions that another node should lead.
 pub(super) struct LeaderBalancer {
     cluster: Arc<Cluster>,
+    leaders: Arc<Leaders>,
     replicas: Arc<LocalReplicas>,
     /// Partitions whose leadership needs to be transferred.
     waiting: VecDeque<PartitionId>,
@@ -58,9 +60,10 @@ pub(super) struct LeaderBalancer {
 }
 
 impl LeaderBalancer {
-    pub(super) fn new(cluster: Arc<Cluster>, replicas: Arc<LocalReplicas>) -> Self {
+    pub(super) fn new(cluster: Arc<Cluster>, leaders: Arc<Leaders>, replicas: Arc<LocalReplicas>) -> Self {
         Self {
             cluster,
+            leaders,
             replicas,
             waiting: VecDeque::new(),
             in_progress: BTreeSet::new(),
@@ -73,6 +76,7 @@ impl LeaderBalancer {
     pub(super) async fn run(mut self) {
         let mut images = self.cluster.watch();
         let mut changes = self.replicas.host().changes();
+        let mut disks = self.leaders.watch_disks();
         let mut working = FuturesUnordered::new();
         let mut looked_at = Instant::now();
         let mut look_at = looked_at;
@@ -94,6 +98,7 @@ impl LeaderBalancer {
                 }
                 changed = images.changed() => changed,
                 changed = changes.changed() => changed,
+                changed = disks.changed() => changed,
             };
             if changed.is_err() {
                 return;
@@ -148,7 +153,10 @@ impl LeaderBalancer {
     /// preference.
     fn successors(&self, image: &MetadataImage, partition: PartitionId) -> Vec<NodeId> {
         let own = self.cluster.node();
-        let serves = |node: NodeId| image.node(node).is_some_and(|record| record.mode == NodeMode::Serving);
+        let serves = |node: NodeId| {
+            image.node(node).is_some_and(|record| record.mode == NodeMode::Serving)
+                && !self.leaders.has_full_disk(node)
+        };
         let Some(record) = image.partition(partition) else { return Vec::new() };
         // If this node can remain the leader, hand over only to the preferred leader. Otherwise, hand over to
         // any replica.

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_consensus::ConsensusError;
+use highwater_storage::directory::reserve;
+use highwater_storage::disk::blocking;
 use tokio_util::sync::CancellationToken;
 
 use super::DiskFailure;
@@ -42,9 +44,20 @@ impl Checkpoints {
         }
     }
 
+    async fn release_reserve(&self) -> bool {
+        let store = self.replicas.host().store();
+        let (disk, Some(journal)) = (Arc::clone(store.disk()), store.journal_options()) else { return false };
+        blocking(&**store.disk(), move || reserve::release_if_short(&*disk, &journal)).await.unwrap_or(false)
+    }
+
     /// Takes a checkpoint. Returns true on success.
     pub(super) async fn take(&self) -> bool {
-        match self.replicas.host().checkpoint().await {
+        let mut taken = self.replicas.host().checkpoint().await;
+        // Only a checkpoint frees the journal and deleted segments, so it may use the reserve.
+        if taken.as_ref().is_err_and(ConsensusError::is_no_space) && self.release_reserve().await {
+            taken = self.replicas.host().checkpoint().await;
+        }
+        match taken {
             Ok(()) => true,
             Err(ConsensusError::Store(error)) if !error.is_transient() => {
                 tracing::error!(%error, "a checkpoint failed: the node must end");

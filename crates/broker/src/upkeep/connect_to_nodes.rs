@@ -51,7 +51,7 @@ pub(super) async fn connect_to_nodes(
                 continue;
             }
             if let Some(address) = addresses.get(PEER_LISTENER) {
-                remote.set_peer_address(node, address);
+                cluster.set_peer_address(node, address);
             }
             let address = addresses.get(CLIENT_LISTENER).cloned();
             let following = follow_leaders(Arc::clone(&leaders), Arc::clone(&remote), node, address);

@@ -6,17 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use highwater_controller::{MetadataCommand, MetadataImage, NodeMode, PartitionMove, plan_drain};
-use highwater_types::{Clock, NodeId, PartitionId, PartitionIndex, Random};
+use highwater_controller::{
+    FeatureLevel, MetadataCommand, MetadataImage, MoveReason, NodeMode, PartitionMove, plan_drain,
+};
+use highwater_types::limits::MOVES_AT_ONCE;
+use highwater_types::{Clock, NodeId, PartitionId, Random};
 
 use crate::cluster::Cluster;
 use crate::error::BrokerError;
 use crate::leaders::Leaders;
 use crate::replicas::LocalReplicas;
 
-/// Maximum number of concurrent moves of partitions that have a reachable leader. The limit leaves disk and
-/// network bandwidth for producers.
-const MOVES_AT_ONCE: usize = 16;
 /// Maximum number of concurrent moves, including stalled moves of partitions without a reachable leader.
 const MOVES_AT_ONCE_MAX: usize = 1000;
 
@@ -83,23 +83,21 @@ impl NodeDrain {
     }
 
     fn reassign(&self, moves: Vec<PartitionMove>) -> MetadataCommand {
-        let at = self.clock.now();
-        MetadataCommand::ReassignPartitions { moves, replication_factors: BTreeMap::new(), at }
+        let (at, replication_factors) = (self.clock.now(), BTreeMap::new());
+        match self.cluster.image().has_level(FeatureLevel::SELF_CARE) {
+            true => MetadataCommand::MoveReplicas { moves, replication_factors, reason: MoveReason::Drain, at },
+            false => MetadataCommand::ReassignPartitions { moves, replication_factors, at },
+        }
     }
 
     /// Returns the number of reassignments in progress: first those whose partition has a reachable leader,
     /// then all of them.
     fn moves_in_progress(&self, image: &MetadataImage) -> (usize, usize) {
         let (mut running, mut all) = (0, 0);
-        for topic in image.topics() {
-            for (index, record) in (0..).map(PartitionIndex).zip(&topic.partitions) {
-                if record.reassignment.is_some() {
-                    let id = PartitionId { topic: topic.id, index };
-                    let leader = self.leaders.current(&self.replicas, id);
-                    running += usize::from(leader.is_some_and(|leader| self.cluster.is_reachable(leader)));
-                    all += 1;
-                }
-            }
+        for (id, ..) in image.partitions().filter(|(_, _, record)| record.reassignment.is_some()) {
+            let leader = self.leaders.current(&self.replicas, id);
+            running += usize::from(leader.is_some_and(|leader| self.cluster.is_reachable(leader)));
+            all += 1;
         }
         (running, all)
     }
@@ -164,7 +162,7 @@ impl NextMoves {
 
 #[cfg(test)]
 mod tests {
-    use highwater_types::TopicId;
+    use highwater_types::{PartitionIndex, TopicId};
 
     use super::*;
 

@@ -74,6 +74,7 @@ impl ReplicaReconciler {
                 | MetadataChange::PartitionLeft { .. }
                 | MetadataChange::TopicDataRemoved { .. }
                 | MetadataChange::TopicForgotten(_)
+                | MetadataChange::TopicPurged(_)
                 | MetadataChange::ProducerIdsAllocated
                 | MetadataChange::AccessChanged
                 | MetadataChange::RoutingChanged

@@ -1,6 +1,6 @@
 //! Performs the duties of the metadata leader: raises the feature level, drains nodes, deletes abandoned
-//! queues, and maintains the voters of the metadata group. If this node is in maintenance or draining, hands
-//! over the leadership of the group.
+//! queues, and maintains the voters of the metadata group. If this node is in maintenance, is draining or has a
+//! full disk, hands over the leadership of the group.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,17 +14,24 @@ use super::raise_feature_level::raise_feature_level;
 use super::start_replica_moves::{Progress, change_members, member};
 use super::{ExclusiveQueues, NodeDrain};
 use crate::cluster::{Cluster, may_lead};
+use crate::leaders::Leaders;
 
 /// Supervises the metadata group. Does nothing while another node leads it.
 pub(super) struct MetadataSupervisor {
     cluster: Arc<Cluster>,
+    leaders: Arc<Leaders>,
     drain: NodeDrain,
     exclusive_queues: ExclusiveQueues,
 }
 
 impl MetadataSupervisor {
-    pub(super) fn new(cluster: Arc<Cluster>, drain: NodeDrain, exclusive_queues: ExclusiveQueues) -> Self {
-        Self { cluster, drain, exclusive_queues }
+    pub(super) fn new(
+        cluster: Arc<Cluster>,
+        leaders: Arc<Leaders>,
+        drain: NodeDrain,
+        exclusive_queues: ExclusiveQueues,
+    ) -> Self {
+        Self { cluster, leaders, drain, exclusive_queues }
     }
 
     /// Checks the metadata group after every change and at regular intervals, which are shorter while work
@@ -77,17 +84,19 @@ impl MetadataSupervisor {
         }
     }
 
-    /// Transfers leadership of the metadata group if this node is in maintenance or draining. Returns true if a
+    /// Transfers leadership of the metadata group if this node should not have it. Returns true if a
     /// transfer is needed and another voter can take over, whether or not the transfer succeeds.
     async fn hand_over_leadership(&self, image: &MetadataImage) -> bool {
         let own = self.cluster.node();
-        if image.node(own).is_some_and(|node| may_lead(node.mode)) {
+        if image.node(own).is_some_and(|node| may_lead(node.mode)) && !self.leaders.has_full_disk(own) {
             return false;
         }
         let group = self.cluster.metadata_group();
         let Some(standing) = group.member_statuses() else { return false };
         let mut successors = self.cluster.metadata_successors(image, own);
-        successors.retain(|node| standing.get(node).is_some_and(MemberStatus::is_in_sync));
+        successors.retain(|node| {
+            !self.leaders.has_full_disk(*node) && standing.get(node).is_some_and(MemberStatus::is_in_sync)
+        });
         let has_successor = !successors.is_empty();
         for successor in successors {
             match group.transfer_leader(successor).await {

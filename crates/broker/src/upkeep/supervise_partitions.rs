@@ -24,7 +24,7 @@ use crate::replicas::LocalReplicas;
 
 /// Maximum number of topics that are marked as ready concurrently. Their commands share the syncs of the metadata log.
 const READY_AT_ONCE: usize = 32;
-/// Check interval while a replica is not in sync. No event signals that it has caught up, and rolling restarts wait for that.
+/// Check interval while a reachable replica is not in sync. No event signals that it has caught up, and rolling restarts wait for that.
 const CATCH_UP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Supervises the partitions led by this node.
@@ -57,7 +57,11 @@ impl PartitionSupervisor {
             let began = Instant::now();
             let (led, mut progress) = self.led();
             let image = self.cluster.image();
-            let (leaderships, is_catching_up) = leaderships(&image, &led);
+            let leaderships = leaderships(&image, &led);
+            let is_catching_up = leaderships
+                .values()
+                .flat_map(|led| &led.out_of_sync)
+                .any(|node| self.cluster.is_reachable(*node));
             settled.retain(|id, _| leaderships.contains_key(id));
             self.leaders.set_own(leaderships);
             // The lag of the metadata's replicas has to be sampled regularly too.
@@ -158,15 +162,13 @@ impl PartitionSupervisor {
     }
 }
 
-/// Returns what the other nodes have to know about the partitions that this node leads, and whether a replica is not in sync.
-fn leaderships(image: &MetadataImage, led: &[Led]) -> (BTreeMap<PartitionId, Leadership>, bool) {
+/// Returns what the other nodes have to know about the partitions that this node leads.
+fn leaderships(image: &MetadataImage, led: &[Led]) -> BTreeMap<PartitionId, Leadership> {
     let leadership = |(id, group, term): &Led| {
         let members = group.member_statuses().unwrap_or_default();
         let holders = image.partition(*id).into_iter().flat_map(|record| record.holders());
         let out_of_sync = holders.filter(|node| !members.get(node).is_some_and(MemberStatus::is_in_sync));
         (*id, Leadership { term: *term, out_of_sync: out_of_sync.collect() })
     };
-    let leaderships: BTreeMap<_, _> = led.iter().map(leadership).collect();
-    let is_catching_up = leaderships.values().any(|leadership| !leadership.out_of_sync.is_empty());
-    (leaderships, is_catching_up)
+    led.iter().map(leadership).collect()
 }

@@ -6,11 +6,13 @@
 use std::future::Future;
 
 use highwater_proto::v1::{
-    ApplyReassignmentRequest, ApplyReassignmentResponse, CancelReassignmentsRequest,
-    CancelReassignmentsResponse, DescribeNodeRequest, DescribeNodeResponse, GetClusterStatusRequest,
+    AlterClusterSettingsRequest, AlterClusterSettingsResponse, ApplyReassignmentRequest,
+    ApplyReassignmentResponse, CancelReassignmentsRequest, CancelReassignmentsResponse, ConfigEntry,
+    DescribeClusterSettingsRequest, DescribeNodeRequest, DescribeNodeResponse, GetClusterStatusRequest,
     GetClusterStatusResponse, ListReassignmentsRequest, ListReassignmentsResponse, PlanReassignmentRequest,
-    PlanReassignmentResponse, RemoveNodeRequest, RemoveNodeResponse, SetNodeModeRequest, SetNodeModeResponse,
-    TransferLeaderRequest, TransferLeaderResponse, plan_reassignment_request,
+    PlanReassignmentResponse, RemoveNodeRequest, RemoveNodeResponse, ReplaceNodeRequest, ReplaceNodeResponse,
+    SetNodeModeRequest, SetNodeModeResponse, TransferLeaderRequest, TransferLeaderResponse,
+    UnpinPartitionsRequest, UnpinPartitionsResponse, plan_reassignment_request,
 };
 use highwater_types::NodeId;
 use tonic::{Response, Status};
@@ -65,6 +67,32 @@ impl Admin {
         /// Cancels replica moves. The partitions return to their previous replicas.
         cancel_reassignments, CancelReassignmentsRequest, CancelReassignmentsResponse
     );
+
+    repeatable!(
+        /// Lets the balancer move partitions again that an operator has placed.
+        unpin_partitions, UnpinPartitionsRequest, UnpinPartitionsResponse
+    );
+    repeatable!(
+        /// Gives up the data of a node that does not answer, so that an empty data directory may take its place.
+        replace_node, ReplaceNodeRequest, ReplaceNodeResponse
+    );
+    repeatable!(
+        /// Sets settings of the cluster, or resets them to their defaults.
+        alter_cluster_settings, AlterClusterSettingsRequest, AlterClusterSettingsResponse
+    );
+
+    /// Returns the settings of the cluster that can be changed while it runs. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster rejects the request or is unreachable.
+    pub async fn cluster_settings(&self) -> Result<Vec<ConfigEntry>, ClientError> {
+        let request =
+            DescribeClusterSettingsRequest { min_metadata_version: self.cluster.metadata_version_min() };
+        Ok(self
+            .read(|server: Server| async move { server.admin().describe_cluster_settings(request).await })
+            .await?
+            .settings)
+    }
 
     /// Returns the state of all nodes and a list of unhealthy partitions. Cancel-safe.
     ///

@@ -35,12 +35,12 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Creates the channel to a server. The channel connects on its first call.
+    /// Creates the channel to a server, which is reached at `route`. The channel connects on its first call.
     ///
     /// # Errors
     /// Returns an error if the address is malformed.
-    pub(super) fn dial(address: &Arc<str>, config: &ClientConfig) -> Result<Self, ClientError> {
-        let endpoint = endpoint(address, config)?;
+    pub(super) fn dial(address: &Arc<str>, route: &str, config: &ClientConfig) -> Result<Self, ClientError> {
+        let endpoint = endpoint(route, config)?;
         let (channel, login) = match is_unix_socket(address) {
             true => (endpoint.connect_lazy(), None),
             false => ((config.dial)(endpoint), config.login.as_ref()),

@@ -1,6 +1,7 @@
 //! Fake implementation of the `AdminService`. Every topic name except "missing" refers to the node's only
 //! topic.
 
+use highwater_proto::v1;
 use highwater_proto::v1::admin_service_server::AdminService;
 use highwater_proto::v1::*;
 use highwater_types::ErrorCode;
@@ -133,6 +134,42 @@ impl AdminService for FakeNode {
     }
 
     async fn remove_node(&self, _: Request<RemoveNodeRequest>) -> Answer<RemoveNodeResponse> {
+        not_here()
+    }
+
+    async fn list_deleted_topics(
+        &self,
+        _: Request<v1::ListDeletedTopicsRequest>,
+    ) -> Answer<v1::ListDeletedTopicsResponse> {
+        not_here()
+    }
+
+    async fn undelete_topic(&self, _: Request<v1::UndeleteTopicRequest>) -> Answer<v1::UndeleteTopicResponse> {
+        not_here()
+    }
+
+    async fn unpin_partitions(
+        &self,
+        _: Request<v1::UnpinPartitionsRequest>,
+    ) -> Answer<v1::UnpinPartitionsResponse> {
+        not_here()
+    }
+
+    async fn replace_node(&self, _: Request<v1::ReplaceNodeRequest>) -> Answer<v1::ReplaceNodeResponse> {
+        not_here()
+    }
+
+    async fn describe_cluster_settings(
+        &self,
+        _: Request<v1::DescribeClusterSettingsRequest>,
+    ) -> Answer<v1::DescribeClusterSettingsResponse> {
+        not_here()
+    }
+
+    async fn alter_cluster_settings(
+        &self,
+        _: Request<v1::AlterClusterSettingsRequest>,
+    ) -> Answer<v1::AlterClusterSettingsResponse> {
         not_here()
     }
 

@@ -18,7 +18,8 @@ impl DecisionBuilder<'_> {
             self.topics_may_have_changed(&name);
         }
         for topic in change.deleted.iter().filter(|_| !mutant!(OffsetsOfPredecessor)) {
-            for name in self.groups_that(|group| knows(group, *topic)) {
+            let is_gone = !self.topics.may_return(*topic);
+            for name in self.groups_that(|group| is_gone && knows(group, *topic)) {
                 self.log(&name, GroupChange::TopicForgotten(*topic));
             }
             self.forget_shared_topic(*topic);

@@ -6,10 +6,12 @@ mod topics;
 
 use bytes::Bytes;
 use highwater_access::AccessRule;
-use highwater_types::{NodeId, TimestampMs};
+use highwater_types::{NodeId, PartitionId, TimestampMs};
 use prost::Message;
 
 use super::access::{read_quota, read_rule, read_user, write_quota, write_rule, write_user};
+use super::move_reason::write_reason;
+use super::nodes::{read_member, write_member};
 use super::routing::{read_change, write_change};
 use super::settings::{read_scope, write_scope};
 use super::wire::{self, CommandKind};
@@ -64,8 +66,23 @@ fn write_kind(command: &MetadataCommand) -> CommandKind {
         }
         MetadataCommand::PartitionsReady { topic, partitions } => topics::write_ready(*topic, partitions),
         MetadataCommand::ReassignPartitions { moves, replication_factors, at } => {
-            reassignments::write_reassign(moves, replication_factors, *at)
+            CommandKind::ReassignPartitions(reassignments::write_reassign(moves, replication_factors, *at))
         }
+        MetadataCommand::MoveReplicas { moves, replication_factors, reason, at } => {
+            let moves = Some(reassignments::write_reassign(moves, replication_factors, *at));
+            CommandKind::MoveReplicas(wire::MoveReplicas { moves, reason: write_reason(Some(*reason)) })
+        }
+        MetadataCommand::PinPartitions { topic, first, is_pinned } => {
+            reassignments::write_pin(PartitionId { topic: *topic, index: *first }, *is_pinned)
+        }
+        MetadataCommand::SetNodeTrouble { node, incarnation, trouble } => {
+            membership::write_trouble((*node, *incarnation), *trouble)
+        }
+        MetadataCommand::AllowReplacement { node, incarnation } => {
+            CommandKind::AllowReplacement(write_member((*node, *incarnation)))
+        }
+        MetadataCommand::UndeleteTopic { topic, name } => topics::write_undelete(*topic, name),
+        MetadataCommand::PurgeTopic { topic, deleted_at } => topics::write_purge(*topic, *deleted_at),
         MetadataCommand::CancelReassignments { partitions } => reassignments::write_cancel(partitions),
         MetadataCommand::ReassignmentDone { partition, replicas, since } => {
             reassignments::write_done(*partition, replicas, *since)
@@ -110,7 +127,16 @@ fn read_kind(kind: CommandKind) -> Result<MetadataCommand, MetadataError> {
         CommandKind::AlterTopicConfigs(alter) => topics::read_alter(alter),
         CommandKind::AddPartitions(add) => topics::read_add_partitions(&add),
         CommandKind::PartitionsReady(ready) => topics::read_ready(ready),
-        CommandKind::ReassignPartitions(reassign) => reassignments::read_reassign(reassign),
+        CommandKind::ReassignPartitions(reassign) => reassignments::read_reassign(reassign, None),
+        CommandKind::MoveReplicas(moves) => reassignments::read_move_replicas(moves),
+        CommandKind::PinPartitions(pin) => reassignments::read_pin(pin),
+        CommandKind::SetNodeTrouble(set) => membership::read_trouble(&set),
+        CommandKind::AllowReplacement(member) => {
+            let (node, incarnation) = read_member(&member);
+            Ok(MetadataCommand::AllowReplacement { node, incarnation })
+        }
+        CommandKind::UndeleteTopic(undelete) => topics::read_undelete(undelete),
+        CommandKind::PurgeTopic(purge) => topics::read_purge(&purge),
         CommandKind::CancelReassignments(cancel) => reassignments::read_cancel(cancel),
         CommandKind::ReassignmentDone(done) => reassignments::read_done(done),
         CommandKind::DeleteTopic(delete) => topics::read_delete(&delete),

@@ -5,7 +5,7 @@ use highwater_types::{Incarnation, NodeId, TimestampMs};
 use super::{Reader, wire};
 use crate::cluster::{ClusterRecord, FeatureLevel, Recovery};
 use crate::error::MetadataError;
-use crate::node::{NodeMode, NodeRecord, NodeRegistration};
+use crate::node::{NodeMode, NodeRecord, NodeRegistration, NodeTrouble};
 
 pub(super) fn write_cluster(cluster: &ClusterRecord) -> wire::Cluster {
     wire::Cluster {
@@ -55,7 +55,7 @@ pub(super) fn write_registration(node: &NodeRegistration) -> wire::Node {
         rack: node.rack.clone(),
         feature_level_newest: node.feature_level_newest.0,
         registered_at_ms: node.registered_at.0,
-        wanted: None,
+        ..wire::Node::default()
     }
 }
 
@@ -75,12 +75,14 @@ pub(super) fn read_registration(node: wire::Node) -> NodeRegistration {
 pub(super) fn write_node(node: &NodeRecord) -> wire::Node {
     let mode = write_mode(node.mode);
     let wanted = node.mode_since.map(|since| wire::WantedMode { mode, since_ms: since.0 });
-    wire::Node { wanted, ..write_registration(&node.registration()) }
+    let (trouble, may_be_replaced) = (write_trouble(node.trouble), node.may_be_replaced);
+    wire::Node { wanted, trouble, may_be_replaced, ..write_registration(&node.registration()) }
 }
 
 pub(super) fn read_node(reader: Reader, node: wire::Node) -> Result<NodeRecord, MetadataError> {
     let wanted = node.wanted.clone();
-    let registered = NodeRecord::new(&read_registration(node));
+    let (trouble, may_be_replaced) = (read_trouble(reader, node.trouble)?, node.may_be_replaced);
+    let registered = NodeRecord { trouble, may_be_replaced, ..NodeRecord::new(&read_registration(node)) };
     Ok(match wanted {
         None => registered,
         Some(wanted) => NodeRecord {
@@ -109,6 +111,26 @@ pub(super) fn read_mode(reader: Reader, mode: i32) -> Result<NodeMode, MetadataE
             Err(reader.malformed(format!("a node has the unknown mode {mode}")))
         }
     }
+}
+
+pub(super) fn write_trouble(trouble: Option<NodeTrouble>) -> i32 {
+    let trouble = match trouble {
+        None => wire::Trouble::None,
+        Some(NodeTrouble::Dead) => wire::Trouble::Dead,
+        Some(NodeTrouble::DiskNearlyFull) => wire::Trouble::DiskNearlyFull,
+        Some(NodeTrouble::DiskFull) => wire::Trouble::DiskFull,
+    };
+    trouble.into()
+}
+
+pub(super) fn read_trouble(reader: Reader, trouble: i32) -> Result<Option<NodeTrouble>, MetadataError> {
+    Ok(match wire::Trouble::try_from(trouble) {
+        Ok(wire::Trouble::None) => None,
+        Ok(wire::Trouble::Dead) => Some(NodeTrouble::Dead),
+        Ok(wire::Trouble::DiskNearlyFull) => Some(NodeTrouble::DiskNearlyFull),
+        Ok(wire::Trouble::DiskFull) => Some(NodeTrouble::DiskFull),
+        Err(_) => return Err(reader.malformed(format!("a node has the unknown trouble {trouble}"))),
+    })
 }
 
 pub(super) fn write_member((node, incarnation): (NodeId, Incarnation)) -> wire::Member {

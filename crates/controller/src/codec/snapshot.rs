@@ -51,7 +51,7 @@ pub fn encode_snapshot(image: &MetadataImage) -> Bytes {
         cluster: image.cluster().map(write_cluster),
         nodes: image.nodes().map(write_node).collect(),
         topics: image.topics().map(|topic| write_topic(topic, level)).collect(),
-        deleted_topics: image.deleted_topics().map(write_deleted_topic).collect(),
+        deleted_topics: image.deleted_topics().map(|deleted| write_deleted_topic(deleted, level)).collect(),
         next_producer_id: image.next_producer_id().0,
         retired: image.retired().iter().map(write_retired).collect(),
         users: image.access().users.iter().map(|(name, credentials)| write_user(name, credentials)).collect(),
@@ -105,7 +105,7 @@ pub fn decode_snapshot(bytes: &[u8]) -> Result<MetadataImage, MetadataError> {
         put_topic(&mut image, topic)?;
     }
     for deleted_topic in snapshot.deleted_topics {
-        let deleted_topic = read_deleted_topic(&image, &deleted_topic)?;
+        let deleted_topic = read_deleted_topic(&image, deleted_topic)?;
         put_deleted_topic(&mut image, deleted_topic)?;
     }
     let access = read_access(snapshot.users, snapshot.access_rules, snapshot.quotas, snapshot.revocations)?;
@@ -291,7 +291,7 @@ fn read_topic(
     Ok(topic)
 }
 
-fn write_deleted_topic(deleted_topic: &DeletedTopic) -> wire::DeletedTopic {
+fn write_deleted_topic(deleted_topic: &DeletedTopic, level: FeatureLevel) -> wire::DeletedTopic {
     wire::DeletedTopic {
         topic: deleted_topic.topic.0.as_bytes().to_vec(),
         name: deleted_topic.name.as_str().to_owned(),
@@ -299,12 +299,13 @@ fn write_deleted_topic(deleted_topic: &DeletedTopic) -> wire::DeletedTopic {
         deleted_at_ms: deleted_topic.deleted_at.0,
         data_kept_until_ms: deleted_topic.data_kept_until.0,
         holders: deleted_topic.holders.iter().map(|node| node.0).collect(),
+        restorable: deleted_topic.restorable.as_ref().map(|topic| write_topic(topic, level)),
     }
 }
 
 fn read_deleted_topic(
     image: &MetadataImage,
-    deleted_topic: &wire::DeletedTopic,
+    deleted_topic: wire::DeletedTopic,
 ) -> Result<DeletedTopic, MetadataError> {
     let holders: BTreeSet<_> = deleted_topic.holders.iter().copied().map(NodeId).collect();
     if holders.is_empty() {
@@ -313,8 +314,15 @@ fn read_deleted_topic(
     if let Some(node) = holders.iter().find(|node| image.node(**node).is_none()) {
         return Err(READER.malformed(format!("a deleted topic names node {node}, which is not registered")));
     }
+    let topic = READER.topic(&deleted_topic.topic)?;
+    let restorable =
+        deleted_topic.restorable.map(|record| read_topic(image, level_of(image), record)).transpose()?;
+    if restorable.as_ref().is_some_and(|record| record.id != topic) {
+        return Err(READER.malformed(format!("the deleted topic {topic} has the record of another one")));
+    }
     Ok(DeletedTopic {
-        topic: READER.topic(&deleted_topic.topic)?,
+        topic,
+        restorable: restorable.map(Arc::new),
         name: TopicName::new(&deleted_topic.name)?,
         partition_count: deleted_topic.partition_count,
         deleted_at: TimestampMs(deleted_topic.deleted_at_ms),

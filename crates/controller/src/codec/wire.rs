@@ -61,6 +61,11 @@ pub(super) struct Node {
     /// mode.
     #[prost(message, optional, tag = "7")]
     pub(super) wanted: Option<WantedMode>,
+    /// Added in feature level 14. Set only in snapshots, like `may_be_replaced`.
+    #[prost(enumeration = "Trouble", tag = "8")]
+    pub(super) trouble: i32,
+    #[prost(bool, tag = "9")]
+    pub(super) may_be_replaced: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -87,4 +92,26 @@ pub(super) struct Member {
     pub(super) node: u64,
     #[prost(fixed64, tag = "2")]
     pub(super) incarnation: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
+#[repr(i32)]
+pub(super) enum Trouble {
+    None = 0,
+    Dead = 1,
+    DiskNearlyFull = 2,
+    DiskFull = 3,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
+#[repr(i32)]
+pub(super) enum MoveReason {
+    Operator = 0,
+    Drain = 1,
+    DeadNode = 2,
+    InternalTopic = 3,
+    FullDisk = 4,
+    Racks = 5,
+    ReplicaCount = 6,
+    LeaderCount = 7,
 }

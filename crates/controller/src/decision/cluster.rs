@@ -2,7 +2,7 @@
 
 use highwater_types::ClusterId;
 
-use super::{Decision, Effect};
+use super::{Decision, Effect, settings};
 use crate::cluster::{ClusterRecord, FeatureLevel, RECOVERIES_MAX, Recovery};
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
@@ -15,7 +15,13 @@ pub(super) fn born(image: &MetadataImage, born: ClusterRecord) -> Result<Decisio
         return Err(MetadataError::UnknownFeatureLevel { level: born.feature_level });
     }
     match image.cluster() {
-        None => Ok(Decision::change(Outcome::Done, Effect::Cluster(born), MetadataChange::ClusterBorn)),
+        None => {
+            // Only a new cluster starts with the balancer. In an upgraded one, replicas stay where they are.
+            let balancing = (born.feature_level >= FeatureLevel::SELF_CARE).then(settings::with_balancing);
+            let (effects, changes) =
+                [(Effect::Cluster(born), MetadataChange::ClusterBorn)].into_iter().chain(balancing).unzip();
+            Ok(Decision::done(effects, changes))
+        }
         Some(cluster) if cluster.id == born.id => Ok(Decision::unchanged(Outcome::Done)),
         Some(cluster) => Err(MetadataError::OtherCluster { claimed: born.id, actual: cluster.id }),
     }

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use highwater_types::topic_config::Setting;
+use highwater_types::dynamic_settings::CLUSTER_SETTINGS;
+use highwater_types::topic_config::{DELETION_PROTECTION, Setting};
 use highwater_types::{ConfigOverrides, NodeId, TimestampMs, TopicConfig, TopicId, TopicName};
 
 use super::{Decision, Effect, partitions};
@@ -35,20 +36,7 @@ pub(super) fn create(image: &MetadataImage, new: NewTopic<'_>) -> Result<Decisio
     if image.deleted_topic(new.id).is_some() {
         return Err(MetadataError::TopicIdUsed { topic: new.id });
     }
-    if name.is_internal() != new.internal {
-        return Err(MetadataError::ReservedTopicName { name });
-    }
-    if name.is_reserved_by_first_releases() && !new.internal {
-        image.require(FeatureLevel::KAFKA_TOPIC_SETTINGS)?;
-    }
-    if let Some(existing) = image.topic_colliding_with(new.name) {
-        let (topic, existing) = (existing.id, existing.name.clone());
-        return Err(if existing == name {
-            MetadataError::TopicExists { name, topic }
-        } else {
-            MetadataError::TopicNameCollides { name, existing }
-        });
-    }
+    check_name(image, &name, new.internal)?;
     let replicas = new.placement.first().map_or(0, Vec::len);
     let partitions = partitions::creating(image, 0, replicas, new.placement)?;
     let mut topic = TopicRecord {
@@ -71,6 +59,26 @@ pub(super) fn create(image: &MetadataImage, new: NewTopic<'_>) -> Result<Decisio
     ))
 }
 
+/// Checks that a name is free, and is reserved for internal topics exactly if the topic is one.
+pub(super) fn check_name(
+    image: &MetadataImage,
+    name: &TopicName,
+    is_internal: bool,
+) -> Result<(), MetadataError> {
+    let name = name.clone();
+    if name.is_internal() != is_internal {
+        return Err(MetadataError::ReservedTopicName { name });
+    }
+    if name.is_reserved_by_first_releases() && !is_internal {
+        image.require(FeatureLevel::KAFKA_TOPIC_SETTINGS)?;
+    }
+    match image.topic_colliding_with(name.as_str()) {
+        None => Ok(()),
+        Some(existing) if existing.name == name => Err(MetadataError::TopicExists { name, topic: existing.id }),
+        Some(existing) => Err(MetadataError::TopicNameCollides { name, existing: existing.name.clone() }),
+    }
+}
+
 /// Returns the canonical form of a value that all nodes accept.
 pub(super) fn checked_value(
     image: &MetadataImage,
@@ -89,6 +97,9 @@ pub(super) fn check_level(
     setting: &Setting,
     text: Option<&str>,
 ) -> Result<(), MetadataError> {
+    if setting.name == DELETION_PROTECTION || CLUSTER_SETTINGS.iter().any(|own| own.name == setting.name) {
+        return image.require(FeatureLevel::SELF_CARE);
+    }
     if setting.is_rejected_by_second_release(text) {
         return image.require(FeatureLevel::KAFKA_TOOL_SETTINGS);
     }

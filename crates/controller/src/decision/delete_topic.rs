@@ -1,8 +1,13 @@
 //! Commands that delete topics and track the removal of their data.
 
+use std::sync::Arc;
+
+use highwater_types::dynamic_settings::TOPIC_UNDELETE;
+use highwater_types::topic_config::FILE_DELETE_DELAY;
 use highwater_types::{NodeId, TimestampMs, TopicId};
 
-use super::{Decision, Effect, routing};
+use super::{Decision, Effect, routing, undelete_topic};
+use crate::cluster::FeatureLevel;
 use crate::deleted_topic::DeletedTopic;
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
@@ -23,14 +28,24 @@ pub(super) fn delete(
         return Ok(Decision::unchanged(Outcome::TopicDeleted { data_kept_until }));
     }
     let current = image.topic(topic).ok_or(MetadataError::UnknownTopic { topic })?;
-    let deleted_topic = deleted(current, at);
+    if current.is_protected() {
+        return Err(MetadataError::TopicProtected { name: current.name.clone() });
+    }
+    let mut deleted_topic = deleted(current, at);
+    if image.has_level(FeatureLevel::SELF_CARE) {
+        deleted_topic.restorable = Some(Arc::clone(current));
+        if !current.overrides.contains_key(FILE_DELETE_DELAY) {
+            let grace_ms = image.settings().number_of_cluster(TOPIC_UNDELETE);
+            deleted_topic.data_kept_until = TimestampMs(at.0.saturating_add_unsigned(grace_ms));
+        }
+    }
     let outcome = Outcome::TopicDeleted { data_kept_until: deleted_topic.data_kept_until };
     let deleted = (Effect::Deleted(deleted_topic), MetadataChange::TopicDeleted(topic));
     let (effects, changes) = [deleted].into_iter().chain(routing::without_topic(image, topic)?).unzip();
     Ok(Decision { outcome, ..Decision::done(effects, changes) })
 }
 
-/// Creates the record of a topic that is deleted at `at`.
+/// Creates the record of a topic that is deleted at `at` and cannot be brought back.
 pub(super) fn deleted(topic: &TopicRecord, at: TimestampMs) -> DeletedTopic {
     DeletedTopic {
         topic: topic.id,
@@ -39,6 +54,7 @@ pub(super) fn deleted(topic: &TopicRecord, at: TimestampMs) -> DeletedTopic {
         deleted_at: at,
         data_kept_until: TimestampMs(at.0.saturating_add(topic.config.file_delete_delay_ms)),
         holders: topic.partitions.iter().flat_map(PartitionRecord::holders).collect(),
+        restorable: None,
     }
 }
 
@@ -57,24 +73,45 @@ pub(super) fn forget(
         return Ok(Decision::unchanged(Outcome::Done));
     };
     let until = deleted_topic.data_kept_until;
-    if at < until {
+    if at < until || deleted_topic.restorable.is_some() {
         return Err(MetadataError::GracePeriod { topic, at, until });
     }
-    let (effect, change) = without_holder(deleted_topic, node);
+    let (effect, change) = without_holder(deleted_topic.clone(), node);
     Ok(Decision::change(Outcome::Done, effect, change))
 }
 
-/// Returns the changes that remove a node from the holders of all deleted topics. Used when the node's data
-/// directory is gone. The node would otherwise remain a holder forever, because it can no longer report that it
-/// has deleted the data.
-pub(super) fn lost(image: &MetadataImage, node: NodeId) -> impl Iterator<Item = (Effect, MetadataChange)> {
-    let held = image.deleted_topics().filter(move |deleted_topic| deleted_topic.holders.contains(&node));
-    held.map(move |deleted_topic| without_holder(deleted_topic, node))
+/// Removes a node from the holders of all deleted topics. Used when the node's data directory is gone. The node would
+/// otherwise remain a holder forever, because it can no longer report that it has deleted the data.
+pub(super) fn lost(
+    image: &MetadataImage,
+    node: NodeId,
+    is_removed: bool,
+    effects: &mut Vec<Effect>,
+    changes: &mut Vec<MetadataChange>,
+) {
+    for deleted_topic in image.deleted_topics() {
+        let mut left = deleted_topic.clone();
+        let is_purged = undelete_topic::is_lost_without(deleted_topic, node, is_removed);
+        if is_purged {
+            left = undelete_topic::purged(deleted_topic);
+        }
+        let (effect, change) = match left.holders.contains(&node) {
+            true => without_holder(left, node),
+            false if is_purged => {
+                (Effect::DeletedTopic(left), MetadataChange::TopicPurged(deleted_topic.topic))
+            }
+            false => continue,
+        };
+        if is_purged && matches!(change, MetadataChange::TopicDataRemoved { .. }) {
+            changes.push(MetadataChange::TopicPurged(deleted_topic.topic));
+        }
+        effects.push(effect);
+        changes.push(change);
+    }
 }
 
-fn without_holder(deleted_topic: &DeletedTopic, node: NodeId) -> (Effect, MetadataChange) {
-    let topic = deleted_topic.topic;
-    let mut left = deleted_topic.clone();
+fn without_holder(mut left: DeletedTopic, node: NodeId) -> (Effect, MetadataChange) {
+    let topic = left.topic;
     left.holders.remove(&node);
     if left.holders.is_empty() {
         (Effect::Forgotten(topic), MetadataChange::TopicForgotten(topic))

@@ -48,7 +48,7 @@ pub(super) fn register(
             cluster.require(FeatureLevel::SEVERAL_NODES)?;
             let mut effects = vec![Effect::Node(known.updated(said))];
             let mut changes = vec![MetadataChange::NodeReborn(node)];
-            retire(image, known, said.registered_at, &mut effects, &mut changes);
+            retire(image, known, false, said.registered_at, &mut effects, &mut changes);
             Ok(Decision::done(effects, changes))
         }
         None if image.nodes().len() >= NODES_PER_CLUSTER_MAX => {

@@ -1,6 +1,6 @@
-//! Changes the mode of a node: serving, in maintenance or draining.
+//! Changes what the cluster says about a node: its mode, its trouble, and whether it may be replaced.
 
-use highwater_types::{NodeId, TimestampMs};
+use highwater_types::{Incarnation, NodeId, TimestampMs};
 
 use super::{Decision, Effect};
 use crate::delta::MetadataChange;
@@ -21,4 +21,23 @@ pub(super) fn set_mode(
     }
     let changed = NodeRecord { mode, mode_since: Some(at), ..known.clone() };
     Ok(Decision::change(Outcome::Done, Effect::Node(changed), MetadataChange::NodeModeChanged(node)))
+}
+
+/// Changes something that concerns one data directory of a node.
+pub(super) fn mark(
+    image: &MetadataImage,
+    node: NodeId,
+    incarnation: Incarnation,
+    change: impl FnOnce(&mut NodeRecord),
+) -> Result<Decision, MetadataError> {
+    let known = image.node(node).ok_or(MetadataError::UnknownNode { node })?;
+    if known.incarnation != incarnation {
+        return Err(MetadataError::OtherIncarnation { node, expected: incarnation, actual: known.incarnation });
+    }
+    let mut changed = known.clone();
+    change(&mut changed);
+    Ok(match changed == *known {
+        true => Decision::unchanged(Outcome::Done),
+        false => Decision::change(Outcome::Done, Effect::Node(changed), MetadataChange::NodeChanged(node)),
+    })
 }

@@ -76,13 +76,7 @@ pub(super) fn creating(
     if added == 0 || requested > u64::from(PARTITIONS_PER_TOPIC_MAX) {
         return Err(MetadataError::PartitionCount { requested });
     }
-    if u64::from(image.partition_count()) + added > u64::from(PARTITIONS_PER_CLUSTER_MAX) {
-        return Err(MetadataError::ClusterFull {
-            requested: added,
-            current: image.partition_count(),
-            max: PARTITIONS_PER_CLUSTER_MAX,
-        });
-    }
+    check_room(image, added)?;
     let nodes = image.nodes().len();
     if replication_factor == 0 || replication_factor > nodes {
         let requested = u32::try_from(replication_factor).unwrap_or(u32::MAX);
@@ -97,9 +91,19 @@ pub(super) fn creating(
                 phase: PartitionPhase::Creating,
                 initial: Some(image.members(replicas)?),
                 reassignment: None,
+                is_pinned: false,
             })
         })
         .collect()
+}
+
+/// Checks that the cluster can have this many more partitions.
+pub(super) fn check_room(image: &MetadataImage, added: u64) -> Result<(), MetadataError> {
+    let (current, max) = (image.partition_count(), PARTITIONS_PER_CLUSTER_MAX);
+    if u64::from(current) + added > u64::from(max) {
+        return Err(MetadataError::ClusterFull { requested: added, current, max });
+    }
+    Ok(())
 }
 
 /// Validates the new replicas of a partition. Existing replicas may stay on a draining node, because a drain

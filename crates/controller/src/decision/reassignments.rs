@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_types::limits::MOVES_PER_COMMAND_MAX;
-use highwater_types::{NodeId, PartitionId, TimestampMs, TopicId};
+use highwater_types::{NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId};
 
 use super::{Decision, Effect, partitions};
-use crate::cluster::MetadataVersion;
+use crate::cluster::{FeatureLevel, MetadataVersion};
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
 use crate::image::MetadataImage;
 use crate::partition::{PartitionPhase, PartitionRecord, Reassignment};
-use crate::partition_move::PartitionMove;
+use crate::partition_move::{MoveReason, PartitionMove};
 use crate::response::Outcome;
 use crate::topic::TopicRecord;
 
@@ -28,9 +28,35 @@ impl<'a> Changed<'a> {
         Self { image, topics: BTreeMap::new(), changes: Vec::new() }
     }
 
-    /// Returns the metadata version that the command produces.
-    fn version(&self) -> MetadataVersion {
-        self.image.version().next()
+    /// Sets the target replicas of a partition, and starts a reassignment that remembers the previous replicas.
+    ///
+    /// There is one exception: if only the order of the replicas changes, the Raft group already has the right
+    /// members, so no reassignment is started. This exception does not apply during a reassignment, because the
+    /// group's members may still be a mix of old and new replicas.
+    fn retarget(
+        &mut self,
+        id: PartitionId,
+        replicas: Arc<[NodeId]>,
+        reason: Option<MoveReason>,
+        started_at: TimestampMs,
+    ) -> Result<(), MetadataError> {
+        let since = self.image.version().next();
+        let pins = reason.is_none() && self.image.has_level(FeatureLevel::SELF_CARE);
+        let partition = self.partition(id)?;
+        let wanted: BTreeSet<NodeId> = replicas.iter().copied().collect();
+        let held: BTreeSet<NodeId> = partition.holders().collect();
+        if partition.reassignment.is_some() || held != wanted {
+            let before = Arc::clone(
+                partition.reassignment.as_ref().map_or(&partition.replicas, |moving| &moving.before),
+            );
+            let leaving = held.difference(&wanted).copied().collect();
+            partition.reassignment =
+                Some(Arc::new(Reassignment { before, leaving, since, started_at, reason }));
+        }
+        partition.replicas = replicas;
+        partition.is_pinned |= pins;
+        self.changes.push(MetadataChange::PartitionReassigned(id));
+        Ok(())
     }
 
     /// Returns a mutable partition record, cloning its topic on first use.
@@ -60,11 +86,12 @@ impl<'a> Changed<'a> {
     }
 }
 
-/// Moves partitions to other nodes or reorders their replicas.
+/// Moves partitions to other nodes or reorders their replicas. `reason` is `None` if an operator asks for this.
 pub(super) fn reassign(
     image: &MetadataImage,
     moves: &[PartitionMove],
     factors: &BTreeMap<TopicId, u32>,
+    reason: Option<MoveReason>,
     at: TimestampMs,
 ) -> Result<Decision, MetadataError> {
     if moves.len() > MOVES_PER_COMMAND_MAX {
@@ -90,14 +117,12 @@ pub(super) fn reassign(
             continue;
         }
         let factor = factors.get(&id.topic).copied().unwrap_or_else(|| topic.replication_factor());
-        check_move(image, current, wanted, factor).map_err(|reason| MetadataError::Immovable {
+        check_move(image, current, wanted, factor, reason).map_err(|reason| MetadataError::Immovable {
             name: topic.name.clone(),
             index: id.index,
             reason: Box::new(reason),
         })?;
-        let since = changed.version();
-        retarget(changed.partition(id)?, Arc::from(wanted.replicas.as_slice()), since, at);
-        changed.changes.push(MetadataChange::PartitionReassigned(id));
+        changed.retarget(id, Arc::from(wanted.replicas.as_slice()), reason, at)?;
     }
     changed.check_factors(factors)?;
     Ok(changed.decision())
@@ -109,7 +134,11 @@ fn check_move(
     current: &PartitionRecord,
     wanted: &PartitionMove,
     factor: u32,
+    reason: Option<MoveReason>,
 ) -> Result<(), MetadataError> {
+    if current.is_pinned && reason.is_some_and(|reason| reason != MoveReason::Drain) {
+        return Err(MetadataError::Pinned);
+    }
     if current.replicas.as_ref() != wanted.replicas_before.as_slice() {
         return Err(MetadataError::StalePlacement {
             expected: wanted.replicas_before.clone(),
@@ -123,24 +152,23 @@ fn check_move(
     partitions::check_replicas(image, wanted.partition.index, factor, &current.replicas, &wanted.replicas)
 }
 
-/// Sets the target replicas of a partition, and starts a reassignment that remembers the previous replicas.
-///
-/// There is one exception: if only the order of the replicas changes, the Raft group already has the right
-/// members, so no reassignment is started. This exception does not apply during a reassignment, because the
-/// group's members may still be a mix of old and new replicas.
-fn retarget(partition: &mut PartitionRecord, replicas: Arc<[NodeId]>, since: MetadataVersion, at: TimestampMs) {
-    let wanted: BTreeSet<NodeId> = replicas.iter().copied().collect();
-    let held: BTreeSet<NodeId> = partition.holders().collect();
-    let before = match &partition.reassignment {
-        Some(moving) => Arc::clone(&moving.before),
-        None => Arc::clone(&partition.replicas),
-    };
-    let is_same_set = held == wanted;
-    if !(partition.reassignment.is_none() && is_same_set) {
-        let leaving = held.difference(&wanted).copied().collect();
-        partition.reassignment = Some(Arc::new(Reassignment { before, leaving, since, started_at: at }));
+/// Pins or unpins the partitions of a topic from `first` on.
+pub(super) fn pin(
+    image: &MetadataImage,
+    topic: TopicId,
+    first: PartitionIndex,
+    is_pinned: bool,
+) -> Result<Decision, MetadataError> {
+    let current = image.topic(topic).ok_or(MetadataError::UnknownTopic { topic })?;
+    let mut changed = Changed::new(image);
+    for (index, partition) in (0..).map(PartitionIndex).zip(&current.partitions) {
+        if index >= first && partition.is_pinned != is_pinned {
+            let id = PartitionId { topic, index };
+            changed.partition(id)?.is_pinned = is_pinned;
+            changed.changes.push(MetadataChange::PartitionReassigned(id));
+        }
     }
-    partition.replicas = replicas;
+    Ok(changed.decision())
 }
 
 /// Cancels reassignments and restores the previous replicas.
@@ -161,9 +189,7 @@ pub(super) fn cancel(image: &MetadataImage, ids: &[PartitionId]) -> Result<Decis
         // have the same factor, so the command must then restore every partition of the topic.
         let factor = u32::try_from(moving.before.len()).unwrap_or(u32::MAX);
         factors.insert(id.topic, factor);
-        let since = changed.version();
-        retarget(changed.partition(*id)?, Arc::clone(&moving.before), since, moving.started_at);
-        changed.changes.push(MetadataChange::PartitionReassigned(*id));
+        changed.retarget(*id, Arc::clone(&moving.before), None, moving.started_at)?;
     }
     changed.check_factors(&factors)?;
     Ok(changed.decision())

@@ -40,7 +40,7 @@ pub(super) fn remove(
     }
     let mut effects = vec![Effect::NodeRemoved(node)];
     let mut changes = vec![MetadataChange::NodeRemoved(node)];
-    retire(image, known, at, &mut effects, &mut changes);
+    retire(image, known, true, at, &mut effects, &mut changes);
     if let Some((effect, change)) = settings::without_node(image, node) {
         effects.push(effect);
         changes.push(change);
@@ -53,13 +53,11 @@ pub(super) fn remove(
 pub(super) fn retire(
     image: &MetadataImage,
     known: &NodeRecord,
+    is_removed: bool,
     at: TimestampMs,
     effects: &mut Vec<Effect>,
     changes: &mut Vec<MetadataChange>,
 ) {
     effects.push(Effect::Retired(RetiredIncarnation { node: known.id, incarnation: known.incarnation, at }));
-    for (effect, change) in delete_topic::lost(image, known.id) {
-        effects.push(effect);
-        changes.push(change);
-    }
+    delete_topic::lost(image, known.id, is_removed, effects, changes);
 }

@@ -45,7 +45,7 @@ fn change_routing(
         return Ok(Decision::unchanged(Outcome::Done));
     }
     let topics = deleted.iter().filter(|queue| queue.owns_topic).filter_map(|queue| image.topic(queue.topic));
-    let topics = topics.map(|topic| {
+    let topics = topics.filter(|topic| !topic.is_protected()).map(|topic| {
         (Effect::Deleted(delete_topic::deleted(topic, at)), MetadataChange::TopicDeleted(topic.id))
     });
     let (effects, changes) = topics.chain([changed(routing)]).unzip();

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use highwater_types::dynamic_settings::BALANCE_ENABLE;
 use highwater_types::limits::{GROUP_NAME_BYTES_MAX, GROUPS_WITH_SETTINGS_MAX};
 use highwater_types::{ConfigOverrides, NodeId};
 
@@ -59,6 +60,13 @@ pub(super) fn alter(
 pub(super) fn without_node(image: &MetadataImage, node: NodeId) -> Option<(Effect, MetadataChange)> {
     let mut settings = SettingsRecords::clone(image.settings());
     settings.set(SettingsScope::Node(node), ConfigOverrides::new()).map(|_| replace(settings))
+}
+
+/// Returns the change that switches the balancer of a new cluster on.
+pub(super) fn with_balancing() -> (Effect, MetadataChange) {
+    let mut settings = SettingsRecords::default();
+    settings.set(SettingsScope::Cluster, [(BALANCE_ENABLE.to_owned(), "true".to_owned())].into());
+    replace(settings)
 }
 
 fn replace(settings: SettingsRecords) -> (Effect, MetadataChange) {

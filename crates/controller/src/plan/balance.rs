@@ -7,31 +7,48 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use highwater_types::{NodeId, PartitionId, PartitionIndex};
+use highwater_types::{NodeId, PartitionId};
 
 use super::choose_target_node::Load;
 use crate::image::MetadataImage;
-use crate::partition::PartitionPhase;
+use crate::partition::PartitionRecord;
 use crate::partition_move::PartitionMove;
 use crate::seeded_shuffle::shuffle;
 
 /// A partition that can be moved.
-struct Movable<'a> {
-    id: PartitionId,
+pub(super) struct Movable<'a> {
+    pub(super) id: PartitionId,
     before: &'a [NodeId],
-    replicas: Vec<NodeId>,
+    pub(super) replicas: Vec<NodeId>,
+}
+
+impl<'a> Movable<'a> {
+    pub(super) fn new(id: PartitionId, record: &'a PartitionRecord) -> Self {
+        Self { id, before: &record.replicas, replicas: record.replicas.to_vec() }
+    }
+
+    /// Returns whether a move is planned.
+    pub(super) fn has_moved(&self) -> bool {
+        self.before != self.replicas
+    }
 }
 
 /// Returns the moves that balance the cluster, ordered by partition. The result is empty if the cluster is
 /// already balanced.
 pub fn plan_balance(image: &MetadataImage, seed: u64) -> Vec<PartitionMove> {
     let mut load = Load::of(image, seed);
-    let mut partitions = movable(image);
+    let at_rest = image.partitions().filter(|(_, _, record)| record.is_at_rest());
+    let mut partitions: Vec<_> = at_rest.map(|(id, _, record)| Movable::new(id, record)).collect();
     shuffle(&mut partitions, seed);
-    even_replicas(&mut load, &mut partitions);
+    even_replicas(&mut load, &mut partitions, 2, |_, _| true);
     even_leaders(&mut load, &mut partitions);
+    moves_of(partitions)
+}
+
+/// Returns the planned moves, ordered by partition.
+pub(super) fn moves_of(mut partitions: Vec<Movable<'_>>) -> Vec<PartitionMove> {
     partitions.sort_by_key(|partition| partition.id);
-    let moved = partitions.into_iter().filter(|partition| partition.before != partition.replicas);
+    let moved = partitions.into_iter().filter(Movable::has_moved);
     moved
         .map(|Movable { id, before, replicas }| PartitionMove {
             partition: id,
@@ -41,21 +58,15 @@ pub fn plan_balance(image: &MetadataImage, seed: u64) -> Vec<PartitionMove> {
         .collect()
 }
 
-fn movable(image: &MetadataImage) -> Vec<Movable<'_>> {
-    let mut out = Vec::new();
-    for topic in image.topics() {
-        for (index, record) in (0..).zip(&topic.partitions) {
-            if record.phase == PartitionPhase::Ready && record.reassignment.is_none() {
-                let id = PartitionId { topic: topic.id, index: PartitionIndex(index) };
-                out.push(Movable { id, before: &record.replicas, replicas: record.replicas.to_vec() });
-            }
-        }
-    }
-    out
-}
-
-/// Moves replicas from the nodes with the most replicas to those with the fewest.
-fn even_replicas(load: &mut Load, partitions: &mut [Movable<'_>]) {
+/// Moves replicas from the nodes with the most replicas to those with the fewest, while they differ by at least `gap`.
+/// `admit` has the last word on each move to a node.
+pub(super) fn even_replicas(
+    load: &mut Load,
+    partitions: &mut [Movable<'_>],
+    gap: u32,
+    mut admit: impl FnMut(&Movable<'_>, NodeId) -> bool,
+) {
+    assert!(gap >= 2, "a replica would move back and forth between nodes that differ by {gap}");
     let mut held: BTreeMap<NodeId, Vec<usize>> = load.serving().map(|(node, _)| (node, Vec::new())).collect();
     for (place, partition) in partitions.iter().enumerate() {
         for replica in &partition.replicas {
@@ -71,12 +82,13 @@ fn even_replicas(load: &mut Load, partitions: &mut [Movable<'_>]) {
     // length of the lists.
     let mut looked_through: BTreeMap<(NodeId, NodeId), usize> = BTreeMap::new();
     let mut exhausted = BTreeSet::new();
-    while let Some((from, to)) = uneven_pair(&by_count, &exhausted) {
+    while let Some((from, to)) = uneven_pair(&by_count, &exhausted, gap) {
         let fits = |place: &usize| {
             let replicas = &partitions[*place].replicas;
             replicas.contains(&from)
                 && !replicas.contains(&to)
                 && load.on_rack_of(to, replicas, from) <= load.on_rack_of(from, replicas, from)
+                && admit(&partitions[*place], to)
         };
         // Partitions that have been moved away from `from` are still in its list, but `fits` rejects them.
         let cursor = looked_through.entry((from, to)).or_insert(0);
@@ -105,13 +117,14 @@ fn even_replicas(load: &mut Load, partitions: &mut [Movable<'_>]) {
 }
 
 /// Returns the next pair of nodes to balance: the node with the most replicas, and the node with the fewest.
-/// Skips exhausted pairs, and pairs that differ by fewer than two replicas.
+/// Skips exhausted pairs, and pairs that differ by fewer than `gap` replicas.
 fn uneven_pair(
     by_count: &BTreeSet<(u32, usize, NodeId)>,
     exhausted: &BTreeSet<(NodeId, NodeId)>,
+    gap: u32,
 ) -> Option<(NodeId, NodeId)> {
     for (most, _, from) in by_count.iter().rev() {
-        let receivers = by_count.iter().take_while(|(fewest, _, _)| fewest + 2 <= *most);
+        let receivers = by_count.iter().take_while(|(fewest, _, _)| fewest + gap <= *most);
         for (_, _, to) in receivers {
             if !exhausted.contains(&(*from, *to)) {
                 return Some((*from, *to));
@@ -135,7 +148,7 @@ fn add_handovers(handovers: &mut Handovers, place: usize, replicas: &[NodeId]) {
 
 /// Evens out the number of partitions for which each node is the preferred leader. Continues as long as some
 /// chain of leader changes connects a node to one with at least two fewer partitions.
-fn even_leaders(load: &mut Load, partitions: &mut [Movable<'_>]) {
+pub(super) fn even_leaders(load: &mut Load, partitions: &mut [Movable<'_>]) {
     let serving: BTreeSet<NodeId> = load.serving().map(|(node, _)| node).collect();
     let mut handovers = Handovers::new();
     for (place, partition) in partitions.iter().enumerate() {

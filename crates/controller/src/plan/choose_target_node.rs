@@ -10,6 +10,7 @@ use crate::node::NodeMode;
 use crate::seeded_shuffle::shuffle;
 
 /// Load of a node, including all moves planned so far.
+#[derive(Clone)]
 pub(super) struct NodeLoad {
     pub(super) rack: Option<String>,
     pub(super) mode: NodeMode,
@@ -20,6 +21,7 @@ pub(super) struct NodeLoad {
 }
 
 /// Load of all registered nodes.
+#[derive(Clone)]
 pub(super) struct Load {
     nodes: BTreeMap<NodeId, NodeLoad>,
 }
@@ -61,7 +63,19 @@ impl Load {
     /// replicas of the partition, then nodes with the fewest replicas overall. If the new replica replaces an
     /// existing one, `leaving` is the node of the replaced replica.
     pub(super) fn least_loaded(&self, replicas: &[NodeId], leaving: Option<NodeId>) -> Option<NodeId> {
-        let free = self.serving().filter(|(node, _)| !replicas.contains(node) && Some(*node) != leaving);
+        self.least_loaded_of(replicas, leaving, |_| true)
+    }
+
+    /// Like [`Load::least_loaded`], among the nodes for which `fits` returns true.
+    pub(super) fn least_loaded_of(
+        &self,
+        replicas: &[NodeId],
+        leaving: Option<NodeId>,
+        fits: impl Fn(NodeId) -> bool,
+    ) -> Option<NodeId> {
+        let free = self
+            .serving()
+            .filter(|(node, _)| !replicas.contains(node) && Some(*node) != leaving && fits(*node));
         let least = free.min_by_key(|(node, held)| {
             (self.on_rack_of(*node, replicas, leaving.unwrap_or(*node)), held.replicas, held.rank)
         });

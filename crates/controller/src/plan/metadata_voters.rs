@@ -15,8 +15,13 @@ const VOTERS: usize = 3;
 const VOTERS_MAX: usize = 5;
 
 /// Returns the number of metadata voters to plan for, given the current number.
-pub fn metadata_voter_count(current: usize) -> usize {
-    VOTERS.max(current | 1).min(VOTERS_MAX)
+/// A cluster with the balancer has five voters while it has five nodes that can be voters. Others keep their number.
+pub fn metadata_voter_count(image: &MetadataImage, current: usize) -> usize {
+    if !image.settings().is_balancing() {
+        return VOTERS.max(current | 1).min(VOTERS_MAX);
+    }
+    let usable = image.nodes().filter(|node| node.mode != NodeMode::Draining && !node.is_out_of_service());
+    if usable.count() >= VOTERS_MAX { VOTERS_MAX } else { VOTERS }
 }
 
 /// Suitability of a node as a metadata voter. Lower is better.
@@ -28,7 +33,7 @@ enum Fitness {
     Resting,
     /// The node is a voter that is being drained. It remains a voter only if no other node can replace it.
     Leaving,
-    /// The node is a voter that is down. It is replaced by another node if possible. Otherwise, it remains a
+    /// The node is a voter that is down or out of service. It is replaced by another node if possible. Otherwise, it remains a
     /// voter, because fewer voters tolerate fewer failures.
     Lost,
 }
@@ -58,7 +63,8 @@ pub fn plan_metadata_voters(
     }
     let mut candidates: BTreeMap<NodeId, (Fitness, &NodeRecord)> = BTreeMap::new();
     for node in image.nodes() {
-        let (is_voter, is_alive) = (current.contains(&node.id), alive.contains(&node.id));
+        let (is_voter, is_alive) =
+            (current.contains(&node.id), alive.contains(&node.id) && !node.is_out_of_service());
         let fitness = match (is_alive, node.mode) {
             (true, NodeMode::Serving) => Fitness::Fit,
             (true, NodeMode::Maintenance) if is_voter => Fitness::Fit,

@@ -68,6 +68,10 @@ pub fn delete(id: u128) -> MetadataCommand {
     MetadataCommand::DeleteTopic { topic: topic_id(id), at: NOW }
 }
 
+pub fn purge(id: u128) -> MetadataCommand {
+    MetadataCommand::PurgeTopic { topic: topic_id(id), deleted_at: NOW }
+}
+
 pub fn forget(id: u128, node: u64, at: TimestampMs) -> MetadataCommand {
     MetadataCommand::ForgetTopic { topic: topic_id(id), node: NodeId(node), at }
 }

@@ -1,10 +1,10 @@
-//! Parses topic configs. Like Kafka, the cluster accepts durations and sizes only as integers. The command line
+//! Parses settings of topics and of the cluster. Like Kafka, the cluster accepts durations and sizes only as integers. The command line
 //! also accepts units, as in `7d` and `64MiB`.
 
 use crate::settings::parse_bytes;
 
 /// Parses `NAME=VALUE`, such as `retention.ms=7d` or `segment.bytes=64MiB`.
-pub(super) fn parse(text: &str) -> Result<(String, String), String> {
+pub(crate) fn parse(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => {
             Ok((name.to_owned(), without_unit(name, value).unwrap_or_else(|| value.to_owned())))
@@ -13,13 +13,13 @@ pub(super) fn parse(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Converts a value with a unit to a plain number: bytes for `.bytes` configs, milliseconds for `.ms`
+/// Converts a value with a unit to a plain number: bytes for `.bytes` and `.rate` configs, milliseconds for `.ms`
 /// configs. Returns `None` for all other values, which the cluster validates.
 fn without_unit(name: &str, value: &str) -> Option<String> {
     if value.parse::<i64>().is_ok() {
         return None;
     }
-    if name.ends_with(".bytes") {
+    if name.ends_with(".bytes") || name.ends_with(".rate") {
         return parse_bytes(value).map(|bytes| bytes.to_string());
     }
     let time = humantime::parse_duration(value).ok().filter(|_| name.ends_with(".ms"))?;

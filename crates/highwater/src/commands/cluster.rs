@@ -1,10 +1,11 @@
-//! `highwater cluster`: shows the cluster's health, id and nodes, creates new clusters, and manages their
-//! certificates.
+//! `highwater cluster`: shows the cluster's health, id, nodes and settings, creates new clusters, and manages
+//! their certificates.
 
 mod describe;
 pub(crate) mod init;
 pub(crate) mod prepare;
 mod revoke_certificates;
+mod settings;
 mod status;
 
 use clap::Subcommand;
@@ -19,6 +20,10 @@ pub(crate) enum ClusterCommand {
     Status(status::StatusArgs),
     /// Show the cluster's id, its nodes and the leader of its metadata group
     Describe,
+    /// Show the settings that can be changed while the cluster runs
+    Settings,
+    /// Change such settings, for example to pause the balancer or to throttle moves
+    Set(settings::SetArgs),
     /// Create a cluster from new nodes that are waiting to join one. Safe to repeat
     Init(init::InitArgs),
     /// Write configurations and certificates for the nodes of a cluster with TLS
@@ -35,6 +40,8 @@ pub(crate) async fn run(
 ) -> Result<(), CliError> {
     match command {
         ClusterCommand::Status(args) => status::run(args, client, format).await,
+        ClusterCommand::Settings => settings::show(client, format).await,
+        ClusterCommand::Set(args) => settings::set(args, client, format).await,
         ClusterCommand::Describe => describe::run(client, format).await,
         ClusterCommand::RevokeCertificates(args) => revoke_certificates::run(&args, client, format).await,
         // `init` connects to each node separately.

@@ -7,6 +7,7 @@ mod describe;
 mod list;
 mod may_stop;
 mod remove;
+mod replace;
 mod set_mode;
 
 use clap::{Args, Subcommand};
@@ -51,6 +52,8 @@ pub(crate) enum NodeCommand {
     Activate(ModeArgs),
     /// Permanently remove a drained node from the cluster
     Remove(remove::RemoveArgs),
+    /// Give up the data of a node that does not answer, so that it can join with an empty data directory
+    Replace(replace::ReplaceArgs),
 }
 
 /// Arguments shared by `drain`, `maintenance` and `activate`.
@@ -94,6 +97,7 @@ pub(crate) async fn run(command: NodeCommand, client: &Client, format: OutputFor
         }
         NodeCommand::Activate(args) => set_mode::run(&args, v1::NodeMode::Active, false, client, format).await,
         NodeCommand::MayStop(args) => may_stop::run(&args, client, format).await,
+        NodeCommand::Replace(args) => replace::run(&args, client, format).await,
         NodeCommand::Remove(args) => remove::run(&args, client, format).await,
     }
 }

@@ -6,6 +6,7 @@ mod cancel;
 mod plan;
 mod plan_file;
 mod status;
+mod unpin;
 
 use clap::Subcommand;
 use highwater_client::Client;
@@ -24,6 +25,8 @@ pub(crate) enum ReassignCommand {
     Status,
     /// Cancel moves and restore the previous replicas
     Cancel(cancel::CancelArgs),
+    /// Let the balancer move partitions again that an operator has placed
+    Unpin(unpin::UnpinArgs),
 }
 
 pub(crate) async fn run(
@@ -34,6 +37,7 @@ pub(crate) async fn run(
     match command {
         ReassignCommand::Plan(args) => plan::run(args, client, format).await,
         ReassignCommand::Apply(args) => apply::run(&args, client, format).await,
+        ReassignCommand::Unpin(args) => unpin::run(args, client, format).await,
         ReassignCommand::Status => status::run(client, format).await,
         ReassignCommand::Cancel(args) => cancel::run(args, client, format).await,
     }

@@ -2,12 +2,13 @@
 
 mod add_partitions;
 mod alter;
-mod config_arg;
+
 mod create;
 mod delete;
 mod delete_records;
 mod describe;
 mod list;
+mod undelete;
 
 use clap::Subcommand;
 use highwater_client::Client;
@@ -40,12 +41,10 @@ pub(crate) enum TopicCommand {
     },
     /// Permanently delete the oldest records
     DeleteRecords(delete_records::DeleteRecordsArgs),
-    /// Delete topics and all their records
-    Delete {
-        /// Names of the topics
-        #[arg(required = true, value_name = "NAME")]
-        names: Vec<String>,
-    },
+    /// Delete topics and all their records. On a terminal, shows what they contain and asks
+    Delete(delete::DeleteArgs),
+    /// Bring a deleted topic back, with its records and the offsets of its consumer groups
+    Undelete(undelete::UndeleteArgs),
 }
 
 pub(crate) async fn run(command: TopicCommand, client: &Client, format: OutputFormat) -> Result<(), CliError> {
@@ -56,7 +55,8 @@ pub(crate) async fn run(command: TopicCommand, client: &Client, format: OutputFo
         TopicCommand::Alter(args) => alter::run(args, client, format).await,
         TopicCommand::AddPartitions { name, total } => add_partitions::run(name, total, client, format).await,
         TopicCommand::DeleteRecords(args) => delete_records::run(args, client, format).await,
-        TopicCommand::Delete { names } => delete::run(names, client, format).await,
+        TopicCommand::Delete(args) => delete::run(args, client, format).await,
+        TopicCommand::Undelete(args) => undelete::run(args, client, format).await,
     }
 }
 

@@ -87,6 +87,15 @@ pub(crate) const SETTINGS: &[Setting] = &[
         store: |config, value| config.node.kafka = Some(value.listen()),
     },
     Setting {
+        name: "listen.kafka_external",
+        kind: Kind::Listen,
+        default: Unset,
+        example: "0.0.0.0:9094",
+        documentation: "Second address for Kafka clients, for those outside the cluster's network. They are told \
+                        each node's advertise.kafka_external. Needs listen.kafka.",
+        store: |config, value| config.node.kafka_external = Some(value.listen()),
+    },
+    Setting {
         name: "listen.amqp",
         kind: Kind::Listen,
         default: Unset,
@@ -123,6 +132,23 @@ pub(crate) const SETTINGS: &[Setting] = &[
                         Required if that is an address such as 0.0.0.0, which stands for all addresses of the \
                         machine.",
         store: |config, value| config.node.advertised_kafka = Some(value.text()),
+    },
+    Setting {
+        name: "advertise.kafka_external",
+        kind: Kind::Endpoint,
+        default: Unset,
+        example: "kafka-1.example.org:9094",
+        documentation: "Address at which Kafka clients outside the cluster's network reach listen.kafka_external.",
+        store: |config, value| config.node.advertised_kafka_external = Some(value.text()),
+    },
+    Setting {
+        name: "advertise.grpc_external",
+        kind: Kind::Endpoint,
+        default: Unset,
+        example: "kafka-1.example.org:7400",
+        documentation: "Address at which clients outside the cluster's network reach listen.grpc. A client that is \
+                        configured with such an address uses them for all nodes.",
+        store: |config, value| config.node.advertised_grpc_external = Some(value.text()),
     },
     Setting {
         name: "tls.ca",

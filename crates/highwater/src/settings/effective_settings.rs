@@ -58,6 +58,13 @@ impl EffectiveSettings {
         effective.config.node.awaits_init = true;
         effective.check_complete(["tls.ca", "tls.certificate", "tls.key"], &mut values);
         effective.check_complete(["oidc.issuer", "oidc.audience"], &mut values);
+        for pair in
+            [["listen.kafka_external", "listen.kafka"], ["advertise.kafka_external", "listen.kafka_external"]]
+        {
+            if !effective.is_unset(find_existing(pair[0])) {
+                effective.check_complete(pair, &mut values);
+            }
+        }
         effective.check_source_of_keys(&mut values);
         effective.check_listeners(&mut values);
         let problems = values.into_errors();
@@ -107,6 +114,7 @@ impl EffectiveSettings {
             ("listen.peer", Some(node.peer)),
             ("listen.http", Some(node.http)),
             ("listen.kafka", node.kafka),
+            ("listen.kafka_external", node.kafka_external),
             ("listen.amqp", node.amqp),
         ]
         .into_iter()

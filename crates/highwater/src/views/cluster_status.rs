@@ -19,6 +19,18 @@ pub(crate) struct PartitionProblem {
     /// Nodes that hold the affected replicas.
     pub(crate) node_ids: Vec<u64>,
     pub(crate) reason: String,
+    /// Whether too many of its replicas were on lost disks.
+    pub(crate) is_lost: bool,
+}
+
+/// What the cluster moves by itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(serde::Deserialize))]
+pub(crate) struct Balancing {
+    pub(crate) is_enabled: bool,
+    pub(crate) is_balanced: bool,
+    pub(crate) activities: Vec<String>,
+    pub(crate) pinned_partitions: u32,
 }
 
 /// Partitions with the same problem.
@@ -53,6 +65,8 @@ pub(crate) struct ClusterStatus {
     pub(crate) reassignments: u32,
     pub(crate) awaited_node_ids: Vec<u64>,
     pub(crate) joining_node_ids: Vec<u64>,
+    /// `None` if the responding node is too old to have a balancer.
+    pub(crate) balancing: Option<Balancing>,
     /// Nodes, sorted by id.
     pub(crate) nodes: Vec<NodeView>,
 }
@@ -83,6 +97,14 @@ impl From<v1::GetClusterStatusResponse> for ClusterStatus {
             reassignments: status.reassignments,
             awaited_node_ids: status.awaited_node_ids,
             joining_node_ids: status.joining_node_ids,
+            balancing: status.balancing.map(
+                |v1::Balancing { is_enabled, is_balanced, activities, pinned_partitions }| Balancing {
+                    is_enabled,
+                    is_balanced,
+                    activities,
+                    pinned_partitions,
+                },
+            ),
             nodes: status.nodes.into_iter().map(NodeView::from).collect(),
         }
         .with_findings()
@@ -98,6 +120,7 @@ impl From<Option<v1::PartitionProblems>> for PartitionSet {
             leader_node_id: problem.leader_node_id,
             node_ids: problem.node_ids,
             reason: problem.reason,
+            is_lost: problem.is_lost,
         };
         Self { count: problems.count, partitions: problems.partitions.into_iter().map(partition).collect() }
     }
@@ -149,6 +172,15 @@ impl ClusterStatus {
         messages.join("; ")
     }
 
+    /// Returns what the balancer still does, or `None` if the cluster is balanced.
+    pub(crate) fn why_unbalanced(&self) -> Option<String> {
+        match &self.balancing {
+            Some(balancing) if balancing.is_balanced => None,
+            Some(balancing) if balancing.is_enabled => Some(balancing.activities.join("; ")),
+            _ => Some("the balancer is off: `highwater cluster set balance.enable=true`".to_owned()),
+        }
+    }
+
     pub(crate) fn render(&self, screen: &Screen) -> String {
         let (word, tone) = if self.is_healthy { ("healthy", Tone::Good) } else { ("unhealthy", Tone::Bad) };
         let count = match self.problems.len() {
@@ -195,7 +227,31 @@ impl ClusterStatus {
             fact("cluster", self.cluster_id.clone()),
             fact("metadata", format!("{leader}{voters}; {version}")),
             fact("partitions", partitions),
+            // A single node has nothing to balance.
+            self.balancing
+                .iter()
+                .filter(|_| self.nodes.len() > 1)
+                .map(|balancing| balancing.facts(screen))
+                .collect(),
         ]
         .concat()
+    }
+}
+
+impl Balancing {
+    fn facts(&self, screen: &Screen) -> String {
+        let state = match self {
+            Self { is_balanced: true, .. } => "on, with nothing to move",
+            Self { is_enabled: true, .. } => "on",
+            _ => "off: `highwater cluster set balance.enable=true` turns it on",
+        };
+        let pinned = match self.pinned_partitions {
+            count @ 1.. if self.is_enabled => {
+                format!("; leaves alone {} that an operator placed", counted(count.into(), "partition"))
+            }
+            _ => String::new(),
+        };
+        let activities = self.activities.iter().map(|activity| screen.fact("", 12, activity));
+        std::iter::once(screen.fact("balancer", 12, &format!("{state}{pinned}"))).chain(activities).collect()
     }
 }

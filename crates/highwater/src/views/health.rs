@@ -2,7 +2,7 @@
 //! what to do.
 //!
 //! A cluster is healthy if
-//! - every node responds, accepts records and has disk space,
+//! - every node responds, accepts records and has disk space, unless the balancer has moved everything away from it,
 //! - the metadata group and every partition have a leader,
 //! - all expected voters have joined the metadata group, and
 //! - every replica is in sync and free of corruption.
@@ -53,6 +53,8 @@ pub(crate) enum FindingKind {
     PlainConnections,
     NodeMaintenance,
     NodeDraining,
+    /// A node is dead or its disk is full, and the cluster no longer relies on it.
+    NodeVacated,
     Reassigning,
     MixedVersions,
 }
@@ -80,17 +82,7 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
         ));
     }
     let describe = |first: &str| format!("`highwater partition describe {first}`");
-    found.extend(partition_finding(
-        &status.unavailable,
-        Kind::PartitionsUnavailable,
-        ["has no leader and is unavailable", "have no leader and are unavailable"],
-        |first| {
-            format!(
-                "a new leader is elected within seconds once a majority of its replicas is up: {}",
-                describe(first)
-            )
-        },
-    ));
+    found.extend(unavailable(status));
     found.extend(partition_finding(
         &status.quarantined,
         Kind::PartitionsQuarantined,
@@ -98,7 +90,7 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
         |first| format!("damaged data is repaired from the other replicas: {}", describe(first)),
     ));
     found.extend(status.awaited_voters());
-    for node in &status.nodes {
+    for node in status.nodes.iter().filter(|node| !node.is_vacated) {
         found.extend((!node.is_reachable).then(|| unreachable(node)));
         found.extend(read_only(node));
         found.extend(full_disk(node));
@@ -125,7 +117,7 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
 pub(crate) fn notices(status: &ClusterStatus) -> Vec<Finding> {
     let mut found: Vec<Finding> = Vec::new();
     for node in &status.nodes {
-        found.extend(low_disk(node));
+        found.extend(if node.is_vacated { Some(vacated(node)) } else { low_disk(node) });
         found.extend(certificate_notice(node));
         found.extend(plain_connections(node));
         found.extend(mode_notice(node));
@@ -151,6 +143,67 @@ pub(crate) fn notices(status: &ClusterStatus) -> Vec<Finding> {
         ));
     }
     found
+}
+
+/// Returns a finding about the partitions that are lost, and one about the others without a leader.
+fn unavailable(status: &ClusterStatus) -> impl Iterator<Item = Finding> {
+    let (lost, waiting): (Vec<_>, Vec<_>) =
+        status.unavailable.partitions.iter().cloned().partition(|partition| partition.is_lost);
+    // Partitions that are not listed are taken to be like those that are.
+    let lost_count = if waiting.is_empty() && !lost.is_empty() {
+        status.unavailable.count
+    } else {
+        u32::try_from(lost.len()).unwrap_or(u32::MAX)
+    };
+    let lost = PartitionSet { count: lost_count, partitions: lost };
+    let waiting =
+        PartitionSet { count: status.unavailable.count.saturating_sub(lost_count), partitions: waiting };
+    let kind = FindingKind::PartitionsUnavailable;
+    let lost = partition_finding(&lost, kind, ["is lost", "are lost"], |first| {
+        format!(
+            "{first}: {}. It will never have a leader again: delete its topic, and create it anew",
+            lost.partitions[0].reason
+        )
+    });
+    let waiting = partition_finding(
+        &waiting,
+        kind,
+        ["has no leader and is unavailable", "have no leader and are unavailable"],
+        |first| {
+            let has_only_replicas = |id: &u64| {
+                status
+                    .nodes
+                    .iter()
+                    .any(|node| node.node_id == *id && !node.is_reachable && node.only_replicas > 0)
+            };
+            let when = match waiting
+                .partitions
+                .iter()
+                .flat_map(|partition| &partition.node_ids)
+                .find(|id| has_only_replicas(id))
+            {
+                Some(id) => format!("those whose only replica is on node {id} return only with its data"),
+                None => {
+                    "a new leader is elected within seconds once a majority of its replicas is up".to_owned()
+                }
+            };
+            format!("{when}: `highwater partition describe {first}`")
+        },
+    );
+    lost.into_iter().chain(waiting)
+}
+
+fn vacated(node: &NodeView) -> Finding {
+    let id = node.node_id;
+    let (what, back) = match node.is_reachable {
+        true => ("has a full disk", "free some space"),
+        false => ("counts as dead", "start it again"),
+    };
+    let message = format!("node {id} {what}; its replicas are on other nodes now");
+    let remove = if node.is_reachable { format!("`highwater node drain {id}`, then ") } else { String::new() };
+    let next =
+        format!("{back}, and it gets replicas again; or remove it: {remove}`highwater node remove {id}`");
+    node_finding(FindingKind::NodeVacated, node, message, next)
 }
 
 fn cluster_finding(kind: FindingKind, message: &str, next: &str) -> Finding {
@@ -202,9 +255,13 @@ fn unreachable(node: &NodeView) -> Finding {
                 "it is being drained: `highwater node drain {id}` shows the progress; to keep it: `highwater node activate {id}`"
             )
         }
+        _ if node.only_replicas > 0 => format!(
+            "start it again with its data, which has the only replica of {}; if that is gone for good: `highwater node replace {id}`",
+            counted(node.only_replicas.into(), "partition")
+        ),
         _ => format!(
-            "start it again, with an empty data directory if its data is lost; to remove it instead: \
-             `highwater node drain {id}`, then `highwater node remove {id}`"
+            "start it again; if it is running, check the network and its cluster.seeds; if its disk is lost, use an empty one; to \
+             remove it instead: `highwater node drain {id}`, then `highwater node remove {id}`"
         ),
     };
     node_finding(FindingKind::NodeUnreachable, node, message, next)
@@ -227,10 +284,10 @@ fn full_disk(node: &NodeView) -> Option<Finding> {
         "the disk of node {id} has only its reserve of {} left: the node rejects records",
         bytes(DISK_RESERVE_BYTES)
     );
-    let next = format!(
-        "free some space, or shorten a topic's retention with `highwater topic alter`, and it continues by itself; \
-         until then, let other nodes lead with `highwater node maintenance {id}`"
-    );
+    let next =
+        "other nodes lead its partitions where they can; free some space, or shorten a topic's retention with \
+                `highwater topic alter`, and it continues by itself"
+            .to_owned();
     Some(node_finding(FindingKind::DiskFull, node, message, next))
 }
 
@@ -238,8 +295,7 @@ fn low_disk(node: &NodeView) -> Option<Finding> {
     node.disk_free_bytes.filter(|free| *free > DISK_RESERVE_BYTES)?;
     let percent = node.disk_free_percent().filter(|percent| *percent < DISK_LOW_PERCENT)?;
     let message = format!("the disk of node {} has {percent}% left", node.node_id);
-    let next =
-        "free some space, shorten a topic's retention, or add a node and `highwater reassign plan --balance`";
+    let next = "free some space, shorten a topic's retention, or add a node";
     Some(node_finding(FindingKind::DiskLow, node, message, next.to_owned()))
 }
 

@@ -46,6 +46,10 @@ pub(crate) struct NodeView {
     pub(crate) leaders: Option<u32>,
     pub(crate) replicas: u32,
     pub(crate) preferred_leaders: u32,
+    /// Number of partitions that have no other replica.
+    pub(crate) only_replicas: u32,
+    /// Whether the node is dead or its disk is full, and the cluster no longer relies on it.
+    pub(crate) is_vacated: bool,
     /// Number of replicas that are out of service because their data is corrupt.
     pub(crate) quarantined: Option<u32>,
     /// Why the node is read-only. `None` if the node accepts writes.
@@ -102,6 +106,8 @@ impl From<v1::NodeStatus> for NodeView {
             leaders: report.map(|report| report.leaders),
             replicas: node.replicas,
             preferred_leaders: node.preferred_leaders,
+            only_replicas: node.only_replicas,
+            is_vacated: node.is_vacated,
             quarantined: report.map(|report| report.quarantined),
             read_only_reason: report.and_then(|report| told(&report.read_only_reason)),
             certificate_valid_for_ms: report.and_then(|report| report.certificate_valid_for_ms),
@@ -134,6 +140,9 @@ impl NodeView {
 
     /// Returns the node's state in one or two words.
     pub(crate) fn state(&self) -> Cell {
+        if self.is_vacated {
+            return Cell::toned(if self.is_reachable { "disk full" } else { "dead" }, Some(Tone::Notice));
+        }
         let mode = match self.mode {
             NodeMode::Active if self.is_reachable && self.read_only_reason.is_some() => {
                 return Cell::toned("read only", Some(Tone::Bad));

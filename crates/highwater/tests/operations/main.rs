@@ -2,6 +2,7 @@
 //! commands and real processes.
 
 mod load;
+mod self_care;
 #[path = "../support/mod.rs"]
 mod support;
 
@@ -119,6 +120,7 @@ fn no_record_is_lost_through_a_kill_maintenance_moves_and_a_removal() {
     shell.ok("partition transfer orders-0 --to 3");
     assert_eq!(shell.json("partition describe orders-0")["leader_node_id"], 3);
 
+    shell.ok("cluster set balance.enable=false");
     let _fourth = start_fourth_node(&cluster.data, port, &servers);
     wait_for("node 4 is in the cluster", || shell.of_node(4, "uptime_ms").is_some());
     let file = cluster.data.join("plan.json");

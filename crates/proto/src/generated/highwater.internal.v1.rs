@@ -122,6 +122,9 @@ pub struct ReportNodeResponse {
     /// Replicas on this node that failed to start. The node keeps trying to start them.
     #[prost(message, repeated, tag = "6")]
     pub failed: ::prost::alloc::vec::Vec<QuarantinedReplica>,
+    /// Replicas on this node that have no log although their partition has had a leader. They have no sizes.
+    #[prost(message, repeated, tag = "7")]
+    pub empty: ::prost::alloc::vec::Vec<LedTopic>,
 }
 /// Partitions of one topic that a node leads.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -177,6 +180,9 @@ pub struct FollowLeadersResponse {
     /// Partitions that the node no longer leads.
     #[prost(message, repeated, tag = "3")]
     pub left: ::prost::alloc::vec::Vec<LedPartition>,
+    /// Whether the node's disk is full, so that no leadership must be handed to it.
+    #[prost(bool, tag = "4")]
+    pub is_disk_full: bool,
 }
 /// A partition and the term of its leader.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -238,6 +244,36 @@ pub struct MetadataReplica {
     /// When the leader last heard from the node, in milliseconds since 1970.
     #[prost(int64, optional, tag = "4")]
     pub last_heard_ms: ::core::option::Option<i64>,
+}
+/// A node that looks for the others.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindNodesRequest {
+    /// Id of the sender's cluster, a UUID as text.
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// The sender.
+    #[prost(message, optional, tag = "2")]
+    pub sender: ::core::option::Option<NodeLocation>,
+}
+/// Where the responding node knows nodes to be.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindNodesResponse {
+    /// The responding node, and the nodes that it reaches.
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeLocation>,
+}
+/// A node and its address for other nodes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeLocation {
+    /// Id of the node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Incarnation of the node's data directory.
+    #[prost(fixed64, tag = "2")]
+    pub incarnation: u64,
+    /// Address for other nodes, as host:port.
+    #[prost(string, tag = "3")]
+    pub peer_address: ::prost::alloc::string::String,
 }
 /// Startup state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -483,6 +519,34 @@ pub mod cluster_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Tells a seed where the sender is now, and asks where the other nodes are. Nodes whose addresses have all
+        /// changed need this before they can elect a leader and store the new ones.
+        pub async fn find_nodes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FindNodesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindNodesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.internal.v1.ClusterService/FindNodes",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.internal.v1.ClusterService", "FindNodes"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns the state of the node and its replicas.
         pub async fn report_node(
             &mut self,
@@ -645,6 +709,15 @@ pub mod cluster_service_server {
             request: tonic::Request<super::SpareDataRequest>,
         ) -> std::result::Result<
             tonic::Response<super::SpareDataResponse>,
+            tonic::Status,
+        >;
+        /// Tells a seed where the sender is now, and asks where the other nodes are. Nodes whose addresses have all
+        /// changed need this before they can elect a leader and store the new ones.
+        async fn find_nodes(
+            &self,
+            request: tonic::Request<super::FindNodesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindNodesResponse>,
             tonic::Status,
         >;
         /// Returns the state of the node and its replicas.
@@ -928,6 +1001,51 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SpareDataSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.internal.v1.ClusterService/FindNodes" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindNodesSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::FindNodesRequest>
+                    for FindNodesSvc<T> {
+                        type Response = super::FindNodesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FindNodesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::find_nodes(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindNodesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -478,6 +478,13 @@ pub struct DescribeClusterResponse {
     /// Recoveries from a permanent loss of the majority, newest last. Each may have lost records.
     #[prost(message, repeated, tag = "7")]
     pub recoveries: ::prost::alloc::vec::Vec<ClusterRecovery>,
+    /// For each node that has a second gRPC address for clients outside its network: its usual address, and that
+    /// one. A client that was configured with one of the external addresses uses them for all nodes.
+    #[prost(map = "string, string", tag = "8")]
+    pub external_addresses: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// Recovery of a cluster that had permanently lost its majority. The cluster continued with the data of a single
 /// node, under a new cluster id.
@@ -524,6 +531,7 @@ pub struct GetClusterStatusResponse {
     /// - The metadata group has a leader and all planned voters.
     /// - Every node responds, accepts writes and has enough free disk space.
     /// - No partition is unavailable, under-replicated or quarantined.
+    /// A node does not count if it is_vacated.
     #[prost(bool, tag = "3")]
     pub is_healthy: bool,
     /// Leader of the metadata group. Absent if the responding node does not hear from a leader, or leads the group
@@ -568,6 +576,25 @@ pub struct GetClusterStatusResponse {
     /// the cluster tolerates fewer node failures than planned.
     #[prost(uint64, repeated, tag = "16")]
     pub joining_node_ids: ::prost::alloc::vec::Vec<u64>,
+    /// What the cluster moves by itself. Absent if the responding node has version 0.2.0 or an earlier one.
+    #[prost(message, optional, tag = "17")]
+    pub balancing: ::core::option::Option<Balancing>,
+}
+/// State of the balancer, which moves replicas and leaders without a command.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Balancing {
+    /// Whether the setting balance.enable is true.
+    #[prost(bool, tag = "1")]
+    pub is_enabled: bool,
+    /// Whether the balancer is on, and has nothing to do or to wait for.
+    #[prost(bool, tag = "2")]
+    pub is_balanced: bool,
+    /// Human-readable sentences: what moves and why, and what the balancer waits for.
+    #[prost(string, repeated, tag = "3")]
+    pub activities: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Number of partitions that the balancer leaves alone because an operator has placed them.
+    #[prost(uint32, tag = "4")]
+    pub pinned_partitions: u32,
 }
 /// Partitions with the same kind of problem.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -600,6 +627,9 @@ pub struct PartitionProblem {
     /// Human-readable description of the problem.
     #[prost(string, tag = "6")]
     pub reason: ::prost::alloc::string::String,
+    /// Whether the partition will never have a leader again, because too many of its replicas were on lost disks.
+    #[prost(bool, tag = "7")]
+    pub is_lost: bool,
 }
 /// Mode and state of a node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -653,6 +683,12 @@ pub struct NodeStatus {
     /// Address of the node for Kafka clients, as host:port. Empty if the node does not serve them.
     #[prost(string, tag = "16")]
     pub kafka_address: ::prost::alloc::string::String,
+    /// Whether the node is dead or its disk is full, and the balancer has moved its replicas and its vote away.
+    #[prost(bool, tag = "17")]
+    pub is_vacated: bool,
+    /// Partitions whose only replica is on this node.
+    #[prost(uint32, tag = "18")]
+    pub only_replicas: u32,
 }
 /// Report of a node about itself.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1096,6 +1132,130 @@ pub struct CancelReassignmentsResponse {
     #[prost(message, repeated, tag = "2")]
     pub cancelled: ::prost::alloc::vec::Vec<PartitionSelection>,
 }
+/// Requests the deleted topics that can be brought back.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDeletedTopicsRequest {
+    /// The node waits for this metadata version before it responds. 0 means no wait.
+    #[prost(uint64, tag = "1")]
+    pub min_metadata_version: u64,
+}
+/// The deleted topics that can be brought back.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListDeletedTopicsResponse {
+    /// Topics, the most recently deleted one first.
+    #[prost(message, repeated, tag = "1")]
+    pub topics: ::prost::alloc::vec::Vec<DeletedTopic>,
+}
+/// A deleted topic that can be brought back.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeletedTopic {
+    /// Name that the topic had. Several deleted topics can have the same one.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Id of the topic.
+    #[prost(string, tag = "2")]
+    pub topic_id: ::prost::alloc::string::String,
+    /// Number of partitions.
+    #[prost(uint32, tag = "3")]
+    pub partitions: u32,
+    /// Time of the deletion, in milliseconds since the Unix epoch.
+    #[prost(int64, tag = "4")]
+    pub deleted_at_ms: i64,
+    /// Time at which its data is erased, unless a disk runs short earlier.
+    #[prost(int64, tag = "5")]
+    pub kept_until_ms: i64,
+}
+/// The topic to bring back.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndeleteTopicRequest {
+    /// Name that the topic had.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Id of the topic. If empty, the most recently deleted topic of this name.
+    #[prost(string, tag = "2")]
+    pub topic_id: ::prost::alloc::string::String,
+    /// Name for the topic, for example because a new topic has taken its old one. If empty, the old one.
+    #[prost(string, tag = "3")]
+    pub new_name: ::prost::alloc::string::String,
+}
+/// The topic is back.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndeleteTopicResponse {
+    /// Metadata version that includes the change.
+    #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+    /// Id of the topic.
+    #[prost(string, tag = "2")]
+    pub topic_id: ::prost::alloc::string::String,
+}
+/// The partitions that the cluster may move again.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnpinPartitionsRequest {
+    /// Name of their topic. If empty, all topics.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+}
+/// The partitions are no longer pinned.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnpinPartitionsResponse {
+    /// Metadata version that includes the change.
+    #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+    /// Number of partitions that were pinned.
+    #[prost(uint32, tag = "2")]
+    pub partitions: u32,
+}
+/// The node whose data is given up.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceNodeRequest {
+    /// Id of the node. If it answers, the call fails with INVALID_REQUEST.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Expected incarnation of the node. Not checked if empty.
+    #[prost(string, tag = "2")]
+    pub incarnation: ::prost::alloc::string::String,
+}
+/// The consent has been stored. It ends if the node returns with its data.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceNodeResponse {
+    /// Metadata version that includes the change.
+    #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+}
+/// Requests the cluster's settings.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeClusterSettingsRequest {
+    /// The node waits for this metadata version before it responds. 0 means no wait.
+    #[prost(uint64, tag = "1")]
+    pub min_metadata_version: u64,
+}
+/// The cluster's settings.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DescribeClusterSettingsResponse {
+    /// Settings with their effective values, in byte order of their names.
+    #[prost(message, repeated, tag = "1")]
+    pub settings: ::prost::alloc::vec::Vec<ConfigEntry>,
+}
+/// Changes to the cluster's settings. Settings that are not listed keep their values.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AlterClusterSettingsRequest {
+    /// Settings to set.
+    #[prost(map = "string, string", tag = "1")]
+    pub set: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Names of settings to reset to their defaults.
+    #[prost(string, repeated, tag = "2")]
+    pub reset: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The settings have been changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AlterClusterSettingsResponse {
+    /// Metadata version that includes the change.
+    #[prost(uint64, tag = "1")]
+    pub metadata_version: u64,
+}
 /// Role of a replica in its Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1483,7 +1643,8 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "AddPartitions"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a topic and all its records. A topic created later under the same name has a different id.
+        /// Deletes a topic and all its records, unless it has deletion.protection=true. A topic created later under the
+        /// same name has a different id.
         pub async fn delete_topic(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteTopicRequest>,
@@ -1506,6 +1667,58 @@ pub mod admin_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DeleteTopic"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the deleted topics that can still be brought back.
+        pub async fn list_deleted_topics(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListDeletedTopicsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDeletedTopicsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/ListDeletedTopics",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.AdminService", "ListDeletedTopics"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Brings a deleted topic back, with its id, records and configs, and the offsets of its consumer groups.
+        pub async fn undelete_topic(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UndeleteTopicRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UndeleteTopicResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/UndeleteTopic",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AdminService", "UndeleteTopic"));
             self.inner.unary(req, path, codec).await
         }
         /// Deletes the records below an offset in each given partition. They never reappear, even if nodes fail.
@@ -1804,6 +2017,115 @@ pub mod admin_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Lets the cluster move partitions again that an operator has placed: by a reassignment, its cancellation, a
+        /// transfer of leadership, or an explicit assignment at their creation.
+        pub async fn unpin_partitions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UnpinPartitionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UnpinPartitionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/UnpinPartitions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AdminService", "UnpinPartitions"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Gives up the data of a node that does not answer. A process with the node's id and an empty data directory
+        /// may then join, even if records are lost by that.
+        pub async fn replace_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReplaceNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReplaceNodeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/ReplaceNode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.AdminService", "ReplaceNode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Describes the settings of the cluster that can be changed while it runs.
+        pub async fn describe_cluster_settings(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DescribeClusterSettingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeClusterSettingsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/DescribeClusterSettings",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.v1.AdminService",
+                        "DescribeClusterSettings",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets such settings or resets them to their defaults. Makes either all of the changes or none.
+        pub async fn alter_cluster_settings(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AlterClusterSettingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AlterClusterSettingsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/AlterClusterSettings",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.AdminService", "AlterClusterSettings"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1862,12 +2184,29 @@ pub mod admin_service_server {
             tonic::Response<super::AddPartitionsResponse>,
             tonic::Status,
         >;
-        /// Deletes a topic and all its records. A topic created later under the same name has a different id.
+        /// Deletes a topic and all its records, unless it has deletion.protection=true. A topic created later under the
+        /// same name has a different id.
         async fn delete_topic(
             &self,
             request: tonic::Request<super::DeleteTopicRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteTopicResponse>,
+            tonic::Status,
+        >;
+        /// Lists the deleted topics that can still be brought back.
+        async fn list_deleted_topics(
+            &self,
+            request: tonic::Request<super::ListDeletedTopicsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDeletedTopicsResponse>,
+            tonic::Status,
+        >;
+        /// Brings a deleted topic back, with its id, records and configs, and the offsets of its consumer groups.
+        async fn undelete_topic(
+            &self,
+            request: tonic::Request<super::UndeleteTopicRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UndeleteTopicResponse>,
             tonic::Status,
         >;
         /// Deletes the records below an offset in each given partition. They never reappear, even if nodes fail.
@@ -1967,6 +2306,40 @@ pub mod admin_service_server {
             request: tonic::Request<super::CancelReassignmentsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::CancelReassignmentsResponse>,
+            tonic::Status,
+        >;
+        /// Lets the cluster move partitions again that an operator has placed: by a reassignment, its cancellation, a
+        /// transfer of leadership, or an explicit assignment at their creation.
+        async fn unpin_partitions(
+            &self,
+            request: tonic::Request<super::UnpinPartitionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UnpinPartitionsResponse>,
+            tonic::Status,
+        >;
+        /// Gives up the data of a node that does not answer. A process with the node's id and an empty data directory
+        /// may then join, even if records are lost by that.
+        async fn replace_node(
+            &self,
+            request: tonic::Request<super::ReplaceNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReplaceNodeResponse>,
+            tonic::Status,
+        >;
+        /// Describes the settings of the cluster that can be changed while it runs.
+        async fn describe_cluster_settings(
+            &self,
+            request: tonic::Request<super::DescribeClusterSettingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeClusterSettingsResponse>,
+            tonic::Status,
+        >;
+        /// Sets such settings or resets them to their defaults. Makes either all of the changes or none.
+        async fn alter_cluster_settings(
+            &self,
+            request: tonic::Request<super::AlterClusterSettingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AlterClusterSettingsResponse>,
             tonic::Status,
         >;
     }
@@ -2319,6 +2692,97 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteTopicSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/ListDeletedTopics" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListDeletedTopicsSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::ListDeletedTopicsRequest>
+                    for ListDeletedTopicsSvc<T> {
+                        type Response = super::ListDeletedTopicsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListDeletedTopicsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::list_deleted_topics(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListDeletedTopicsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/UndeleteTopic" => {
+                    #[allow(non_camel_case_types)]
+                    struct UndeleteTopicSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::UndeleteTopicRequest>
+                    for UndeleteTopicSvc<T> {
+                        type Response = super::UndeleteTopicResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UndeleteTopicRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::undelete_topic(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UndeleteTopicSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -2819,6 +3283,193 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CancelReassignmentsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/UnpinPartitions" => {
+                    #[allow(non_camel_case_types)]
+                    struct UnpinPartitionsSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::UnpinPartitionsRequest>
+                    for UnpinPartitionsSvc<T> {
+                        type Response = super::UnpinPartitionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UnpinPartitionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::unpin_partitions(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UnpinPartitionsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/ReplaceNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReplaceNodeSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::ReplaceNodeRequest>
+                    for ReplaceNodeSvc<T> {
+                        type Response = super::ReplaceNodeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReplaceNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::replace_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReplaceNodeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/DescribeClusterSettings" => {
+                    #[allow(non_camel_case_types)]
+                    struct DescribeClusterSettingsSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::DescribeClusterSettingsRequest>
+                    for DescribeClusterSettingsSvc<T> {
+                        type Response = super::DescribeClusterSettingsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                super::DescribeClusterSettingsRequest,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::describe_cluster_settings(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DescribeClusterSettingsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/AlterClusterSettings" => {
+                    #[allow(non_camel_case_types)]
+                    struct AlterClusterSettingsSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::AlterClusterSettingsRequest>
+                    for AlterClusterSettingsSvc<T> {
+                        type Response = super::AlterClusterSettingsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AlterClusterSettingsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::alter_cluster_settings(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AlterClusterSettingsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use highwater_broker::{
     AddPartitions, AddedPartitions, AlterTopic, Broker, BrokerError, CreateTopic, ListTopics,
-    PartitionDescription, TopicDescription, TopicSummary,
+    PartitionDescription, SettingChanges, SettingsScope, TopicDescription, TopicRef, TopicSummary,
 };
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_server::AdminService;
@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 
 use super::convert;
 use super::convert::cluster_admin;
-use super::convert::node_report::replica;
+use super::convert::node_report::{count, replica};
 use super::delete_records::delete_records;
 use super::describe_topics;
 use super::forward::{Forwarding, Origin};
@@ -159,6 +159,37 @@ impl AdminService for Admin {
         Ok(Response::new(v1::DeleteTopicResponse { metadata_version }))
     }
 
+    async fn list_deleted_topics(
+        &self,
+        request: Request<v1::ListDeletedTopicsRequest>,
+    ) -> Result<Response<v1::ListDeletedTopicsResponse>, Status> {
+        let rights = self.access.admit(&request, &self.broker)?;
+        self.broker.cluster().wait_for_version(request.get_ref().min_metadata_version).await.map_err(status)?;
+        let kept =
+            self.broker.topics().restorable().into_iter().filter(|topic| rights.lists_topic(&topic.name));
+        let topics = kept.map(|topic| v1::DeletedTopic {
+            name: topic.name,
+            topic_id: topic.id.to_string(),
+            partitions: topic.partitions,
+            deleted_at_ms: topic.deleted_at.0,
+            kept_until_ms: topic.kept_until.0,
+        });
+        Ok(Response::new(v1::ListDeletedTopicsResponse { topics: topics.collect() }))
+    }
+
+    async fn undelete_topic(
+        &self,
+        request: Request<v1::UndeleteTopicRequest>,
+    ) -> Result<Response<v1::UndeleteTopicResponse>, Status> {
+        self.access.admit(&request, &self.broker)?;
+        let request = request.into_inner();
+        record_topic(&request.topic);
+        let deleted = convert::topic_ref(request.topic, &request.topic_id).map_err(status)?;
+        let name = if request.new_name.is_empty() { deleted.name.clone() } else { request.new_name };
+        let (id, metadata_version) = self.broker.topics().undelete(&deleted, name).await.map_err(status)?;
+        Ok(Response::new(v1::UndeleteTopicResponse { metadata_version, topic_id: id.to_string() }))
+    }
+
     async fn delete_records(
         &self,
         request: Request<v1::DeleteRecordsRequest>,
@@ -191,6 +222,7 @@ impl AdminService for Admin {
             answering_node_id: cluster.answering_node.0,
             server_version: env!("CARGO_PKG_VERSION").to_owned(),
             recoveries: recoveries.collect(),
+            external_addresses: cluster.external_addresses.into_iter().collect(),
         }))
     }
 
@@ -236,6 +268,48 @@ impl AdminService for Admin {
         let removal = cluster_admin::removal(&request.into_inner()).map_err(status)?;
         let metadata_version = self.broker.admin().remove_node(removal).await.map_err(status)?;
         Ok(Response::new(v1::RemoveNodeResponse { metadata_version }))
+    }
+
+    async fn replace_node(
+        &self,
+        request: Request<v1::ReplaceNodeRequest>,
+    ) -> Result<Response<v1::ReplaceNodeResponse>, Status> {
+        self.access.admit(&request, &self.broker)?;
+        let request = request.into_inner();
+        let incarnation = cluster_admin::incarnation(&request.incarnation).map_err(status)?;
+        let allowed = self.broker.admin().allow_replacement(NodeId(request.node_id), incarnation).await;
+        Ok(Response::new(v1::ReplaceNodeResponse { metadata_version: allowed.map_err(status)? }))
+    }
+
+    async fn describe_cluster_settings(
+        &self,
+        request: Request<v1::DescribeClusterSettingsRequest>,
+    ) -> Result<Response<v1::DescribeClusterSettingsResponse>, Status> {
+        self.access.admit(&request, &self.broker)?;
+        self.broker.cluster().wait_for_version(request.get_ref().min_metadata_version).await.map_err(status)?;
+        let settings = self.broker.cluster().cluster_settings().into_iter().map(config).collect();
+        Ok(Response::new(v1::DescribeClusterSettingsResponse { settings }))
+    }
+
+    async fn alter_cluster_settings(
+        &self,
+        request: Request<v1::AlterClusterSettingsRequest>,
+    ) -> Result<Response<v1::AlterClusterSettingsResponse>, Status> {
+        self.access.admit(&request, &self.broker)?;
+        let request = request.into_inner();
+        let changes = SettingChanges { set: request.set.into_iter().collect(), reset: request.reset };
+        let altered = self.broker.cluster().alter_settings(SettingsScope::Cluster, changes, false).await;
+        Ok(Response::new(v1::AlterClusterSettingsResponse { metadata_version: altered.map_err(status)? }))
+    }
+
+    async fn unpin_partitions(
+        &self,
+        request: Request<v1::UnpinPartitionsRequest>,
+    ) -> Result<Response<v1::UnpinPartitionsResponse>, Status> {
+        self.access.admit(&request, &self.broker)?;
+        let topic = Some(request.into_inner().topic).filter(|name| !name.is_empty()).map(TopicRef::named);
+        let (metadata_version, partitions) = self.broker.admin().unpin(topic).await.map_err(status)?;
+        Ok(Response::new(v1::UnpinPartitionsResponse { metadata_version, partitions: count(partitions) }))
     }
 
     async fn transfer_leader(

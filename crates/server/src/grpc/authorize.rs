@@ -85,6 +85,16 @@ authorize! {
     DeleteTopicRequest, |it, rights, broker| {
         check_topic(rights, broker, Operation::Delete, &it.topic, &it.topic_id)
     };
+    ListDeletedTopicsRequest, |_it, rights, _broker| rights.check_login();
+    UndeleteTopicRequest, |it, rights, _broker| {
+        rights.check(Operation::Delete, Resource::topic(&it.topic))?;
+        if it.new_name.is_empty() {
+            return may_create_topic(rights, &it.topic);
+        }
+        // Under another name, other rules decide who reads the records.
+        rights.check(Operation::Read, Resource::topic(&it.topic))?;
+        may_create_topic(rights, &it.new_name)
+    };
     DeleteRecordsRequest, |it, rights, broker| {
         check_topic(rights, broker, Operation::Delete, &it.topic, &it.topic_id)
     };
@@ -100,6 +110,14 @@ authorize! {
     ListReassignmentsRequest, |_it, rights, _broker| rights.check(Operation::Describe, Resource::CLUSTER);
     CancelReassignmentsRequest, |_it, rights, _broker| rights.check(Operation::Alter, Resource::CLUSTER);
 
+    UnpinPartitionsRequest, |_it, rights, _broker| rights.check(Operation::Alter, Resource::CLUSTER);
+    ReplaceNodeRequest, |_it, rights, _broker| rights.check(Operation::Alter, Resource::CLUSTER);
+    DescribeClusterSettingsRequest, |_it, rights, _broker| {
+        rights.check(Operation::DescribeConfigs, Resource::CLUSTER)
+    };
+    AlterClusterSettingsRequest, |_it, rights, _broker| {
+        rights.check(Operation::AlterConfigs, Resource::CLUSTER)
+    };
     JoinGroupRequest, |it, rights, _broker| {
         rights.check(Operation::Read, Resource::group(&it.group))?;
         it.topics.iter().try_for_each(|topic| rights.check(Operation::Read, Resource::topic(topic)))

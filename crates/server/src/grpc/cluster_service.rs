@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 
 use super::convert;
 use super::convert::metadata_quorum::write_quorum;
-use super::convert::node_report::{full_report, topic_bytes};
+use super::convert::node_report::{full_report, read_location, topic_bytes, write_location};
 use super::login_layer::StartingNode;
 use crate::bootstrap::Bootstrap;
 use crate::grpc::convert::broker_error::status;
@@ -23,6 +23,20 @@ pub(crate) struct Cluster {
     pub(crate) broker: Arc<Broker>,
     pub(crate) bootstrap: Arc<Bootstrap>,
     pub(crate) stopping: CancellationToken,
+}
+
+impl Cluster {
+    /// Checks that a node with a certificate speaks only for itself on the client port.
+    fn check_sender(&self, starting: Option<StartingNode>, node: NodeId) -> Result<(), BrokerError> {
+        let Some(StartingNode { node: Some(certified), issued_at }) = starting else { return Ok(()) };
+        if certified != node {
+            return Err(BrokerError::new(
+                ErrorCode::AccessDenied,
+                format!("node {certified} cannot speak for node {node}"),
+            ));
+        }
+        self.broker.cluster().check_node_certificate(node, issued_at)
+    }
 }
 
 #[tonic::async_trait]
@@ -49,6 +63,7 @@ impl ClusterService for Cluster {
             let admitted = self.broker.cluster().admit_registration(cluster, node, issued_at, &command).await;
             admitted.map_err(status)?;
         }
+        self.broker.admin().check_newcomer(cluster, &command).await.map_err(status)?;
         let proposed = self.broker.cluster().receive_proposal(cluster, command).await.map_err(status)?;
         let (response, metadata_version) = (proposed.response, proposed.metadata_version);
         Ok(Response::new(v1::ProposeResponse { response, metadata_version }))
@@ -62,15 +77,22 @@ impl ClusterService for Cluster {
         let v1::SpareDataRequest { cluster_id, node_id, incarnation } = request.into_inner();
         let cluster = convert::cluster_id(&cluster_id).map_err(status)?;
         let (node, incarnation) = (NodeId(node_id), Incarnation(incarnation));
-        if let Some(StartingNode { node: Some(certified), issued_at }) = starting {
-            if certified != node {
-                let message = format!("node {certified} cannot ask about the data of node {node}");
-                return Err(status(BrokerError::new(ErrorCode::AccessDenied, message)));
-            }
-            self.broker.cluster().check_node_certificate(node, issued_at).map_err(status)?;
-        }
+        self.check_sender(starting, node).map_err(status)?;
         self.broker.admin().allow_discarding_data(cluster, node, incarnation).await.map_err(status)?;
         Ok(Response::new(v1::SpareDataResponse {}))
+    }
+
+    async fn find_nodes(
+        &self,
+        request: Request<v1::FindNodesRequest>,
+    ) -> Result<Response<v1::FindNodesResponse>, Status> {
+        let starting = request.extensions().get::<StartingNode>().copied();
+        let v1::FindNodesRequest { cluster_id, sender } = request.into_inner();
+        let (cluster, sender) =
+            (convert::cluster_id(&cluster_id).map_err(status)?, read_location(sender.unwrap_or_default()));
+        self.check_sender(starting, sender.node).map_err(status)?;
+        let nodes = self.broker.cluster().exchange_locations(cluster, &sender).map_err(status)?;
+        Ok(Response::new(v1::FindNodesResponse { nodes: nodes.iter().map(write_location).collect() }))
     }
 
     async fn report_node(
@@ -124,7 +146,12 @@ pub(super) async fn birth(
 fn message(update: &LeadersUpdate) -> v1::FollowLeadersResponse {
     let led = update.led.iter().map(|(id, led)| led_partition(*id, led.term, &led.out_of_sync));
     let left = update.left.iter().map(|(id, term)| led_partition(*id, *term, &[]));
-    v1::FollowLeadersResponse { is_first: update.is_first, led: led.collect(), left: left.collect() }
+    v1::FollowLeadersResponse {
+        is_first: update.is_first,
+        is_disk_full: update.is_disk_full,
+        led: led.collect(),
+        left: left.collect(),
+    }
 }
 
 fn led_partition(id: PartitionId, term: Term, out_of_sync: &[NodeId]) -> v1::LedPartition {

@@ -37,7 +37,10 @@ pub(super) const CALLER_HOST: &str = "highwater-caller-host";
 const HEALTH_SERVICE: &str = "/grpc.health.v1.Health/";
 /// The calls that change the cluster, its users or their rights. Changes to topics and groups are logged with
 /// their names when the rights to them are checked.
-const CLUSTER_CHANGES: [&str; 10] = [
+const CLUSTER_CHANGES: [&str; 13] = [
+    "/highwater.v1.AdminService/AlterClusterSettings",
+    "/highwater.v1.AdminService/ReplaceNode",
+    "/highwater.v1.AdminService/UnpinPartitions",
     "/highwater.v1.AdminService/SetNodeMode",
     "/highwater.v1.AdminService/RemoveNode",
     "/highwater.v1.AdminService/TransferLeader",
@@ -54,10 +57,13 @@ const CLUSTER_CHANGES: [&str; 10] = [
 const NODES_SERVICE: &str = "/highwater.internal.v1.";
 const FOUNDING_CALLS: [&str; 2] =
     ["/highwater.internal.v1.ClusterService/Identify", "/highwater.internal.v1.ClusterService/Birth"];
-/// The calls that a starting node without metadata makes to join the cluster, or to ask whether its corrupt
-/// data is still needed. They arrive on the client port, because the node does not know the peer port yet.
-const STARTING_CALLS: [&str; 2] =
-    ["/highwater.internal.v1.ClusterService/Propose", "/highwater.internal.v1.ClusterService/SpareData"];
+/// The calls that a starting node makes to join the cluster, to find the other nodes, or to ask whether its corrupt data is
+/// still needed. They arrive on the client port, because the node does not know the peer port yet.
+const STARTING_CALLS: [&str; 3] = [
+    "/highwater.internal.v1.ClusterService/Propose",
+    "/highwater.internal.v1.ClusterService/FindNodes",
+    "/highwater.internal.v1.ClusterService/SpareData",
+];
 
 /// Request extension that marks a call from a starting node on the client port. Such a node can propose only one
 /// metadata change: its own registration.
@@ -275,8 +281,8 @@ mod tests {
     use crate::listener::connection::Connection;
 
     /// The methods that change topics. They are logged with the topic's name.
-    const TOPIC_CHANGES: [&str; 5] =
-        ["CreateTopic", "AlterTopicConfigs", "AddPartitions", "DeleteTopic", "DeleteRecords"];
+    const TOPIC_CHANGES: [&str; 6] =
+        ["UndeleteTopic", "CreateTopic", "AlterTopicConfigs", "AddPartitions", "DeleteTopic", "DeleteRecords"];
 
     #[tokio::test]
     async fn only_a_node_can_mark_a_call_as_forwarded() {

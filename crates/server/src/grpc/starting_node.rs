@@ -139,6 +139,13 @@ impl ClusterService for StartingNode {
         Err(unavailable(&self.bootstrap))
     }
 
+    async fn find_nodes(
+        &self,
+        _request: Request<v1::FindNodesRequest>,
+    ) -> Result<Response<v1::FindNodesResponse>, Status> {
+        Err(unavailable(&self.bootstrap))
+    }
+
     async fn report_node(
         &self,
         _request: Request<v1::ReportNodeRequest>,

@@ -30,7 +30,7 @@ impl Handler {
             _ => return failed(Kafka::UnsupportedEndpointType, "there are no nodes of this type"),
         }
         let cluster = self.broker.cluster();
-        let brokers = cluster.kafka_brokers().into_iter().map(|broker| DescribeClusterBroker {
+        let brokers = self.kafka_brokers().into_iter().map(|broker| DescribeClusterBroker {
             broker_id: self.options.ids.broker(broker.node),
             host: broker.host,
             port: i32::from(broker.port),

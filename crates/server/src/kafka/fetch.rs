@@ -1,4 +1,5 @@
-//! `Fetch`: reads record batches from the partitions that this node leads, with long polling.
+//! `Fetch`: reads record batches from the partitions that this node leads, with long polling. A consumer with `client.rack`
+//! reads from a follower in its rack instead.
 //!
 //! The response contains slices of the mapped segments. They are written to the socket without being copied.
 
@@ -11,7 +12,7 @@ use highwater_kafka::messages::fetch::{
     FetchRequest, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
 };
 use highwater_types::limits::{FETCH_BYTES_MAX, FETCH_WAIT_MS_MAX, PARTITIONS_PER_REQUEST_MAX};
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex};
+use highwater_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex};
 
 use super::errors;
 use super::fetch_session::{FetchSession, SessionPartition};
@@ -20,6 +21,9 @@ use super::throttle::throttle_time_ms;
 
 /// `isolation_level` of consumers that read only committed transactions.
 const READ_COMMITTED: i8 = 1;
+
+/// The records of a partition, and the follower that the consumer should read from instead.
+type Read = Result<(Fetched, Option<NodeId>), BrokerError>;
 
 impl Handler {
     pub(super) async fn fetch(&self, call: &Call, mut request: FetchRequest) -> FetchResponse {
@@ -39,7 +43,7 @@ impl Handler {
             if !call.rights.is_admin() {
                 outcome = outcome.and_then(|fetched| self.broker_partition(call, partition).map(|_| fetched));
             }
-            bytes += outcome.as_ref().map_or(0, Fetched::size_bytes);
+            bytes += outcome.as_ref().map_or(0, |(fetched, _)| fetched.size_bytes());
             let data = self.partition_data(&request, partition, outcome, &mut response.node_endpoints);
             if session.note_sent(partition, &data) {
                 add(&mut response, partition, data);
@@ -50,15 +54,10 @@ impl Handler {
     }
 
     /// Reads the partitions. Returns one result for each, in order.
-    async fn read(
-        &self,
-        call: &Call,
-        request: &FetchRequest,
-        partitions: &[SessionPartition],
-    ) -> Vec<Result<Fetched, BrokerError>> {
+    async fn read(&self, call: &Call, request: &FetchRequest, partitions: &[SessionPartition]) -> Vec<Read> {
         let max_wait =
             Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0).min(FETCH_WAIT_MS_MAX));
-        let mut results: Vec<Option<Result<Fetched, BrokerError>>> = Vec::with_capacity(partitions.len());
+        let mut results: Vec<Option<Read>> = Vec::with_capacity(partitions.len());
         let mut wanted = Vec::with_capacity(partitions.len());
         for partition in partitions {
             match self.broker_partition(call, partition) {
@@ -87,12 +86,24 @@ impl Handler {
             min_bytes: usize::try_from(request.min_bytes).unwrap_or(0),
             max_bytes: usize::try_from(request.max_bytes).unwrap_or(0).min(FETCH_BYTES_MAX),
         };
-        let mut fetched = match self.broker.partitions().fetch(fetch).await {
-            Ok(outcomes) => outcomes.into_iter().map(|FetchOutcome { result, .. }| result).collect(),
-            Err(error) => vec![Err(error); partitions.len()],
-        }
-        .into_iter();
+        let mut fetched =
+            match self.broker.partitions().fetch_near(fetch, &self.nodes_in_rack(&request.rack_id)).await {
+                Ok(outcomes) => outcomes
+                    .into_iter()
+                    .map(|FetchOutcome { result, preferred_replica, .. }| Ok((result?, preferred_replica)))
+                    .collect(),
+                Err(error) => vec![Err(error); partitions.len()],
+            }
+            .into_iter();
         results.into_iter().filter_map(|result| result.or_else(|| fetched.next())).collect()
+    }
+
+    fn nodes_in_rack(&self, rack: &str) -> Vec<NodeId> {
+        if rack.is_empty() {
+            return Vec::new();
+        }
+        let brokers = self.kafka_brokers().into_iter();
+        brokers.filter(|broker| broker.rack.as_deref() == Some(rack)).map(|broker| broker.node).collect()
     }
 
     fn broker_partition(
@@ -121,13 +132,14 @@ impl Handler {
         &self,
         request: &FetchRequest,
         partition: &SessionPartition,
-        result: Result<Fetched, BrokerError>,
+        result: Read,
         endpoints: &mut Vec<NodeEndpoint>,
     ) -> PartitionData {
         let partition_index = partition.wanted.partition;
         match result {
-            Ok(fetched) => PartitionData {
+            Ok((fetched, follower)) => PartitionData {
                 partition_index,
+                preferred_read_replica: follower.map_or(-1, |node| self.options.ids.broker(node)),
                 high_watermark: fetched.high_watermark.0,
                 last_stable_offset: fetched.high_watermark.0,
                 log_start_offset: fetched.log_start.0,

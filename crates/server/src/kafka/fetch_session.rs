@@ -150,7 +150,8 @@ impl FetchSession {
     }
 
     /// Remembers what the response reports about a partition, and returns whether the response must contain the
-    /// partition. In a session, this is necessary only if there are new records, new watermarks or an error.
+    /// partition. In a session, this is necessary only if there are new records, new watermarks, an error or
+    /// another replica to read from.
     /// Without a session, every response contains all partitions.
     pub(super) fn note_sent(&mut self, partition: &SessionPartition, data: &PartitionData) -> bool {
         let key = (partition.topic.clone(), partition.wanted.partition);
@@ -161,7 +162,8 @@ impl FetchSession {
             self.next_turn += 1;
         }
         let watermarks = Some((data.high_watermark, data.log_start_offset));
-        let is_news = has_records || data.error_code != 0 || known.sent != watermarks;
+        let is_news =
+            has_records || data.error_code != 0 || data.preferred_read_replica >= 0 || known.sent != watermarks;
         // After an error, the next response must contain the partition even if nothing has changed.
         known.sent = watermarks.filter(|_| data.error_code == 0);
         is_news || self.id == 0

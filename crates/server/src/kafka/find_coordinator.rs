@@ -74,7 +74,7 @@ impl Handler {
         };
         let node = found.await.map_err(|error| (errors::group_code(&error), error.to_string()))?;
         // Clients connect only to nodes that are listed in the `Metadata` response.
-        let broker = self.broker.cluster().kafka_broker(node).ok_or_else(|| {
+        let broker = self.kafka_broker(node).ok_or_else(|| {
             let message =
                 format!("node {node} coordinates group '{group}'; it is dead or has no Kafka listener");
             (Kafka::CoordinatorNotAvailable, message)

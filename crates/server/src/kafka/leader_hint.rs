@@ -20,6 +20,6 @@ impl Handler {
         }
         let (topic, partition) = (error.topic.as_ref()?, error.partition?);
         let (node, epoch) = self.broker.partitions().known_leader(topic, partition)?;
-        Some(CurrentLeader { broker: self.broker.cluster().kafka_broker(node)?, epoch })
+        Some(CurrentLeader { broker: self.kafka_broker(node)?, epoch })
     }
 }

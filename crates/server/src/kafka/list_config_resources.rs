@@ -41,7 +41,7 @@ impl Handler {
             config_resources.extend(names.iter().map(|name| resource(name.as_str(), resource_type::TOPIC)));
         }
         if asked.contains(&resource_type::NODE) {
-            let nodes = self.broker.cluster().kafka_brokers();
+            let nodes = self.kafka_brokers();
             let brokers = nodes.iter().map(|broker| self.options.ids.broker(broker.node));
             config_resources.extend(brokers.map(|id| resource(&id.to_string(), resource_type::NODE)));
         }

@@ -1,7 +1,7 @@
 //! `Metadata`: brokers, topics and the leader of each partition. Clients use this data to decide where to send
 //! requests.
 
-use highwater_broker::{PartitionDescription, TopicDescription};
+use highwater_broker::{KafkaBroker, PartitionDescription, TopicDescription};
 use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
@@ -29,7 +29,7 @@ impl Handler {
         if request.include_topic_authorized_operations {
             topics.iter_mut().for_each(|topic| topic.topic_authorized_operations = operations::TOPIC);
         }
-        let brokers = self.broker.cluster().kafka_brokers();
+        let brokers = self.kafka_brokers();
         let cluster = self.broker.cluster().identity().0;
         let mut response = MetadataResponse {
             controller_id: self.controller(),
@@ -52,13 +52,23 @@ impl Handler {
         response
     }
 
+    /// Returns the reachable nodes, with their addresses for the clients of this listener.
+    pub(super) fn kafka_brokers(&self) -> Vec<KafkaBroker> {
+        self.broker.cluster().kafka_brokers(self.options.listener)
+    }
+
+    /// Returns one of [`Handler::kafka_brokers`].
+    pub(super) fn kafka_broker(&self, node: NodeId) -> Option<KafkaBroker> {
+        self.broker.cluster().kafka_broker(node, self.options.listener)
+    }
+
     /// Returns the node to which clients should send administrative requests. This is the metadata leader, or
     /// this node if the metadata leader is unknown or does not serve Kafka clients. Any node can execute these
     /// requests.
     pub(super) fn controller(&self) -> i32 {
         let described = self.broker.cluster().describe().ok();
         let leader = described.and_then(|cluster| cluster.controller);
-        let leader = leader.filter(|leader| self.broker.cluster().kafka_broker(*leader).is_some());
+        let leader = leader.filter(|leader| self.kafka_broker(*leader).is_some());
         self.options.ids.broker(leader.unwrap_or_else(|| self.broker.cluster().identity().1))
     }
 

@@ -82,10 +82,21 @@ fn address_rows(config: &NodeConfig, listening: SocketAddr) -> Vec<Row> {
     let advertised = config.advertised_kafka.clone().unwrap_or_else(|| listening.to_string());
     // With certificates, clients can also log in with a certificate alone, which Kafka calls SSL.
     let protocol = if config.tls.certificate.is_some() { "SASL_SSL" } else { "PLAINTEXT" };
-    let with_protocol = |address: String| format!("{protocol}://{address}");
+    let listeners = |usual: String, external: Option<String>| {
+        format!(
+            "{protocol}://{usual}{}",
+            external.map(|address| format!(",EXTERNAL://{address}")).unwrap_or_default()
+        )
+    };
+    let external = config.kafka_external.map(|address| address.to_string());
+    let advertised_external = config.advertised_kafka_external.clone().or_else(|| external.clone());
     let (data, broker) = (config.data.to_string_lossy(), BrokerIds::of(config).broker(config.node));
     vec![
-        list("advertised.listeners", with_protocol(advertised), "Address that Kafka clients connect to."),
+        list(
+            "advertised.listeners",
+            listeners(advertised, advertised_external),
+            "Address that Kafka clients connect to.",
+        ),
         text("authorizer.class.name", "", "Always empty. If the node has certificates, access rules apply."),
         integer("broker.id", broker, "Id of the node for Kafka clients."),
         Row {
@@ -101,7 +112,7 @@ fn address_rows(config: &NodeConfig, listening: SocketAddr) -> Vec<Row> {
         ),
         list(
             "listeners",
-            with_protocol(listening.to_string()),
+            listeners(listening.to_string(), external),
             "Address that the node listens on for Kafka clients.",
         ),
         text("log.dir", &data, "Data directory of the node."),

@@ -137,7 +137,11 @@ mod tests {
         for name in KAFKAS {
             assert!(names.contains(name), "{name}");
         }
-        assert_eq!(names.len(), KAFKAS.len() + 1, "only 'durability' is not Kafka's");
+        assert_eq!(
+            names.len(),
+            KAFKAS.len() + 2,
+            "only 'deletion.protection' and 'durability' are not Kafka's"
+        );
         let retention = entries.iter().find(|entry| entry.name == "retention.ms").expect("it is listed");
         let sources: Vec<_> = retention.synonyms.iter().map(|synonym| (synonym.name, synonym.source)).collect();
         let expected = [

@@ -10,6 +10,7 @@
 
 use std::sync::Arc;
 
+use highwater_broker::KnownNodes;
 use highwater_storage::directory::DirectoryOptions;
 use tokio::sync::{mpsc, oneshot};
 
@@ -60,6 +61,21 @@ impl ClusterJoin {
             matches!(stage, Stage::WithoutCluster | Stage::InCluster { is_member: false, founder: false, .. });
         let waiting = is_waiting.then(|| Health::Waiting(self.bootstrap.unavailable_reason()));
         self.readiness.set(waiting.unwrap_or_default());
+    }
+
+    /// Runs `joining`. If the cluster lets the node wait, shows the reason to clients and in `/readyz`.
+    pub(super) async fn showing_obstacles<T>(&self, known: &KnownNodes, joining: impl Future<Output = T>) -> T {
+        let (mut joining, mut obstacles) = (std::pin::pin!(joining), known.obstacles());
+        loop {
+            tokio::select! {
+                biased;
+                joined = &mut joining => return joined,
+                Ok(()) = obstacles.changed() => {
+                    self.bootstrap.set_obstacle(obstacles.borrow_and_update().clone());
+                    self.readiness.set(Health::Waiting(self.bootstrap.unavailable_reason()));
+                }
+            }
+        }
     }
 
     /// Waits without a timeout until the node's cluster is known. Cluster assignments received after that are

@@ -87,10 +87,14 @@ impl NodeEnvironment {
                 None => listener,
             })
         };
-        let kafka = match config.kafka {
+        let mut kafka = match config.kafka {
             Some(address) => Some(bind("Kafka", address, Application::Kafka, plain).await?),
             None => None,
         };
+        if let Some((usual, address)) = kafka.as_mut().zip(config.kafka_external) {
+            usual.external =
+                Some(Box::new(bind("the external Kafka listener", address, Application::Kafka, plain).await?));
+        }
         let amqp = match config.amqp {
             Some(address) => Some(bind("AMQP", address, Application::Kafka, plain).await?),
             None => None,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use highwater_storage::checkpoint::CheckpointError;
-use highwater_storage::directory::{DataDirectory, DirectoryOptions, Identity, Shutdown};
+use highwater_storage::directory::{DataDirectory, DirectoryOptions, Identity, Shutdown, reserve};
 use highwater_storage::disk::{Disk, RealDisk, blocking};
 use highwater_storage::{OpenError, Store, StoreOptions};
 use highwater_types::{Clock, RaftGroupId, Random, limits};
@@ -50,7 +50,12 @@ pub(super) async fn open(
     };
     let bootstrap = join.bootstrap();
     let (clock_again, random_again) = (Arc::clone(&clock), Arc::clone(&random));
+    let reserved = Arc::clone(&disk);
     let (directory, opened, store_options) = blocking(&*disk, move || {
+        // If this fails, opening the directory reports the cause.
+        if is_born && reserve::release_if_short(&*reserved, &store_options.journal).unwrap_or(false) {
+            tracing::warn!("the disk is full or nearly so; the start uses the space that was reserved for it");
+        }
         let directory = match data {
             NodeData::Directory => DataDirectory::open(&root, &options, &*clock, &*random)?,
             NodeData::Disk(disk) => DataDirectory::open_on(disk, &root, &options, &*clock, &*random)?,

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
-use highwater_broker::{Broker, BrokerOptions, KnownNodes, NodeMembership};
+use highwater_broker::{Broker, BrokerOptions, ExternalAddresses, KnownNodes, NodeMembership};
 use highwater_consensus::{HostParts, RaftHost};
 use highwater_peer::{Admission, Dialer, PeerIdentity, PeerLimits, PeerOptions, PeerTransport};
 use highwater_storage::directory::{DataDirectory, Identity};
@@ -49,6 +49,7 @@ pub(super) struct Addresses {
     pub(super) grpc: SocketAddr,
     pub(super) peer: SocketAddr,
     pub(super) kafka: Option<SocketAddr>,
+    pub(super) kafka_external: Option<SocketAddr>,
 }
 
 /// Result of a successful startup.
@@ -88,7 +89,8 @@ impl NodeStart<'_> {
         let peers = PeerServer::start(&host, identity, admission, self.replication, self.own_thread)
             .map_err(StartError::Thread)?;
         let remote = Arc::new(ClusterClient::new(transport, Arc::clone(&channels)));
-        match Broker::start(options, Arc::clone(&host), remote, clock, random, known.clone()).await {
+        let starting = Broker::start(options, Arc::clone(&host), remote, clock, random, known.clone());
+        match self.join.showing_obstacles(&known, starting).await {
             Ok(broker) => {
                 if let Some(discard_check) = discard_check {
                     tokio::spawn(stop_when_discardable(discard_check, channels, report));
@@ -136,7 +138,7 @@ fn peer_options(identity: PeerIdentity, admission: Arc<dyn Admission>) -> PeerOp
 }
 
 fn broker_options(config: &NodeConfig, directory: &DataDirectory, addresses: Addresses) -> BrokerOptions {
-    let Addresses { grpc, peer, kafka } = addresses;
+    let Addresses { grpc, peer, kafka, kafka_external } = addresses;
     let advertised_kafka =
         |listening: SocketAddr| config.advertised_kafka.clone().unwrap_or_else(|| listening.to_string());
     let identity = directory.identity();
@@ -148,6 +150,12 @@ fn broker_options(config: &NodeConfig, directory: &DataDirectory, addresses: Add
         client_address: config.advertised_grpc.clone().unwrap_or_else(|| grpc.to_string()),
         peer_address: Some(config.advertised_peer.clone().unwrap_or_else(|| peer.to_string())),
         kafka_address: kafka.map(advertised_kafka),
+        external: ExternalAddresses {
+            grpc: config.advertised_grpc_external.clone(),
+            kafka: kafka_external.map(|listening| {
+                config.advertised_kafka_external.clone().unwrap_or_else(|| listening.to_string())
+            }),
+        },
         rack: config.rack.clone(),
         seeds: config.addresses_to_join().into_iter().chain(told).collect(),
         first_voters: config.first_voters.iter().map(|voter| voter.node).collect(),

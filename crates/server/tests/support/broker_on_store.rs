@@ -56,6 +56,7 @@ pub(crate) async fn serve(store: Arc<Store>, cluster: ClusterId) -> Channel {
         cluster,
         client_address: address.to_string(),
         kafka_address: None,
+        external: highwater_broker::ExternalAddresses::default(),
         peer_address: None,
         rack: None,
         seeds: Vec::new(),

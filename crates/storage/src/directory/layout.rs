@@ -27,6 +27,8 @@ pub const BOOT_REVOKED: &str = "boot.tmp";
 pub(crate) const BOOT_FROM_QUARANTINE: [&std::ffi::CStr; 2] = [c"../boot", c"../boot.tmp"];
 /// File locked by the running process. Contains its pid.
 pub const LOCK: &str = "lock";
+/// Empty file whose allocated blocks are kept for the next start.
+pub const RESERVE: &str = "reserve";
 /// Unix socket that accepts administrative requests from this machine.
 pub const ADMIN_SOCKET: &str = "admin.sock";
 

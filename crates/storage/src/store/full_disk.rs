@@ -8,8 +8,14 @@ use std::sync::atomic::Ordering;
 use highwater_types::limits;
 
 use super::Store;
+use crate::journal::JournalOptions;
 
 impl Store {
+    /// Returns the size limits of the journal, or `None` if the store is read-only.
+    pub fn journal_options(&self) -> Option<JournalOptions> {
+        self.services.journal.get().map(|journal| *journal.options())
+    }
+
     /// Returns whether produce requests are rejected for lack of space. `free_bytes` is the free space on the
     /// disk.
     ///

@@ -9,6 +9,11 @@ const SEGMENT_BYTES_MIN: i64 = 4096;
 /// Maximum segment size. Same as in Kafka, which uses 31 bits for positions in a segment.
 const SEGMENT_BYTES_LARGEST: i64 = i32::MAX as i64;
 
+/// Name of the setting that protects a topic from deletion.
+pub const DELETION_PROTECTION: &str = "deletion.protection";
+/// Name of the setting for the time that a deleted topic's data stays.
+pub const FILE_DELETE_DELAY: &str = "file.delete.delay.ms";
+
 /// All topic settings that take effect, ordered by name.
 pub const SETTINGS: &[Setting] = &[
     Setting {
@@ -44,6 +49,12 @@ pub const SETTINGS: &[Setting] = &[
                         and have no effect. Set compression.type in the producer instead.",
         store: |_, _| {},
     },
+    Setting::without_field(
+        DELETION_PROTECTION,
+        SettingType::Choice { supported: &["true", "false"], unsupported: &[] },
+        "false",
+        "While this is true, nobody can delete the topic, not even the administrator.",
+    ),
     Setting {
         name: "durability",
         kind: SettingType::Choice { supported: &["fsync", "memory"], unsupported: &[] },
@@ -59,10 +70,11 @@ pub const SETTINGS: &[Setting] = &[
         },
     },
     Setting {
-        name: "file.delete.delay.ms",
+        name: FILE_DELETE_DELAY,
         kind: SettingType::Number { min: 0, max: i64::MAX },
         default: "60000",
-        documentation: "How long the data of a deleted topic stays on disk before it is removed.",
+        documentation: "How long the data of a deleted topic stays on disk. Unless the topic sets this, the \
+                        cluster's topic.undelete.ms applies instead.",
         store: |config, value| config.file_delete_delay_ms = value.number(),
     },
     Setting {

@@ -26,7 +26,7 @@ spec:
       {{- end }}
     spec:
       # Before a node stops, it takes a last checkpoint.
-      terminationGracePeriodSeconds: 120
+      terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 120 }}
       automountServiceAccountToken: false
       # A service called highwater would add variables such as HIGHWATER_PORT, which the node rejects as unknown settings.
       enableServiceLinks: false
@@ -73,7 +73,17 @@ spec:
             - {name: peer, containerPort: 7401}
             - {name: http, containerPort: 7402}
             - {name: kafka, containerPort: 9092}
+            - {name: kafka-external, containerPort: 9094}
             - {name: amqp, containerPort: 5672}
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - /highwater
+                  - node
+                  - may-stop
+                  - --server=unix:/var/lib/highwater/admin.sock
+                  - --timeout={{ .Values.stopWaitSeconds }}s
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 5

@@ -14,8 +14,6 @@ use crate::cluster::{Cluster, NODES, POLL_INTERVAL};
 
 /// Timeout for a node to exit after its syncs start to fail.
 const END_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a node takes to report an error and exit if it is started on a completely full disk.
-const START_FAILURE_TIME: Duration = Duration::from_millis(500);
 /// Free space left on a full disk, unless it is filled to the last block.
 const FREE_BYTES: u64 = 1 << 20;
 
@@ -71,11 +69,6 @@ pub(super) async fn full(
     }
     cluster.wait(duration / 2).await?;
     drop(ballast);
-    if to_the_last_block && is_killed {
-        // A node cannot start without a free disk block: it reports the error, exits, and is restarted.
-        cluster.wait(START_FAILURE_TIME).await?;
-        cluster.forgive_end(id, "No space left on device");
-    }
     let block = if to_the_last_block { " to the last block" } else { "" };
     let killed = if is_killed { ", and the node was killed meanwhile" } else { "" };
     Ok(format!("the disk of node {id} was full{block} for {duration:.1?}{killed}"))

@@ -12,8 +12,8 @@ use highwater_types::Offset;
 use tokio::time::{sleep, timeout};
 
 use super::{
-    CALL_TIMEOUT, Shared, administrator, committed_offsets, queue_load, read_batch, single_replica_topic,
-    value_of,
+    CALL_TIMEOUT, Shared, administrator, committed_offsets, operator, queue_load, read_batch,
+    single_replica_topic, value_of,
 };
 use crate::partition::TopicPartition;
 
@@ -55,6 +55,11 @@ pub(super) async fn run(shared: &Arc<Shared>) {
         queue_load::finish(shared, &client).await;
     }
     match shared.load.has_lone {
+        true if shared.load.has_operator => {
+            operator::wait_until_balanced(shared, &client).await;
+            wait_until_healthy(shared, &client).await;
+            single_replica_topic::check_kept(shared, &client).await;
+        }
         // The single-replica topic might have permanently lost its replica, in which case the cluster would
         // never become healthy.
         true => single_replica_topic::check(shared, &client).await,

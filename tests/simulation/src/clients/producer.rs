@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::{ClientError, Delivery, ProducerConfig, ProducerRecord};
-use highwater_promises::RecordId;
-use tokio::time::sleep;
+use highwater_promises::{RecordId, Violation};
+use tokio::time::{Instant, sleep};
 
+use super::operator::PAUSE_MAX;
 use super::{Shared, value_of};
 use crate::seeded_random::SeededRandom;
 
@@ -70,7 +71,15 @@ fn burst(chance: &SeededRandom) -> u64 {
 }
 
 async fn collect(shared: Arc<Shared>, record: RecordId, delivery: Delivery) {
-    match delivery.wait().await {
+    let sent_at = Instant::now();
+    let outcome = delivery.wait().await;
+    if shared.load.has_operator && sent_at.elapsed() > PAUSE_MAX {
+        shared.add(
+            Violation::NotHealed,
+            format!("{record} waited for {:?}, although only safe nodes were stopped", sent_at.elapsed()),
+        );
+    }
+    match outcome {
         Ok(delivered) => {
             let RecordId { producer, number } = record;
             let (partition, offset) = (delivered.partition, delivered.offset);

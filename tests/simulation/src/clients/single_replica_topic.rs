@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
-use highwater_client::v1::CreateTopicRequest;
+use highwater_client::v1::{CreateTopicRequest, OffsetPlace, ReplaceNodeRequest};
 use highwater_client::{Client, ClientError, ProducerConfig, ProducerRecord};
 use highwater_promises::Violation;
+use highwater_types::{Offset, PartitionIndex};
 use tokio::time::{sleep, timeout};
 
-use super::{CALL_TIMEOUT, Shared};
+use super::{CALL_TIMEOUT, Shared, operator};
 
 const TOPIC: &str = "lone";
 /// Timeout for writing to the topic during the check.
@@ -16,6 +17,10 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Creates the topic, writes to it, and remembers which node has its replica.
 pub(super) async fn prepare(shared: &Shared, client: &Client) {
+    if !shared.load.has_operator {
+        // The check expects the replica to stay on its node.
+        operator::change_settings(client, &[("balance.enable", "false")]).await;
+    }
     loop {
         let request = CreateTopicRequest {
             name: TOPIC.to_owned(),
@@ -37,11 +42,25 @@ pub(super) async fn prepare(shared: &Shared, client: &Client) {
     }
 }
 
-/// Checks that the topic rejects records if the disk with its only replica was emptied.
+/// Checks that the topic still has its record.
+pub(super) async fn check_kept(shared: &Shared, client: &Client) {
+    let ends = client.admin().offsets(TOPIC, &[PartitionIndex(0)], OffsetPlace::Latest).await;
+    if !matches!(ends.as_deref(), Ok([Some(end)]) if *end > Offset::ZERO) {
+        shared.add(Violation::Lost, format!("{TOPIC}: its record is gone: {ends:?}"));
+    }
+}
+
+/// If the disk with the only replica was emptied, consents to the node's replacement. Then checks that the topic rejects
+/// records.
 pub(super) async fn check(shared: &Shared, client: &Client) {
     let (node, emptied) = (*shared.single_replica_node.lock(), *shared.emptied.lock());
-    if node.is_some() && node == emptied && matches!(timeout(WRITE_TIMEOUT, produce(client)).await, Ok(Ok(())))
-    {
+    let Some(node_id) = node.filter(|_| node == emptied) else { return };
+    let consent = ReplaceNodeRequest { node_id, incarnation: String::new() };
+    while let Err(error) = client.admin().replace_node(consent.clone()).await {
+        shared.trace.note(format_args!("node {node_id} cannot be replaced: {error}"));
+        sleep(Duration::from_millis(200)).await;
+    }
+    if matches!(timeout(WRITE_TIMEOUT, produce(client)).await, Ok(Ok(()))) {
         let what =
             format!("{TOPIC}: the only replica is lost, but the topic accepts records as if it were new");
         shared.add(Violation::Lost, what);

@@ -8,7 +8,7 @@ use crate::codec::nodes;
 use crate::codec::wire::{self, CommandKind};
 use crate::command::MetadataCommand;
 use crate::error::MetadataError;
-use crate::node::{NodeMode, NodeRegistration};
+use crate::node::{NodeMode, NodeRegistration, NodeTrouble};
 
 pub(super) fn write_born(cluster: ClusterId, feature_level: FeatureLevel, at: TimestampMs) -> CommandKind {
     let born = ClusterRecord { id: cluster, feature_level, born_at: at, recoveries: Vec::new() };
@@ -104,4 +104,18 @@ pub(super) fn read_remove(remove: &wire::RemoveNode) -> Result<MetadataCommand, 
     let (node, incarnation) = nodes::read_member(member);
     let counted_on = remove.counted_on.iter().map(nodes::read_member).collect();
     Ok(MetadataCommand::RemoveNode { node, incarnation, counted_on, at: TimestampMs(remove.at_ms) })
+}
+
+pub(super) fn write_trouble(member: (NodeId, Incarnation), trouble: Option<NodeTrouble>) -> CommandKind {
+    let (member, trouble) = (Some(nodes::write_member(member)), nodes::write_trouble(trouble));
+    CommandKind::SetNodeTrouble(wire::SetNodeTrouble { member, trouble })
+}
+
+pub(super) fn read_trouble(set: &wire::SetNodeTrouble) -> Result<MetadataCommand, MetadataError> {
+    let (node, incarnation) = nodes::read_member(READER.present(set.member.as_ref(), "node")?);
+    Ok(MetadataCommand::SetNodeTrouble {
+        node,
+        incarnation,
+        trouble: nodes::read_trouble(READER, set.trouble)?,
+    })
 }

@@ -114,3 +114,28 @@ pub(super) fn read_forget(forget: &wire::ForgetTopic) -> Result<MetadataCommand,
         at: TimestampMs(forget.at_ms),
     })
 }
+
+pub(super) fn write_undelete(topic: TopicId, name: &str) -> CommandKind {
+    CommandKind::UndeleteTopic(wire::UndeleteTopic {
+        topic: topic.0.as_bytes().to_vec(),
+        name: name.to_owned(),
+    })
+}
+
+pub(super) fn read_undelete(undelete: wire::UndeleteTopic) -> Result<MetadataCommand, MetadataError> {
+    Ok(MetadataCommand::UndeleteTopic { topic: READER.topic(&undelete.topic)?, name: undelete.name })
+}
+
+pub(super) fn write_purge(topic: TopicId, deleted_at: TimestampMs) -> CommandKind {
+    CommandKind::PurgeTopic(wire::PurgeTopic {
+        topic: topic.0.as_bytes().to_vec(),
+        deleted_at_ms: deleted_at.0,
+    })
+}
+
+pub(super) fn read_purge(purge: &wire::PurgeTopic) -> Result<MetadataCommand, MetadataError> {
+    Ok(MetadataCommand::PurgeTopic {
+        topic: READER.topic(&purge.topic)?,
+        deleted_at: TimestampMs(purge.deleted_at_ms),
+    })
+}

@@ -7,6 +7,7 @@ use highwater_types::{Incarnation, NodeId, TimestampMs};
 
 use super::READER;
 use crate::cluster::{FeatureLevel, MetadataVersion};
+use crate::codec::move_reason::{read_reason, write_reason};
 use crate::codec::nodes::{read_member, write_member};
 use crate::codec::{read_ids, wire, write_ids};
 use crate::error::MetadataError;
@@ -31,8 +32,15 @@ pub(super) fn write_partition(partition: &PartitionRecord, level: FeatureLevel) 
         leaving: write_ids(&moving.leaving),
         since: moving.since.0,
         started_at_ms: moving.started_at.0,
+        reason: write_reason(moving.reason),
     });
-    wire::Partition { replicas: write_ids(&partition.replicas), phase: phase.into(), initial, reassignment }
+    wire::Partition {
+        replicas: write_ids(&partition.replicas),
+        phase: phase.into(),
+        initial,
+        reassignment,
+        is_pinned: partition.is_pinned,
+    }
 }
 
 /// Decodes a partition. The image must already contain the partition's nodes. Rejects unknown phases, because
@@ -72,7 +80,7 @@ pub(super) fn read_partition(
         Some(moving) => Some(Arc::new(read_reassignment(moving, &replicas)?)),
         None => None,
     };
-    let record = PartitionRecord { replicas, phase, initial, reassignment };
+    let record = PartitionRecord { replicas, phase, initial, reassignment, is_pinned: partition.is_pinned };
     let mut holders = BTreeSet::new();
     for node in record.holders() {
         if !holders.insert(node) {
@@ -101,5 +109,6 @@ fn read_reassignment(moving: &wire::Reassignment, replicas: &[NodeId]) -> Result
         leaving: leaving.into(),
         since: MetadataVersion(moving.since),
         started_at: TimestampMs(moving.started_at_ms),
+        reason: read_reason(READER, moving.reason)?,
     })
 }

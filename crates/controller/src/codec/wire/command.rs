@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use prost::{Message, Oneof};
 
 use super::{
-    AlterSettings, ChangeAccessRules, ChangeRouting, Cluster, Member, Mode, Node, Quota, Recovery,
-    RevokeCertificates, User,
+    AlterSettings, ChangeAccessRules, ChangeRouting, Cluster, Member, Mode, MoveReason, Node, Quota, Recovery,
+    RevokeCertificates, Trouble, User,
 };
 
 /// A command in the metadata log.
@@ -16,7 +16,7 @@ pub(in crate::codec) struct Command {
     pub(in crate::codec) version: u32,
     #[prost(
         oneof = "CommandKind",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30"
     )]
     pub(in crate::codec) kind: Option<CommandKind>,
 }
@@ -72,6 +72,18 @@ pub(in crate::codec) enum CommandKind {
     RevokeCertificates(RevokeCertificates),
     #[prost(message, tag = "24")]
     AlterSettings(AlterSettings),
+    #[prost(message, tag = "25")]
+    MoveReplicas(MoveReplicas),
+    #[prost(message, tag = "26")]
+    PinPartitions(PinPartitions),
+    #[prost(message, tag = "27")]
+    SetNodeTrouble(SetNodeTrouble),
+    #[prost(message, tag = "28")]
+    AllowReplacement(Member),
+    #[prost(message, tag = "29")]
+    UndeleteTopic(UndeleteTopic),
+    #[prost(message, tag = "30")]
+    PurgeTopic(PurgeTopic),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -243,4 +255,44 @@ pub(in crate::codec) struct ReassignmentDone {
     /// Metadata version in which the reassignment started.
     #[prost(uint64, tag = "3")]
     pub(in crate::codec) since: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::codec) struct MoveReplicas {
+    #[prost(message, optional, tag = "1")]
+    pub(in crate::codec) moves: Option<ReassignPartitions>,
+    #[prost(enumeration = "MoveReason", tag = "2")]
+    pub(in crate::codec) reason: i32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::codec) struct PinPartitions {
+    #[prost(message, optional, tag = "1")]
+    pub(in crate::codec) first: Option<PartitionRef>,
+    #[prost(bool, tag = "2")]
+    pub(in crate::codec) is_pinned: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::codec) struct SetNodeTrouble {
+    #[prost(message, optional, tag = "1")]
+    pub(in crate::codec) member: Option<Member>,
+    #[prost(enumeration = "Trouble", tag = "2")]
+    pub(in crate::codec) trouble: i32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::codec) struct UndeleteTopic {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(in crate::codec) topic: Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub(in crate::codec) name: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::codec) struct PurgeTopic {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(in crate::codec) topic: Vec<u8>,
+    #[prost(int64, tag = "2")]
+    pub(in crate::codec) deleted_at_ms: i64,
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use prost::{Enumeration, Message};
 
 use super::{
-    AccessRule, Binding, Cluster, Exchange, Member, Node, Policy, Queue, Quota, RevokeCertificates, Settings,
-    User,
+    AccessRule, Binding, Cluster, Exchange, Member, MoveReason, Node, Policy, Queue, Quota, RevokeCertificates,
+    Settings, User,
 };
 
 /// Body of a snapshot.
@@ -91,6 +91,9 @@ pub(in crate::codec) struct Partition {
     /// Added in feature level 2.
     #[prost(message, optional, tag = "4")]
     pub(in crate::codec) reassignment: Option<Reassignment>,
+    /// Added in feature level 14.
+    #[prost(bool, tag = "5")]
+    pub(in crate::codec) is_pinned: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -104,6 +107,9 @@ pub(in crate::codec) struct Reassignment {
     pub(in crate::codec) since: u64,
     #[prost(int64, tag = "4")]
     pub(in crate::codec) started_at_ms: i64,
+    /// Added in feature level 14.
+    #[prost(enumeration = "MoveReason", tag = "5")]
+    pub(in crate::codec) reason: i32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
@@ -128,4 +134,7 @@ pub(in crate::codec) struct DeletedTopic {
     pub(in crate::codec) data_kept_until_ms: i64,
     #[prost(uint64, repeated, tag = "6")]
     pub(in crate::codec) holders: Vec<u64>,
+    /// Added in feature level 14.
+    #[prost(message, optional, tag = "7")]
+    pub(in crate::codec) restorable: Option<Topic>,
 }

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use highwater_server::{AMQP_PORT, Authority, GRPC_PORT, Issued, KAFKA_PORT};
+use highwater_server::{AMQP_PORT, Authority, GRPC_PORT, Issued, KAFKA_EXTERNAL_PORT, KAFKA_PORT};
 use highwater_types::NodeId;
 
 use crate::cli::examples;
@@ -49,6 +49,10 @@ pub(crate) struct PrepareArgs {
     /// node also uses the next two ports, or the next four if you specify the first one
     #[arg(value_name = "HOST[:PORT]", required_unless_present_any = ["renew", "admin"])]
     hosts: Vec<String>,
+    /// Address of each node for clients outside its network, in the order of the nodes. It must lead to the node's first port.
+    /// Kafka clients use port 9094, or the given port plus 3, which must lead to the node's listen.kafka_external
+    #[arg(long, value_name = "HOST[:PORT],…", value_delimiter = ',', requires = "hosts")]
+    external: Vec<String>,
     /// Write files for additional nodes of a cluster that has already been prepared
     #[arg(long, conflicts_with_all = ["renew", "admin"])]
     add: bool,
@@ -75,6 +79,8 @@ struct PlannedNode {
     id: NodeId,
     host: String,
     port: u16,
+    /// How clients outside the node's network reach it.
+    external: Option<Box<Self>>,
 }
 
 pub(crate) fn run(args: &PrepareArgs) -> Result<(), CliError> {
@@ -104,7 +110,7 @@ pub(crate) fn prepare_local(path: PathBuf, servers: &[String]) -> Result<(), Cli
 }
 
 fn create(folder: &Folder, args: &PrepareArgs) -> Result<(), CliError> {
-    let nodes = plan_nodes(&args.hosts, 1)?;
+    let nodes = plan_with_external(args, 1)?;
     let servers: Vec<String> = nodes.iter().map(PlannedNode::grpc).collect();
     // Succeed without changes, because scripts may run this command repeatedly for the same nodes.
     if folder.file("ca.key").exists() && folder.servers()? == servers {
@@ -147,7 +153,7 @@ fn create(folder: &Folder, args: &PrepareArgs) -> Result<(), CliError> {
 fn add(folder: &Folder, args: &PrepareArgs) -> Result<(), CliError> {
     let authority = folder.authority()?;
     let last = folder.node_files()?.into_iter().map(|(id, _)| id).max().unwrap_or(0);
-    let nodes = plan_nodes(&args.hosts, last + 1)?;
+    let nodes = plan_with_external(args, last + 1)?;
     let mut servers = folder.servers()?;
     let seeds = seeds(servers.iter().cloned());
     for node in &nodes {
@@ -161,8 +167,8 @@ fn add(folder: &Folder, args: &PrepareArgs) -> Result<(), CliError> {
     folder.write_admin(&authority, &servers)?;
     let names = nodes.iter().map(|node| format!("  {}\n", folder.node_file(node.id.0).display()));
     print_text(&format!(
-        "wrote\n{}Start each node with its file. It joins the cluster automatically. Then plan moves that \
-         balance the load: `highwater reassign plan --balance --file plan.json`\n",
+        "wrote\n{}Start each node with its file. It joins the cluster automatically, and `highwater cluster status` \
+         shows how replicas move to it.\n",
         names.collect::<String>()
     ))
 }
@@ -180,8 +186,11 @@ fn renew(folder: &Folder) -> Result<(), CliError> {
         let (kept, replaced) = text.split_once(CERTIFICATES).ok_or_else(|| {
             rejected("the line that marks the start of the certificates is missing, so they cannot be replaced")
         })?;
-        let host = advertised_host(kept).ok_or_else(|| rejected("it has no advertise.grpc"))?;
-        let issued = authority.issue_for_node(NodeId(*id), &[host], folder.expires_at);
+        let hosts = advertised_hosts(kept);
+        if hosts.is_empty() {
+            return Err(rejected("it has no advertise.grpc"));
+        }
+        let issued = authority.issue_for_node(NodeId(*id), &hosts, folder.expires_at);
         let issued = issued.map_err(|error| folder.failed(&path.display().to_string(), &error))?;
         let certificates = certificates(&authority, &issued);
         write_secret(path, &format!("{kept}{certificates}{}", sections_after_tls(replaced)))
@@ -219,7 +228,7 @@ fn plan_nodes(hosts: &[String], first: u64) -> Result<Vec<PlannedNode>, CliError
         let invalid = || CliError::InvalidHost { host: text.clone() };
         let (host, port) = match text.rsplit_once(':') {
             Some((host, port)) if !host.ends_with(':') && (!host.contains(':') || host.ends_with(']')) => {
-                (host, port.parse().ok().filter(|port| (1..=u16::MAX - 4).contains(port)).ok_or_else(invalid)?)
+                (host, port.parse().ok().filter(|port| (1..=u16::MAX - 5).contains(port)).ok_or_else(invalid)?)
             }
             _ => (text.as_str(), GRPC_PORT),
         };
@@ -228,8 +237,18 @@ fn plan_nodes(hosts: &[String], first: u64) -> Result<Vec<PlannedNode>, CliError
         if host.is_empty() || !is_name || nodes.iter().any(|node| node.host == host && node.port == port) {
             return Err(invalid());
         }
-        nodes.push(PlannedNode { id: NodeId(id), host: host.to_owned(), port });
+        nodes.push(PlannedNode { id: NodeId(id), host: host.to_owned(), port, external: None });
     }
+    Ok(nodes)
+}
+
+/// Plans the nodes with their external addresses.
+fn plan_with_external(args: &PrepareArgs, first: u64) -> Result<Vec<PlannedNode>, CliError> {
+    let (mut nodes, external) = (plan_nodes(&args.hosts, first)?, plan_nodes(&args.external, first)?);
+    if !external.is_empty() && external.len() != nodes.len() {
+        return Err(CliError::ExternalAddresses { given: external.len(), nodes: nodes.len() });
+    }
+    nodes.iter_mut().zip(external).for_each(|(node, external)| node.external = Some(Box::new(external)));
     Ok(nodes)
 }
 
@@ -246,17 +265,24 @@ fn seeds(servers: impl Iterator<Item = String>) -> String {
     format!("seeds = [{}]", quoted.join(", "))
 }
 
-/// Returns `advertise.grpc` of a node's configuration.
-fn advertised_grpc(configuration: &str) -> Option<String> {
+/// Returns a setting of the section `advertise` in a node's configuration.
+fn advertised(configuration: &str, key: &str) -> Option<String> {
     let table = toml::de::DeTable::parse(configuration).ok()?;
     let advertised = table.get_ref().get("advertise")?.get_ref().as_table()?;
-    advertised.get("grpc")?.get_ref().as_str().map(str::to_owned)
+    advertised.get(key)?.get_ref().as_str().map(str::to_owned)
 }
 
-fn advertised_host(configuration: &str) -> Option<String> {
-    let advertised = advertised_grpc(configuration)?;
-    let (host, _) = advertised.rsplit_once(':')?;
-    Some(host.trim_start_matches('[').trim_end_matches(']').to_owned())
+/// Returns the hosts that a node's certificate must name.
+fn advertised_hosts(configuration: &str) -> Vec<String> {
+    let mut hosts = Vec::new();
+    for key in ["grpc", "peer", "kafka", "grpc_external", "kafka_external"] {
+        let address = advertised(configuration, key).unwrap_or_default();
+        let host = address
+            .rsplit_once(':')
+            .map(|(host, _)| host.trim_start_matches('[').trim_end_matches(']').to_owned());
+        hosts.extend(host.filter(|host| !hosts.contains(host)));
+    }
+    hosts
 }
 
 impl PlannedNode {
@@ -282,13 +308,23 @@ impl PlannedNode {
         // As with `highwater dev`, use the default ports of Kafka and RabbitMQ unless the user has chosen the node's
         // ports.
         let (kafka, amqp) = if *port == GRPC_PORT { (KAFKA_PORT, AMQP_PORT) } else { (port + 3, port + 4) };
+        let (listen_external, advertise_external) =
+            self.external.as_ref().map_or_else(Default::default, |outside| {
+                let listening = if *port == GRPC_PORT { KAFKA_EXTERNAL_PORT } else { port + 5 };
+                let told = if outside.port == GRPC_PORT { KAFKA_EXTERNAL_PORT } else { outside.port + 3 };
+                let (grpc, host) = (outside.grpc(), outside.host_in_address());
+                (
+                    format!("kafka_external = \"{listen}:{listening}\"\n"),
+                    format!("grpc_external = \"{grpc}\"\nkafka_external = \"{host}:{told}\"\n"),
+                )
+            });
         format!(
             "# Configuration of node {id}. `highwater serve --example` shows all settings.\n\n\
              [node]\nid = {id}\n\n\
              [data]\ndir = {data:?}\n\n\
              [listen]\ngrpc = \"{listen}:{port}\"\npeer = \"{listen}:{}\"\nhttp = \"{listen}:{}\"\n\
-             kafka = \"{listen}:{kafka}\"\namqp = \"{listen}:{amqp}\"\n\n\
-             [advertise]\ngrpc = \"{host}:{port}\"\npeer = \"{host}:{}\"\nkafka = \"{host}:{kafka}\"\n\n\
+             kafka = \"{listen}:{kafka}\"\n{listen_external}amqp = \"{listen}:{amqp}\"\n\n\
+             [advertise]\ngrpc = \"{host}:{port}\"\npeer = \"{host}:{}\"\nkafka = \"{host}:{kafka}\"\n{advertise_external}\n\
              [cluster]\n{cluster}\n\n",
             port + 1,
             port + 2,
@@ -363,7 +399,7 @@ impl Folder {
         let mut servers = Vec::new();
         for (_, path) in self.node_files()? {
             let text = fs::read_to_string(&path).map_err(|cause| CliError::Secrets { path, cause })?;
-            servers.extend(advertised_grpc(&text));
+            servers.extend(advertised(&text, "grpc"));
         }
         Ok(servers)
     }
@@ -375,7 +411,7 @@ impl Folder {
         configuration: &str,
     ) -> Result<(), CliError> {
         let name = format!("node-{}.toml", node.id);
-        let issued = authority.issue_for_node(node.id, std::slice::from_ref(&node.host), self.expires_at);
+        let issued = authority.issue_for_node(node.id, &advertised_hosts(configuration), self.expires_at);
         let issued = issued.map_err(|error| self.failed(&name, &error))?;
         self.write_new(&name, &format!("{configuration}{}", certificates(authority, &issued)))
     }

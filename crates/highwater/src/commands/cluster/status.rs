@@ -30,6 +30,8 @@ enum AwaitedState {
     /// Every node answers, all planned voters vote in the metadata group, every partition has a leader, and
     /// all replicas are in sync
     Healthy,
+    /// The cluster is healthy, and its balancer is on and has nothing left to do
+    Balanced,
 }
 
 pub(super) async fn run(args: StatusArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
@@ -42,7 +44,7 @@ pub(super) async fn run(args: StatusArgs, client: &Client, format: OutputFormat)
             let wait = Wait::within(Some(args.timeout), unfinished.to_owned(), hint.to_owned());
             show(&wait.call(fetch(client)).await?, format)
         }
-        Some(AwaitedState::Healthy) => wait_until_healthy(args.timeout, client, format).await,
+        Some(state) => wait_until(state, args.timeout, client, format).await,
     }
 }
 
@@ -50,18 +52,29 @@ async fn fetch(client: &Client) -> Result<ClusterStatus, CliError> {
     Ok(client.admin().cluster_status().await?.into())
 }
 
-async fn wait_until_healthy(timeout: Duration, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    let (unfinished, hint) =
-        ("the cluster is not healthy", "`highwater cluster status` shows what to do about it");
+async fn wait_until(
+    state: AwaitedState,
+    timeout: Duration,
+    client: &Client,
+    format: OutputFormat,
+) -> Result<(), CliError> {
+    let unfinished = match state {
+        AwaitedState::Healthy => "the cluster is not healthy",
+        AwaitedState::Balanced => "the cluster is not balanced",
+    };
+    let hint = "`highwater cluster status` shows what to do about it";
     let wait = Wait::within(Some(timeout), unfinished.to_owned(), hint.to_owned());
     let mut last = None;
     let outcome = wait
         .until(async || {
             let status = fetch(client).await?;
-            let summary = status.summary();
-            let is_healthy = status.is_healthy;
+            let pending = match state {
+                _ if !status.is_healthy => Some(status.summary()),
+                AwaitedState::Healthy => None,
+                AwaitedState::Balanced => status.why_unbalanced(),
+            };
             last = Some(status);
-            Ok(if is_healthy { PollResult::Done(()) } else { PollResult::Pending(summary) })
+            Ok(pending.map_or(PollResult::Done(()), PollResult::Pending))
         })
         .await;
     if let Some(status) = &last {

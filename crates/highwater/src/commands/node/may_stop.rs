@@ -19,9 +19,9 @@ pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 pub(crate) struct MayStopArgs {
-    /// Id of the node
+    /// Id of the node [default: the node that --server names]
     #[arg(value_name = "NODE")]
-    node: u64,
+    node: Option<u64>,
     /// Wait up to this time until the node may stop, such as 90s or 5m [default: 5s]
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
@@ -35,7 +35,10 @@ struct Answer<'a> {
 }
 
 pub(super) async fn run(args: &MayStopArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    let node = args.node;
+    let node = match args.node {
+        Some(node) => node,
+        None => client.admin().describe_cluster().await?.answering_node_id,
+    };
     let give_up_at = Instant::now() + args.timeout.unwrap_or(DEFAULT_TIMEOUT);
     let check = until_safe(node, give_up_at, client).await?.ok_or(CliError::NoStopCheck)?;
     match format {

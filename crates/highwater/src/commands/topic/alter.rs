@@ -4,7 +4,7 @@ use clap::Args;
 use highwater_client::{Client, v1};
 use serde_json::json;
 
-use super::config_arg;
+use crate::args::config;
 use crate::cli::{OutputFormat, examples};
 use crate::error::CliError;
 use crate::output::{print_json, print_text};
@@ -19,7 +19,7 @@ pub(crate) struct AlterArgs {
     /// Name of the topic
     name: String,
     /// Set a config, such as retention.ms=7d or segment.bytes=64MiB; may be repeated
-    #[arg(long, alias = "config", group = "change", value_name = "NAME=VALUE", value_parser = config_arg::parse)]
+    #[arg(long, alias = "config", group = "change", value_name = "NAME=VALUE", value_parser = config::parse)]
     set: Vec<(String, String)>,
     /// Reset a config to its default; may be repeated
     #[arg(long, group = "change", value_name = "NAME")]

@@ -4,7 +4,8 @@ use clap::Args;
 use highwater_client::{Client, v1};
 use serde_json::json;
 
-use super::{config_arg, pending_note};
+use super::pending_note;
+use crate::args::config;
 use crate::cli::{OutputFormat, examples};
 use crate::error::CliError;
 use crate::output::{counted, print_json, print_text};
@@ -24,7 +25,7 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     replication_factor: Option<u32>,
     /// Set a config, such as retention.ms=7d or segment.bytes=64MiB; may be repeated
-    #[arg(long = "config", value_name = "NAME=VALUE", value_parser = config_arg::parse)]
+    #[arg(long = "config", value_name = "NAME=VALUE", value_parser = config::parse)]
     configs: Vec<(String, String)>,
     /// Only check whether the topic could be created
     #[arg(long)]

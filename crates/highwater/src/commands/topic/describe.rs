@@ -1,12 +1,12 @@
 //! `highwater topic describe`: shows a topic's partitions and configs, with the source of each config value.
 
 use highwater_client::{Client, v1};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::cli::OutputFormat;
 use crate::error::CliError;
-use crate::output::{Screen, Table, print_json, print_text};
-use crate::views::{PartitionView, partition_table};
+use crate::output::{Screen, print_json, print_text};
+use crate::views::{PartitionView, config_table, configs_json, partition_table};
 
 pub(super) async fn run(name: &str, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let topic = client.admin().describe_topic(name, true).await?;
@@ -18,32 +18,24 @@ pub(super) async fn run(name: &str, client: &Client, format: OutputFormat) -> Re
 }
 
 fn topic_json(topic: &v1::TopicDescription, partitions: &[PartitionView]) -> Value {
-    let config = |config: &v1::ConfigEntry| {
-        let value = json!({ "value": config.value, "source": source_name(config.source()) });
-        (config.name.clone(), value)
-    };
     json!({
         "name": topic.name,
         "topic_id": topic.topic_id,
         "replication_factor": topic.replication_factor,
         "internal": topic.internal,
         "partitions": partitions,
-        "configs": topic.configs.iter().map(config).collect::<Map<_, _>>(),
+        "configs": configs_json(&topic.configs),
     })
 }
 
 fn topic_text(topic: &v1::TopicDescription, partitions: &[PartitionView], screen: &Screen) -> String {
-    let mut configs = Table::new(&["CONFIG", "VALUE", "SOURCE"]);
-    for config in &topic.configs {
-        configs.row(vec![config.name.clone(), config.value.clone(), source_name(config.source()).to_owned()]);
-    }
     format!(
         "topic              {}\nid                 {}\nreplication factor {}\n\n{}\n{}{}",
         topic.name,
         topic.topic_id,
         topic.replication_factor,
         partition_table(partitions).render_on(screen),
-        configs.render_on(screen),
+        config_table("CONFIG", &topic.configs).render_on(screen),
         compaction_note(topic)
     )
 }
@@ -58,15 +50,6 @@ fn compaction_note(topic: &v1::TopicDescription) -> &'static str {
             "\ncompaction does not run yet: only retention removes records\n"
         }
         _ => "",
-    }
-}
-
-fn source_name(source: v1::ConfigSource) -> &'static str {
-    match source {
-        v1::ConfigSource::Default => "default",
-        v1::ConfigSource::Cluster => "cluster",
-        v1::ConfigSource::Topic => "topic",
-        v1::ConfigSource::Unspecified => "unknown",
     }
 }
 

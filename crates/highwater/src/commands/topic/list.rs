@@ -16,9 +16,15 @@ pub(crate) struct ListArgs {
     /// Include the cluster's internal topics
     #[arg(long)]
     internal: bool,
+    /// List the deleted topics that can be brought back instead
+    #[arg(long, conflicts_with = "internal")]
+    deleted: bool,
 }
 
 pub(super) async fn run(args: ListArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+    if args.deleted {
+        return super::undelete::list(&args.prefix, client, format).await;
+    }
     let topics = client.admin().list_topics(&args.prefix, args.internal).await?;
     if format == OutputFormat::Json {
         let topic = |topic: &v1::TopicSummary| {

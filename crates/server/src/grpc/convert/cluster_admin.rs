@@ -33,6 +33,12 @@ pub(crate) fn cluster_status(status: ClusterStatus) -> v1::GetClusterStatusRespo
         reassignments: count(status.reassignments),
         awaited_node_ids: ids(status.awaited),
         joining_node_ids: ids(status.joining),
+        balancing: Some(v1::Balancing {
+            is_enabled: status.balancing.is_enabled,
+            is_balanced: status.balancing.is_enabled && status.balancing.activities.is_empty(),
+            pinned_partitions: count(status.balancing.pinned_partitions),
+            activities: status.balancing.activities,
+        }),
     }
 }
 
@@ -46,6 +52,7 @@ fn problems(problems: Vec<PartitionProblem>) -> v1::PartitionProblems {
         leader_node_id: problem.leader.map(|node| node.0),
         node_ids: ids(problem.nodes),
         reason: problem.reason,
+        is_lost: problem.is_lost,
     });
     v1::PartitionProblems { count: total, partitions: partitions.collect() }
 }
@@ -77,6 +84,8 @@ fn node_status(status: NodeStatus) -> v1::NodeStatus {
         preferred_leaders: status.preferred_leaders,
         is_reachable: status.is_reachable,
         last_seen_ms: status.last_seen.map(millis),
+        is_vacated: status.is_vacated,
+        only_replicas: count(status.only_replicas),
         report: told,
         error,
     }
@@ -144,17 +153,25 @@ pub(crate) fn wanted_mode(mode: v1::NodeMode) -> Result<NodeMode, BrokerError> {
 
 /// Converts a `RemoveNode` request.
 pub(crate) fn removal(request: &v1::RemoveNodeRequest) -> Result<RemoveNode, BrokerError> {
-    let incarnation = match request.incarnation.as_str() {
-        "" => None,
-        text => Some(u64::from_str_radix(text, 16).map(Incarnation).map_err(|_| {
-            let shown: String = text.chars().take(40).collect();
-            BrokerError::invalid_request(format!(
-                "'{shown}' is not an incarnation; it must have 16 hexadecimal \
-                                                  digits"
-            ))
-        })?),
-    };
-    Ok(RemoveNode { node: NodeId(request.node_id), incarnation, force: request.force })
+    Ok(RemoveNode {
+        node: NodeId(request.node_id),
+        incarnation: incarnation(&request.incarnation)?,
+        force: request.force,
+    })
+}
+
+/// Parses an incarnation, which may be left out.
+pub(crate) fn incarnation(text: &str) -> Result<Option<Incarnation>, BrokerError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let number = u64::from_str_radix(text, 16).map_err(|_| {
+        let shown: String = text.chars().take(40).collect();
+        BrokerError::invalid_request(format!(
+            "'{shown}' is not an incarnation; it must have 16 hexadecimal digits"
+        ))
+    })?;
+    Ok(Some(Incarnation(number)))
 }
 
 /// Converts the goal of a reassignment.

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_broker::{NodeReport, ReplicaRole, ReplicaState, TlsReport};
+use highwater_broker::{NodeLocation, NodeReport, ReplicaRole, ReplicaState, TlsReport};
 use highwater_proto::internal::v1 as internal;
 use highwater_proto::v1;
-use highwater_types::{NodeId, Offset, PartitionId, PartitionIndex, TopicId};
+use highwater_types::{Incarnation, NodeId, Offset, PartitionId, PartitionIndex, TopicId};
 use uuid::Uuid;
 
 pub(crate) fn millis(duration: Duration) -> u64 {
@@ -120,7 +120,13 @@ pub(crate) fn full_report(node: NodeId, told: &NodeReport) -> internal::ReportNo
         partition: id.index.0,
         reason: reason.clone(),
     });
+    let empty = told.empty.chunk_by(|a, b| a.topic == b.topic).map(|topic| internal::LedTopic {
+        topic_id: topic_bytes(topic[0]),
+        partitions: topic.iter().map(|id| id.index.0).collect(),
+        sizes_bytes: Vec::new(),
+    });
     internal::ReportNodeResponse {
+        empty: empty.collect(),
         node_id: node.0,
         report: Some(report(told)),
         led,
@@ -150,7 +156,12 @@ pub(crate) fn node_report(message: internal::ReportNodeResponse) -> NodeReport {
         .failed
         .into_iter()
         .filter_map(|one| Some((partition_id(&one.topic_id, one.partition)?, one.reason)));
+    let empty = message
+        .empty
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().filter_map(|index| partition_id(&topic.topic_id, *index)));
     NodeReport {
+        empty: empty.collect(),
         failed: failed.collect(),
         led: led.collect(),
         attention: attention.collect(),
@@ -178,4 +189,20 @@ pub(crate) fn topic_bytes(id: PartitionId) -> Bytes {
 /// Decodes a partition id from a message between nodes. Returns `None` if the topic id is invalid.
 pub(crate) fn partition_id(topic: &[u8], index: u32) -> Option<PartitionId> {
     Some(PartitionId { topic: TopicId(Uuid::from_slice(topic).ok()?), index: PartitionIndex(index) })
+}
+
+pub(crate) fn write_location(location: &NodeLocation) -> internal::NodeLocation {
+    internal::NodeLocation {
+        node_id: location.node.0,
+        incarnation: location.incarnation.0,
+        peer_address: location.peer_address.clone(),
+    }
+}
+
+pub(crate) fn read_location(location: internal::NodeLocation) -> NodeLocation {
+    NodeLocation {
+        node: NodeId(location.node_id),
+        incarnation: Incarnation(location.incarnation),
+        peer_address: location.peer_address,
+    }
 }

@@ -1,0 +1,58 @@
+//! Decides whether a deleted topic can be brought back.
+//!
+//! Invariant: a node erases a topic's data only after a committed purge, and a purged topic never comes back. An undelete
+//! therefore cannot race with the erasing.
+
+use std::sync::Arc;
+
+use highwater_types::{NodeId, TimestampMs, TopicId, TopicName};
+
+use super::{Decision, Effect, create_topic, partitions};
+use crate::deleted_topic::DeletedTopic;
+use crate::delta::MetadataChange;
+use crate::error::MetadataError;
+use crate::image::MetadataImage;
+use crate::partition::PartitionRecord;
+use crate::response::Outcome;
+use crate::topic::TopicRecord;
+
+pub(super) fn undelete(image: &MetadataImage, topic: TopicId, name: &str) -> Result<Decision, MetadataError> {
+    let name = TopicName::new(name)?;
+    if image.topic(topic).is_some_and(|existing| existing.name == name) {
+        return Ok(Decision::unchanged(Outcome::Done));
+    }
+    let record = image.deleted_topic(topic).and_then(|deleted| deleted.restorable.as_deref());
+    let record = record.ok_or(MetadataError::NotRestorable { topic })?;
+    create_topic::check_name(image, &name, false)?;
+    partitions::check_room(image, record.partition_count().into())?;
+    let restored = TopicRecord { name, ..record.clone() };
+    image.check_replication(&restored, restored.replication_factor())?;
+    let effects = vec![Effect::Forgotten(topic), Effect::Topic(Arc::new(restored))];
+    Ok(Decision::done(effects, vec![MetadataChange::TopicCreated(topic)]))
+}
+
+pub(super) fn purge(image: &MetadataImage, topic: TopicId, deleted_at: TimestampMs) -> Decision {
+    match image.deleted_topic(topic) {
+        Some(deleted) if deleted.restorable.is_some() && deleted.deleted_at == deleted_at => Decision::change(
+            Outcome::Done,
+            Effect::DeletedTopic(purged(deleted)),
+            MetadataChange::TopicPurged(topic),
+        ),
+        _ => Decision::unchanged(Outcome::Done),
+    }
+}
+
+/// Returns the record of a topic whose data may be erased at once.
+pub(super) fn purged(deleted: &DeletedTopic) -> DeletedTopic {
+    DeletedTopic { restorable: None, data_kept_until: deleted.deleted_at, ..deleted.clone() }
+}
+
+/// Returns whether a topic can no longer be brought back once a node has lost its data: a partition would have no majority
+/// of its replicas, or would name a node that is not in the cluster.
+pub(super) fn is_lost_without(deleted: &DeletedTopic, node: NodeId, is_removed: bool) -> bool {
+    let is_lost = |partition: &PartitionRecord| {
+        let intact = partition.holders().filter(|other| *other != node && deleted.holders.contains(other));
+        partition.is_held_by(node) && (is_removed || intact.count() * 2 <= partition.holders().count())
+    };
+    deleted.restorable.as_ref().is_some_and(|topic| topic.partitions.iter().any(is_lost))
+}

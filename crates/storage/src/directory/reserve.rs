@@ -1,0 +1,45 @@
+//! Keeps disk space from other programs, so that the node can start and take checkpoints after they have filled the disk.
+//!
+//! The space is allocated to a file whose length stays 0, so a copy of the data directory does not grow by it. The node's own
+//! producers never fill the disk: they stop at [`DISK_RESERVE_BYTES`](highwater_types::limits::DISK_RESERVE_BYTES).
+
+use std::io;
+use std::path::Path;
+
+use super::layout::RESERVE;
+use crate::disk::Disk;
+use crate::journal::JournalOptions;
+
+/// The reserve takes at most this fraction of a small disk.
+const DISK_DIVISOR: u64 = 8;
+
+/// Returns the space that a start can need: it copies the journal since the last checkpoint before it frees the old files.
+fn needed_bytes(disk: &dyn Disk, journal: &JournalOptions) -> io::Result<u64> {
+    Ok((journal.checkpoint_bytes + journal.file_bytes).min(disk.total_bytes()? / DISK_DIVISOR))
+}
+
+/// Allocates the reserve, but leaves at least half of the free space.
+///
+/// # Errors
+/// Returns an error if the file cannot be created or extended.
+pub fn fill(disk: &dyn Disk, journal: &JournalOptions) -> io::Result<()> {
+    let (path, needed) = (Path::new(RESERVE), needed_bytes(disk, journal)?);
+    let bytes = needed.min(disk.free_bytes()? / 2);
+    let file = if disk.exists(path)? { disk.open(path)? } else { disk.create(path)? };
+    file.allocate(bytes)
+}
+
+/// Frees the reserve if less space is free than a start can need. Returns whether it has freed anything.
+///
+/// # Errors
+/// Returns an error if the disk cannot be measured, or the file cannot be removed.
+pub fn release_if_short(disk: &dyn Disk, journal: &JournalOptions) -> io::Result<bool> {
+    let path = Path::new(RESERVE);
+    if disk.free_bytes()? >= needed_bytes(disk, journal)? || !disk.exists(path)? {
+        return Ok(false);
+    }
+    disk.remove_file(path)?;
+    // Some file systems hand the blocks out again only once the removal is durable.
+    disk.sync_dir(Path::new(""))?;
+    Ok(true)
+}

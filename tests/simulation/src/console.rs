@@ -1,0 +1,34 @@
+//! The operator's access to the machines. The operator runs as a client, and only the simulator can stop and start machines.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::machine::Machine;
+
+/// What the operator does to a machine.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Order {
+    /// Kills a node, and starts it again later.
+    Stop { index: usize, for_ms: u64 },
+    /// Restarts a node without its disk. If it still waits to join after this time, restarts it with its disk.
+    BootUnmounted { index: usize, for_ms: u64 },
+    /// Starts the twin with an empty disk.
+    StartTwin,
+}
+
+/// The machines, and the orders that the simulator has not carried out yet.
+#[derive(Default)]
+pub(crate) struct Console {
+    pub(crate) machines: Mutex<Vec<Arc<Machine>>>,
+    /// A second machine with the configuration of one of the nodes.
+    pub(crate) twin: Mutex<Option<Arc<Machine>>>,
+    pub(crate) orders: Mutex<VecDeque<Order>>,
+}
+
+impl Console {
+    pub(crate) fn connect(&self, machines: Vec<Arc<Machine>>, twin: Option<Arc<Machine>>) {
+        (*self.machines.lock(), *self.twin.lock()) = (machines, twin);
+    }
+}
