@@ -99,6 +99,8 @@ pub(crate) struct Liveness {
     epoch: ProcessEpoch,
     started_at: Instant,
     peers: Mutex<BTreeMap<NodeId, Peer>>,
+    /// Until this time, pings get no promise.
+    withheld_until: Mutex<Option<Instant>>,
     /// Notified when another node starts to support this node, or renews a promise that this node already
     /// considered expired.
     gained: watch::Sender<()>,
@@ -107,7 +109,18 @@ pub(crate) struct Liveness {
 impl Liveness {
     /// Creates the liveness state of a newly started process.
     pub(crate) fn new(epoch: ProcessEpoch) -> Self {
-        Self { epoch, started_at: Instant::now(), peers: Mutex::default(), gained: watch::Sender::new(()) }
+        Self {
+            epoch,
+            started_at: Instant::now(),
+            peers: Mutex::default(),
+            withheld_until: Mutex::default(),
+            gained: watch::Sender::new(()),
+        }
+    }
+
+    /// Makes no further promises for a while. Those already made stay in effect.
+    pub(crate) fn withhold(&self, time: Duration) {
+        *self.withheld_until.lock() = Some(Instant::now() + time);
     }
 
     /// Creates the next ping for node `to`.
@@ -128,7 +141,7 @@ impl Liveness {
             return None;
         }
         let pong = Pong { epoch: self.epoch, sent_at_us: ping.sent_at_us, run: None };
-        if !ping.is_heard {
+        if !ping.is_heard || self.withheld_until.lock().is_some_and(|until| now < until) {
             return Some(pong);
         }
         let run = match given {

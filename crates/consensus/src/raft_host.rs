@@ -118,6 +118,11 @@ impl RaftHost {
         if node == self.node() { Some(self.parts.epoch) } else { self.liveness.support_for(node) }
     }
 
+    /// Supports no other node for a while, so that they count this node as unreachable.
+    pub fn withhold_support(&self, time: Duration) {
+        self.liveness.withhold(time);
+    }
+
     /// Replaces the list of the other nodes in the cluster.
     pub fn set_peers(&self, peers: BTreeSet<NodeId>) {
         *self.peers.lock() = peers;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_controller::{
-    DiskUse, MetadataCommand, MetadataError, MetadataState, MoveReason, NodeCondition, Observations, Obstacle,
-    PartitionCondition, metadata_voter_count, plan_next_moves, plan_troubles,
+    DiskUse, FeatureLevel, MetadataCommand, MetadataError, MetadataState, MoveReason, NodeCondition,
+    Observations, Obstacle, PartitionCondition, metadata_voter_count, plan_next_moves, plan_troubles,
 };
 use highwater_types::{NodeId, PartitionId, PartitionIndex, TimestampMs};
 use support::*;
@@ -216,4 +216,19 @@ fn any_cluster_comes_to_rest_with_its_replicas_on_as_many_racks_as_possible() {
         world.settle(seed + 1000);
         assert!(world.state == rested, "seed {seed}: another seed moves more");
     }
+}
+
+#[test]
+fn an_upgraded_cluster_has_its_balancer_off_and_keeps_three_voters() {
+    let mut state = MetadataState::default();
+    accept(
+        &mut state,
+        &MetadataCommand::ClusterBorn { cluster: cluster_id(), feature_level: FeatureLevel(12), at: NOW },
+    );
+    for id in 1..=5 {
+        accept(&mut state, &register(id));
+    }
+    accept(&mut state, &MetadataCommand::RaiseFeatureLevel { level: FeatureLevel::NEWEST });
+    assert_eq!((state.image().settings().is_balancing(), metadata_voter_count(state.image(), 3)), (false, 3));
+    assert!(cluster_of(5).image().settings().is_balancing());
 }

@@ -60,11 +60,22 @@ async fn an_empty_directory_waits_for_consent_while_the_old_one_has_an_only_repl
     let consent = v1::ReplaceNodeRequest { node_id: 3, incarnation: String::new() };
     let refused = admin.replace_node(consent.clone()).await.expect_err("it runs");
     assert!(refused.to_string().contains("nothing to replace"), "{refused}");
-    let boot_unmounted = async |mount_point: &TempDir| {
+    let boot_unmounted = async |mount_point: &TempDir, peer: SocketAddr| {
         let http = support::free_address();
-        let config =
-            third(NodeConfig { http, ..NodeConfig::local(mount_point.path().join("data")).on_free_ports() });
-        let environment = NodeEnvironment::machine(&config).await.expect("free ports");
+        let config = third(NodeConfig {
+            http,
+            peer,
+            ..NodeConfig::local(mount_point.path().join("data")).on_free_ports()
+        });
+        let environment = soon("its ports are free", async {
+            loop {
+                match NodeEnvironment::machine(&config).await {
+                    Ok(environment) => return environment,
+                    Err(_) => sleep(Duration::from_millis(50)).await,
+                }
+            }
+        })
+        .await;
         let starting = tokio::spawn(Node::start_with(config, environment));
         eventually("it says why it waits", async || {
             let reason = http_get(http, "/readyz").await.1;
@@ -76,15 +87,21 @@ async fn an_empty_directory_waits_for_consent_while_the_old_one_has_an_only_repl
 
     let disk = nodes.pop().expect("three").stop().await;
     let (first, second) = (empty(), empty());
-    let waiting = boot_unmounted(&first).await;
+    let waiting = boot_unmounted(&first, support::free_address()).await;
     let intact = TestNode::start_in(disk, third).await;
     let refused = soon("the newcomer gives up", waiting).await.expect("no panic").err().expect("a twin now");
     assert!(refused.to_string().contains("is already running"), "{refused}");
     until_healthy(&nodes[0], 3).await;
     assert_eq!(append(&mut nodes[0].log().await, "lone", partition, b"more").await, 1);
 
+    let peer = intact.node.peer_address();
     intact.stop().await;
-    let waiting = boot_unmounted(&second).await;
+    let waiting = boot_unmounted(&second, peer).await;
+    eventually("it answers pings, but does not count as reachable", async || {
+        let third = admin.cluster_status().await.expect("a status").nodes.remove(2);
+        third.last_seen_ms.is_some_and(|ms| ms < 500) && !third.is_reachable
+    })
+    .await;
     admin.replace_node(consent).await.expect("it is silent");
     let _joined = soon("the newcomer joins", waiting).await.expect("no panic").expect("with consent");
     eventually("the partition is called lost", async || {

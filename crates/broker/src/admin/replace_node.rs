@@ -62,7 +62,7 @@ impl Admin {
             return Ok(());
         }
         let message = format!(
-            "node {id} has a new data directory and waits, because {} partitions need the old one ({}). If its disk is not \
+            "node {id} has a new data directory and waits, because the old one is needed by {} of its partitions ({}). If its disk is not \
              mounted, stop this process and start it with that disk. If the data is gone for good, run `highwater node \
              replace {id}`",
             needing.len(),

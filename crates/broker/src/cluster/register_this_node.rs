@@ -110,6 +110,8 @@ impl Cluster {
                         (logged, logged_at) = (message.clone(), Instant::now());
                     }
                     self.known.obstacle.send_replace(Some(message));
+                    // At the old node's address, the others would take this process for that node, and send clients to it.
+                    self.host.withhold_support(ASK_AGAIN * 3);
                     sleep(ASK_AGAIN).await;
                 }
                 Err(error) => return Err(error),

@@ -117,7 +117,8 @@ fn hint(error: &ClientError) -> Option<String> {
         }
         ClientError::DeliveryTimeout { last_error: Some(cause), .. } => hint(cause),
         ClientError::Api(detail) => match error.code()? {
-            ErrorCode::UnknownTopicOrPartition if detail.partition.is_none() => Some(format!(
+            // Some errors name the command to run themselves.
+ErrorCode::UnknownTopicOrPartition if detail.partition.is_none() && !detail.message.contains("`highwater ") => Some(format!(
                 "see `highwater topic list`, or create it with `highwater topic create {}`",
                 if detail.topic.is_empty() { "NAME" } else { &detail.topic }
             )),

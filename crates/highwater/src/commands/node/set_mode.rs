@@ -19,8 +19,8 @@ use crate::wait::{PollResult, Wait};
 const STUCK_AFTER: Duration = Duration::from_secs(10);
 
 /// Printed after a node without replicas is activated.
-const REFILL_HINT: &str = "it holds no replicas; `highwater reassign plan --balance --file plan.json` plans moves to it, and \
-     `highwater reassign apply plan.json` makes them\n";
+const REFILL_HINT: &str = "it holds no replicas; the balancer moves some to it. If that is off, use `highwater reassign plan --balance \
+     --file plan.json` and `highwater reassign apply plan.json`\n";
 
 #[derive(Debug, Serialize)]
 struct ModeChange {
