@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use highwater_types::ErrorCode;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::{Response, Status};
@@ -212,14 +213,16 @@ impl Connections {
             let next_turn = tokio::time::sleep(HEDGE_AFTER);
             tokio::select! {
                 Some((address, answer)) = asked.next() => {
-                    if !matches!(answer, Err(ClientError::Connection { .. })) {
-                        let longer = silent.iter().take_while(|asked| **asked != address);
+                    if !answer.as_ref().is_err_and(is_out_of_service) { let longer = silent.iter().take_while(|asked| **asked != address);
                         longer.for_each(|silent| self.mark_failed(silent));
                         self.set_current(&address);
                         return answer;
                     }
                     silent.retain(|asked| *asked != address);
-                    outcome = answer;
+                    // What a node says about itself helps more than a broken connection.
+                    if !matches!(outcome, Err(ClientError::Api(_))) {
+                        outcome = answer;
+                    }
                 }
                 () = next_turn, if left.len() > 0 => {}
             }
@@ -264,7 +267,7 @@ impl Connections {
         let outcome = response_within(timeout, address, call(server)).await;
         match &outcome {
             Ok(_) => _ = self.pool.lock().failed.remove(address),
-            Err(ClientError::Connection { .. }) => self.mark_failed(address),
+            Err(error) if is_out_of_service(error) => self.mark_failed(address),
             Err(_) => {}
         }
         outcome
@@ -287,6 +290,12 @@ impl Pool {
     fn is_suspect(&self, address: &Arc<str>, now: Instant) -> bool {
         self.failed.get(address).is_some_and(|failed| now < *failed + AVOID_FAILED_FOR)
     }
+}
+
+/// Returns whether another server may succeed where one has failed: it is unreachable, or is starting or stopping. A node can
+/// be starting for hours, if it waits for an operator.
+fn is_out_of_service(error: &ClientError) -> bool {
+    matches!(error, ClientError::Connection { .. }) || error.code() == Some(ErrorCode::Unavailable)
 }
 
 /// Waits for the response to a unary call or for a stream to open.

@@ -61,8 +61,9 @@ async fn an_empty_directory_waits_for_consent_while_the_old_one_has_an_only_repl
     let refused = admin.replace_node(consent.clone()).await.expect_err("it runs");
     assert!(refused.to_string().contains("nothing to replace"), "{refused}");
     let boot_unmounted = async |mount_point: &TempDir, peer: SocketAddr| {
-        let http = support::free_address();
+        let (grpc, http) = (support::free_address(), support::free_address());
         let config = third(NodeConfig {
+            grpc,
             http,
             peer,
             ..NodeConfig::local(mount_point.path().join("data")).on_free_ports()
@@ -82,6 +83,9 @@ async fn an_empty_directory_waits_for_consent_while_the_old_one_has_an_only_repl
             reason.contains("this is its only replica") && reason.contains("`highwater node replace 3`")
         })
         .await;
+        let client =
+            Client::with_config(ClientConfig::new([grpc.to_string(), seeds[0].clone()])).expect("addresses");
+        client.admin().describe_topic("lone", false).await.expect("a client goes on to its next server");
         starting
     };
 

@@ -114,7 +114,14 @@ impl Cluster {
             let message = "nobody leads the cluster's metadata now";
             return Err(BrokerError::new(ErrorCode::LeaderNotAvailable, message));
         };
-        let proposed = self.remote.propose(&address, self.id, command.clone()).await?;
+        // A call to a machine that has lost its power fails only after seconds, when there is long another leader.
+        let proposed = tokio::select! {
+            biased;
+            proposed = self.remote.propose(&address, self.id, command.clone()) => proposed?,
+            () = self.leader_failed(status.leader) => {
+                return Err(BrokerError::new(ErrorCode::LeaderNotAvailable, "the leader of the cluster's metadata has failed"));
+            }
+        };
         // A rejected command changed nothing, so there is no change to wait for.
         let response = self
             .metadata
@@ -135,6 +142,17 @@ impl Cluster {
             return Err(BrokerError::new(ErrorCode::Unavailable, message));
         }
         Ok(response)
+    }
+
+    /// Waits until another node leads the metadata, and its earlier leader is unreachable. Cancel-safe.
+    async fn leader_failed(&self, leader: Option<NodeId>) {
+        let mut statuses = self.metadata_group.watch();
+        let replaced = statuses.wait_for(|status| {
+            leader.zip(status.leader).is_some_and(|(before, now)| before != now && !self.is_reachable(before))
+        });
+        if replaced.await.is_err() {
+            std::future::pending().await
+        }
     }
 
     /// Returns the address of another node that might know the leader. Successive attempts cycle through all

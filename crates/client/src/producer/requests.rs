@@ -39,7 +39,8 @@ pub(crate) fn produce(
 /// Obtains a unique producer id from any server. Cancel-safe, because unused ids cost nothing.
 pub(crate) async fn init_producer(cluster: &Cluster) -> Result<Identity, ClientError> {
     let call = |server: Server| async move { server.log().init_producer(InitProducerRequest {}).await };
-    let response = cluster.connections.call_any(call).await?;
+    // Like a read, because a second id is harmless, and all records wait while a dead node does not answer.
+    let response = cluster.connections.read_any(call).await?;
     let epoch = i16::try_from(response.producer_epoch).ok().filter(|epoch| *epoch >= 0);
     match epoch {
         Some(epoch) if response.producer_id >= 0 => {
