@@ -197,6 +197,8 @@ impl QueueHistory {
             held: BTreeSet::new(),
         });
         self.stats.redelivered += u64::from(is_redelivered);
+        // A purge can wait for seconds. If the worker disconnects meanwhile, the purge takes this message too.
+        message.may_be_purged |= self.is_purging && message.record.is_none();
         message.record = Some(record);
         if !known.held.is_empty() {
             // The cluster has taken the other message from the worker, which does not know this yet.

@@ -24,8 +24,9 @@ impl GroupChecker {
         Self { partitions: partitions.into_iter().collect(), trace, group: Mutex::default() }
     }
 
-    /// Returns true if commits for the partition can be checked. This is not possible for topics that are
-    /// recreated during the run, because a commit does not identify the incarnation of its topic.
+    /// Returns true if commits and owners of the partition can be checked. This is not possible for topics that are recreated
+    /// during the run, because neither identifies the incarnation of its topic. A member may still own a partition of the deleted
+    /// topic when another one gets that of its successor.
     pub(crate) fn is_checked(&self, partition: &TopicPartition) -> bool {
         self.partitions.contains(partition)
     }
@@ -38,7 +39,10 @@ impl GroupChecker {
         partition: &TopicPartition,
     ) {
         self.trace.note(format_args!("{member} owns {partition}"));
-        report(history, self.group.lock().assigned(member, partition));
+        let outcome = self.group.lock().assigned(member, partition);
+        if self.is_checked(partition) {
+            report(history, outcome);
+        }
     }
 
     /// Registers that a member released or lost a partition.
@@ -66,7 +70,10 @@ impl GroupChecker {
         offset: Offset,
     ) {
         let mut group = self.group.lock();
-        report(history, group.received(member, partition, offset));
+        let outcome = group.received(member, partition, offset);
+        if self.is_checked(partition) {
+            report(history, outcome);
+        }
         group.processed(partition, offset, offset.next());
     }
 
