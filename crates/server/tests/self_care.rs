@@ -60,6 +60,7 @@ async fn an_empty_directory_waits_for_consent_while_the_old_one_has_an_only_repl
     let consent = v1::ReplaceNodeRequest { node_id: 3, incarnation: String::new() };
     let refused = admin.replace_node(consent.clone()).await.expect_err("it runs");
     assert!(refused.to_string().contains("nothing to replace"), "{refused}");
+    #[expect(clippy::async_yields_async, reason = "the start goes on in the background")]
     let boot_unmounted = async |mount_point: &TempDir, peer: SocketAddr| {
         let (grpc, http) = (support::free_address(), support::free_address());
         let config = third(NodeConfig {
