@@ -37,6 +37,7 @@ mod tests {
             ("retention.ms=-1", "retention.ms", "-1"),
             ("retention.ms=soon", "retention.ms", "soon"),
             ("segment.bytes=64MiB", "segment.bytes", "67108864"),
+            ("leader.replication.throttled.rate=20MB", "leader.replication.throttled.rate", "20000000"),
             ("segment.bytes=1h", "segment.bytes", "1h"),
             ("durability=memory", "durability", "memory"),
             ("a=b=c", "a", "b=c"),

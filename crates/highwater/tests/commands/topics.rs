@@ -1,6 +1,37 @@
 //! Tests commands that delete topics, groups and records, and their safeguards against accidental deletion.
 
-use crate::node::{started, stderr};
+use std::io::Write as _;
+use std::process::{Command, Stdio};
+
+use crate::node::{BINARY, started, stderr};
+
+#[test]
+fn on_a_terminal_topic_delete_asks_and_the_topic_can_be_brought_back() {
+    let (_folder, node) = started();
+    node.stdout(&["topic", "create", "t"]);
+    assert!(node.feed(&["produce", "t"], b"one\ntwo\n").status.success());
+    let answering = |answer: &[u8]| {
+        // `script` runs a command on a terminal of its own.
+        let mut terminal = Command::new("script");
+        terminal.args(["--quiet", "--command", r#""$BINARY" topic delete t"#, "/dev/null"]);
+        terminal.env("BINARY", BINARY).env("HIGHWATER_SERVER", &node.address);
+        let mut terminal =
+            terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("util-linux has it");
+        let mut keyboard = terminal.stdin.take().expect("stdin is piped");
+        keyboard.write_all(answer).expect("it reads");
+        String::from_utf8(terminal.wait_with_output().expect("it ends").stdout).expect("text")
+    };
+    let declined = answering(b"n\n");
+    assert!(
+        declined.contains("t: 1 partition with 2 records") && declined.contains("nothing was changed"),
+        "{declined}"
+    );
+    let confirmed = answering(b"y\n");
+    assert!(confirmed.contains("`highwater topic undelete t`"), "{confirmed}");
+    assert!(node.stdout(&["topic", "list", "--deleted"]).contains("\nt "));
+    node.stdout(&["topic", "undelete", "t"]);
+    assert_eq!(node.stdout(&["consume", "t", "--from", "earliest", "--until-end"]), "one\ntwo\n");
+}
 
 #[test]
 fn delete_records_needs_a_confirmation() {
