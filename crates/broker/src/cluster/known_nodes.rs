@@ -18,7 +18,7 @@ use super::{CLIENT_LISTENER, Metadata, PEER_LISTENER};
 #[derive(Clone)]
 pub struct KnownNodes {
     pub(super) metadata: Metadata,
-    /// The peer addresses in use. One that a seed has told can be newer than the one in the metadata.
+    /// The peer addresses in use. An address from a seed can be newer than the one in the metadata.
     pub(super) peer_addresses: Arc<RwLock<BTreeMap<NodeId, String>>>,
     /// Why the cluster does not let this node join yet.
     pub(super) obstacle: watch::Sender<Option<String>>,

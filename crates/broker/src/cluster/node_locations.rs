@@ -22,7 +22,7 @@ pub struct NodeLocation {
 }
 
 impl Cluster {
-    /// Connects to a node at this address from now on. Returns whether it is another one than before.
+    /// Connects to a node at this address from now on. Returns whether the address has changed.
     pub(crate) fn set_peer_address(&self, node: NodeId, address: &str) -> bool {
         let mut addresses = self.known.peer_addresses.write();
         self.remote.set_peer_address(node, address);

@@ -114,7 +114,7 @@ impl Cluster {
             let message = "nobody leads the cluster's metadata now";
             return Err(BrokerError::new(ErrorCode::LeaderNotAvailable, message));
         };
-        // A call to a machine that has lost its power fails only after seconds, when there is long another leader.
+        // A call to a machine that has lost its power takes seconds to fail. A new leader is elected much sooner.
         let proposed = tokio::select! {
             biased;
             proposed = self.remote.propose(&address, self.id, command.clone()) => proposed?,

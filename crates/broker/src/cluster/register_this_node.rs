@@ -20,7 +20,7 @@ const STILL_WAITING: Duration = Duration::from_secs(10);
 
 /// Interval between two attempts while the cluster needs the data of this node's earlier directory.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
-/// Time before such a refusal is logged, and between two of them. Right after a node has stopped, its partitions still hold
+/// Time before such a refusal is first logged, and between two log lines. Right after a node has stopped, its partitions still hold
 /// elections, and the refusal ends by itself.
 const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(3);
 

@@ -31,7 +31,7 @@ impl Partitions {
         self.fetch_near(request, &[]).await
     }
 
-    /// Like [`Partitions::fetch`], for a client that would rather read from the nodes in `near`(KIP-392).
+    /// Like [`Partitions::fetch`], for a client that would rather read from the nodes in `near` (KIP-392).
     ///
     /// # Errors
     /// Returns the same errors as [`Partitions::fetch`].
