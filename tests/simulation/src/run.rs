@@ -3,7 +3,7 @@
 
 use std::panic;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use highwater_promises::{QueueStats, RecordStats, Violation};
@@ -265,7 +265,11 @@ fn run_until(
     }
 }
 
+/// Number of steps that the simulation in this process has begun.
+pub(crate) static STEPS: AtomicU64 = AtomicU64::new(0);
+
 fn step(simulator: &mut Simulator<'_>) -> Result<(), RunViolation> {
+    STEPS.fetch_add(1, Ordering::Relaxed);
     simulator.step().map_err(|error| (Violation::NotHealed, format!("the simulation ended: {error}")))
 }
 

@@ -2,19 +2,22 @@
 
 use std::env;
 use std::process::{self, Command, ExitCode, Output, Stdio};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::Arguments;
 use crate::known_bugs;
-use crate::run::{Options, Outcome, run};
+use crate::run::{Options, Outcome, STEPS, run};
 
 /// Environment variable with the seed for `seeded_getrandom.c`. It also activates `stopped_clock.c`.
 const SEED_VARIABLE: &str = "HIGHWATER_SIMULATION_SEED";
-/// Time limit for a seed. Most seeds finish within seconds, but a bug that stops the simulated time would
-/// make a seed run forever.
-const SEED_TIMEOUT: Duration = Duration::from_secs(180);
+/// Real time without a step of the simulation after which a seed fails. A bug that stops the simulated time would
+/// make a seed run forever. A seed that goes on needs no limit in real time: each of its phases has one in simulated
+/// time, which is the same on a slow machine.
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 /// Stack size of the simulation thread. Unoptimized builds need a large stack.
 const STACK_BYTES: usize = 32 << 20;
 
@@ -26,7 +29,7 @@ pub(crate) fn run_one(options: &Options) -> ExitCode {
         println!("  BROKEN {reason}");
         return ExitCode::from(2);
     }
-    thread::spawn(exit_after_timeout);
+    thread::spawn(exit_when_stuck);
     let outcome = match run_on_new_thread(options) {
         Ok(outcome) => outcome,
         Err(error) => {
@@ -56,12 +59,23 @@ pub(crate) fn run_one(options: &Options) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Exits the process if the seed exceeds its time limit.
+/// Exits the process if the simulation makes no more steps.
 #[allow(clippy::print_stdout, reason = "a program for the terminal")]
-fn exit_after_timeout() {
-    thread::sleep(SEED_TIMEOUT);
-    println!("  BROKEN the seed did not end within {} s", SEED_TIMEOUT.as_secs());
+fn exit_when_stuck() {
+    wait_until_stuck(&STEPS, || thread::sleep(STEP_TIMEOUT));
+    println!("  BROKEN the simulated time has stood still for {} s", STEP_TIMEOUT.as_secs());
     process::exit(1);
+}
+
+/// Returns once a whole `pause` has passed without a step.
+fn wait_until_stuck(steps: &AtomicU64, mut pause: impl FnMut()) {
+    loop {
+        let before = steps.load(Relaxed);
+        pause();
+        if steps.load(Relaxed) == before {
+            return;
+        }
+    }
 }
 
 /// Runs the seed on a new thread, which has its own sequence of random numbers. The main thread also draws
@@ -202,4 +216,19 @@ fn seed_arguments(arguments: &Arguments, seed: u64) -> Vec<String> {
 fn command_line(arguments: &Arguments, seed: u64) -> String {
     let features = if arguments.mutant.is_some() { " --features mutants" } else { "" };
     format!("cargo run -p simulation{features} -- {}", seed_arguments(arguments, seed).join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_seed_goes_on_and_one_that_stands_still_is_ended() {
+        let (steps, mut pauses) = (AtomicU64::new(0), 0);
+        wait_until_stuck(&steps, || {
+            pauses += 1;
+            steps.fetch_add(u64::from(pauses <= 100), Relaxed);
+        });
+        assert_eq!(pauses, 101);
+    }
 }
