@@ -1,12 +1,11 @@
 //! Tests the consumer against a fake node that breaks streams. Records must be read exactly once and in order,
 //! and the node must never send more than the consumer's credit allows.
 
-mod fake;
-
-use fake::{FakeNode, Running, within_a_minute};
 use highwater_client::{ConsumedBatch, Consumer, ConsumerConfig, OutOfRange, StartPosition};
 use highwater_records::BatchBuilder;
 use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs};
+
+use crate::fake::{FakeNode, Running, within_a_minute};
 
 /// Starts a node. Each of its partitions contains `batches` batches of three records. The value of each
 /// record is its offset.

@@ -2,14 +2,10 @@
 //! processed, partitions must move to the right members, and no member may commit records that it has not
 //! processed.
 
-mod fake;
-
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use fake::coordination::Out;
-use fake::{FakeNode, Running, within_a_minute};
 use highwater_client::{
     Client, ClientError, CommitMode, GroupConsumer, GroupConsumerConfig, GroupRecord, OffsetCommit,
     RebalanceListener, Revocation, StartPosition, TopicPartition,
@@ -18,6 +14,9 @@ use highwater_records::BatchBuilder;
 use highwater_types::{ErrorCode, Offset, PartitionIndex, SystemRandom, TimestampMs, TopicId};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
+
+use crate::fake::coordination::Out;
+use crate::fake::{FakeNode, Running, within_a_minute};
 
 const GROUP: &str = "g";
 

@@ -1,17 +1,16 @@
 //! Tests the group handler against fake nodes with a real in-memory coordinator. Records must be handled
 //! concurrently but in order per key, and only handled records may be committed.
 
-mod fake;
-
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use fake::{FakeNode, Running, within_a_minute};
 use highwater_client::{AfterFailure, ClientError, GroupHandlerConfig, GroupRecord, RecordHandler};
 use highwater_records::BatchBuilder;
 use highwater_types::{Offset, TimestampMs};
 use tokio::sync::Semaphore;
+
+use crate::fake::{FakeNode, Running, within_a_minute};
 
 const GROUP: &str = "g";
 

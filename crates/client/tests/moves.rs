@@ -1,17 +1,16 @@
 //! Tests the client while leaders change and nodes crash. The client must switch to the new leaders. The
 //! application may notice a short pause, but nothing else.
 
-mod fake;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use fake::{FakeNode, Fault, Running, within_a_minute};
 use highwater_client::v1::{CreateTopicRequest, DeleteRecordsPartition, DeleteRecordsRequest, OffsetPlace};
 use highwater_client::{
     Client, ClientConfig, ConsumerConfig, Delivery, Producer, ProducerConfig, ProducerRecord, StartPosition,
 };
 use highwater_types::{Offset, PartitionIndex};
+
+use crate::fake::{FakeNode, Fault, Running, within_a_minute};
 
 const PARTITIONS: usize = 4;
 /// Number of records per partition.

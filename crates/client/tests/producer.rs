@@ -1,15 +1,14 @@
 //! Tests the producer against a fake node with injected faults. Acknowledged records must be stored exactly
 //! once and in order, and all failures must be reported.
 
-mod fake;
-
 use std::time::Duration;
 
-use fake::{FakeNode, Fault, within_a_minute};
 use highwater_client::{
     ClientError, Compression, ConsumerConfig, Delivery, Producer, ProducerConfig, ProducerRecord, StartPosition,
 };
 use highwater_types::{ErrorCode, Offset, PartitionIndex};
+
+use crate::fake::{FakeNode, Fault, within_a_minute};
 
 /// Returns a configuration with one or two records per batch, so that many batches are in flight when a fault
 /// occurs.

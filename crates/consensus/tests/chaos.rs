@@ -9,9 +9,7 @@
 //! - all replicas have the same log
 //!
 //! `HIGHWATER_SEED=n` runs seed n. `HIGHWATER_SEEDS=n` runs seeds 1 to n.
-#![allow(clippy::unwrap_used, clippy::print_stdout)]
-
-mod support;
+#![allow(clippy::print_stdout)]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,9 +18,10 @@ use std::time::Duration;
 use highwater_consensus::{ConsensusError, Durability};
 use highwater_types::{NodeId, Offset, Random as _};
 use parking_lot::Mutex;
-use support::NODES;
-use support::cluster::{Cluster, Seeded};
 use tokio::time::{Instant, sleep, timeout};
+
+use crate::support::NODES;
+use crate::support::cluster::{Cluster, Seeded};
 
 const PRODUCERS: u64 = 2;
 const FAULTS: u32 = 20;

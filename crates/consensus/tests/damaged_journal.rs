@@ -1,9 +1,6 @@
 //! Tests a replica with corruption in the durable part of its journal. The replica may have lost votes and
 //! entries recorded since the last checkpoint, so it grants no votes and neither appends nor truncates
 //! entries. The other replicas continue without it.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::collections::BTreeMap;
 
@@ -13,8 +10,9 @@ use highwater_consensus::{
 };
 use highwater_storage::disk::SimDisk;
 use highwater_types::{Offset, ProcessEpoch, Term};
-use support::cluster::{Cluster, group_id};
-use support::{NODES, expected, other_than, wait_until};
+
+use crate::support::cluster::{Cluster, group_id};
+use crate::support::{NODES, expected, other_than, wait_until};
 
 /// Returns the contents of all files.
 fn contents(disk: &SimDisk) -> BTreeMap<String, Vec<u8>> {

@@ -1,14 +1,12 @@
 //! Tests replicas with corrupt segments. Such a replica keeps voting and following, never returns a corrupt
 //! batch, and restores its segments byte for byte with batches from other replicas.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use highwater_consensus::RepairError;
 use highwater_storage::disk::{Disk as _, SimDisk};
 use highwater_types::{NodeId, Offset};
-use support::cluster::Cluster;
-use support::{NODES, expected, other_than, wait_until};
+
+use crate::support::cluster::Cluster;
+use crate::support::{NODES, expected, other_than, wait_until};
 
 /// Number of batches, enough to fill one sealed segment and part of the next.
 const BATCHES: u64 = 1500;

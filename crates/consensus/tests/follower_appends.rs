@@ -1,8 +1,5 @@
 //! Tests that a follower appends only intact entries that continue its log and fit on its disk. It rejects all
 //! others and keeps running.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::time::Duration;
 
@@ -12,9 +9,10 @@ use highwater_consensus::{
 };
 use highwater_records::StampedBatch;
 use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
-use support::cluster::{Cluster, group_id};
-use support::{NODES, batch, expected, other_than, until, wait_until};
 use tokio::time::sleep;
+
+use crate::support::cluster::{Cluster, group_id};
+use crate::support::{NODES, batch, expected, other_than, until, wait_until};
 
 /// Starts three nodes and produces one record. Returns the cluster, the leader and a follower.
 async fn led(seed: u64) -> (Cluster, NodeId, NodeId) {

@@ -5,9 +5,6 @@
 //! - A leader with majority support is not replaced, even while its group is parked.
 //! - A dead leader is replaced.
 //! - Elections that produce no leader become less frequent.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::time::Duration;
 
@@ -16,11 +13,12 @@ use highwater_consensus::{
     ConsensusError, NodeProcess, PeerReply, PeerRequest, Proposal, RaftGroup, Vote, VoteReply, VoteRequest,
 };
 use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
-use support::cluster::{Cluster, group_id};
-use support::{NODES, SERVING, batch, expected, until};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
+
+use crate::support::cluster::{Cluster, group_id};
+use crate::support::{NODES, SERVING, batch, expected, until};
 
 /// Starts three nodes and produces one record. Returns the cluster, the leader and the two followers.
 async fn three(seed: u64) -> (Cluster, NodeId, [NodeId; 2]) {

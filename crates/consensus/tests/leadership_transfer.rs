@@ -1,7 +1,4 @@
 //! Tests leadership transfers under load, and with slow, late or lost messages between three replicas.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,10 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use highwater_types::NodeId;
-use support::cluster::Cluster;
-use support::{NODES, SERVING, expected, wait_until};
 use tokio::task::yield_now;
 use tokio::time::timeout;
+
+use crate::support::cluster::Cluster;
+use crate::support::{NODES, SERVING, expected, wait_until};
 
 /// Starts three nodes. Returns the leader and the two followers.
 async fn three(cluster: &Cluster) -> (NodeId, NodeId, NodeId) {

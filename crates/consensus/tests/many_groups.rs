@@ -1,7 +1,4 @@
 //! Tests elections in many groups at once, on nodes with a limited capacity.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -9,9 +6,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use highwater_consensus::{Durability, InitialState};
 use highwater_types::NodeId;
-use support::cluster::Cluster;
-use support::{Counter, NODES, group_options, partition};
 use tokio::time::{Instant, sleep};
+
+use crate::support::cluster::Cluster;
+use crate::support::{Counter, NODES, group_options, partition};
 
 const GROUPS: Range<u32> = 1..1001;
 /// Time that a node needs for a request. If all groups campaign at once, many of their requests then time out.

@@ -1,7 +1,5 @@
 //! Tests power loss with `durability=memory`, where the newest batches exist only in page caches (R20).
-#![allow(clippy::unwrap_used, clippy::print_stdout)]
-
-mod support;
+#![allow(clippy::print_stdout)]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,9 +7,10 @@ use std::time::Duration;
 
 use highwater_consensus::Durability;
 use highwater_types::{NodeId, Offset};
-use support::cluster::Cluster;
-use support::expected;
 use tokio::time::{Instant, sleep};
+
+use crate::support::cluster::Cluster;
+use crate::support::expected;
 
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);

@@ -1,18 +1,17 @@
 //! Tests a replica that moves away, loses its data and later moves back to the same node. While the replica is
 //! catching up, its log contains old memberships that list the node as a voter. The replica must not act on
 //! them.
-#![allow(clippy::unwrap_used, clippy::print_stdout)]
-
-mod support;
+#![allow(clippy::print_stdout)]
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_consensus::{AppendEntries, DesiredMembers, NodeProcess, PeerRequest, ReconcileOutcome};
 use highwater_types::{Incarnation, NodeId, Offset, ProcessEpoch};
-use support::cluster::{Cluster, group_id};
-use support::expected;
 use tokio::time::{Instant, sleep};
+
+use crate::support::cluster::{Cluster, group_id};
+use crate::support::expected;
 
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);

@@ -1,7 +1,4 @@
 //! Tests groups with a single voter, on real and simulated disks. Acknowledged records must survive restarts.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +14,8 @@ use highwater_storage::{Applied, Applier, Entry, Payload, RestoreError, Store};
 use highwater_types::{
     Incarnation, NodeId, Offset, PartitionId, ProcessEpoch, RaftGroupId, SystemClock, SystemRandom,
 };
-use support::{
+
+use crate::support::{
     Counter, SERVING, batch, expected, group_options, options, partition, partition_id, small_journal, values,
     wait_until,
 };

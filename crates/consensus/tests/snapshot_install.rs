@@ -1,16 +1,14 @@
 //! Tests replicas that are so far behind that the leader has already purged the entries they need next. They
 //! install a snapshot of the state at the leader's log start and continue from there (R17).
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_consensus::{Durability, InitialState, Proposal, RaftGroup, RaftLogOptions};
 use highwater_types::{NodeId, Offset, RaftGroupId};
-use support::cluster::Cluster;
-use support::{Counter, NODES, SERVING, expected, other_than, wait_until};
+
+use crate::support::cluster::Cluster;
+use crate::support::{Counter, NODES, SERVING, expected, other_than, wait_until};
 
 /// Number of batches, enough to fill more than one segment.
 const ROUND: u64 = 900;

@@ -1,7 +1,4 @@
 //! Tests groups of three voters on simulated disks and a simulated network.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,8 +8,9 @@ use highwater_consensus::{
     TransferLeader, Vote, VoteReply, VoteRequest,
 };
 use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
-use support::cluster::{Cluster, group_id};
-use support::{NODES, batch, expected, other_than, wait_until};
+
+use crate::support::cluster::{Cluster, group_id};
+use crate::support::{NODES, batch, expected, other_than, wait_until};
 
 #[tokio::test]
 async fn acked_records_are_on_every_replica_in_the_same_order() {

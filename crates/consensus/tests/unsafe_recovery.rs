@@ -1,8 +1,5 @@
 //! Tests that a group can continue from a single replica after permanently losing its majority. The log of the
 //! stopped replica is modified before the replica starts again.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,8 +7,9 @@ use std::sync::Arc;
 use highwater_consensus::{make_sole_voter, summarize_log};
 use highwater_storage::Store;
 use highwater_types::{NodeId, SystemRandom};
-use support::cluster::{Cluster, group_id};
-use support::{NODES, expected, options, small_journal};
+
+use crate::support::cluster::{Cluster, group_id};
+use crate::support::{NODES, expected, options, small_journal};
 
 #[tokio::test]
 async fn the_survivor_of_three_has_every_record_that_needed_its_ack_and_accepts_more() {

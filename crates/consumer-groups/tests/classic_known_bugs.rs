@@ -2,7 +2,6 @@
 //! affects the whole process, so a single test injects the bugs one at a time. Run it with `cargo test -p
 //! highwater-consumer-groups --features mutants --test classic_known_bugs`.
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
-#![cfg(feature = "mutants")]
 
 #[path = "support/topics.rs"]
 #[allow(dead_code, reason = "scenarios use the rest")]

@@ -9,25 +9,20 @@
 //! - a replica whose state differs from its coordinator's.
 //!
 //! For a sample of the states, also checks that every partition gets an owner once the faults stop.
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
+#![allow(clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
 
-#[path = "support/topics.rs"]
-#[allow(dead_code, reason = "scenarios use the rest")]
-mod topics;
-
-#[path = "classic_model/checks.rs"]
 mod checks;
-#[path = "classic_model/client.rs"]
 mod client;
-#[path = "classic_model/modern.rs"]
 mod modern;
+#[allow(clippy::duplicate_mod, reason = "the same search, compiled for this model's world")]
 #[path = "model/search.rs"]
 mod search;
-#[path = "classic_model/world.rs"]
 mod world;
 
 use search::search;
 use world::{Faults, World};
+
+use crate::support::topics;
 
 #[test]
 fn members_share_partitions_over_a_bad_network() {

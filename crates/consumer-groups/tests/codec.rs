@@ -1,17 +1,8 @@
 //! Tests that records and snapshots survive a round trip, and that corrupt data and data from newer builds are
 //! rejected.
-#![allow(clippy::unwrap_used)] // Clippy exempts tests, but not their helpers.
-
-#[path = "support/cluster.rs"]
-#[allow(dead_code, reason = "scenarios use the rest")]
-mod cluster;
-#[path = "support/topics.rs"]
-#[allow(dead_code, reason = "scenarios use the rest")]
-mod topics;
 
 use std::time::Duration;
 
-use cluster::Cluster;
 use highwater_consumer_groups::classic::{
     ClassicJoin, ClassicLeave, ClassicProtocol, ClassicSync, LeavingMember, encode_subscription,
 };
@@ -23,7 +14,9 @@ use highwater_consumer_groups::{
     MemberId, OffsetCommit, PartitionSet, Subscription, TopicsChange,
 };
 use highwater_types::{LeaderEpoch, Offset, TimestampMs, TopicName};
-use topics::Topics;
+
+use crate::support::cluster::Cluster;
+use crate::support::topics::Topics;
 
 /// A group that has gone through every type of change, with the records of those changes.
 fn busy_group() -> (GroupsState, Vec<GroupRecord>) {

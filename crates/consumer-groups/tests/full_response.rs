@@ -1,14 +1,5 @@
 //! Consumers of a share group that get more records than fit into one response.
-#![allow(clippy::unwrap_used)] // Clippy exempts tests, but not their helpers.
 
-#[path = "support/cluster.rs"]
-#[allow(dead_code, reason = "scenarios use the rest")]
-mod cluster;
-#[path = "support/topics.rs"]
-#[allow(dead_code, reason = "scenarios use the rest")]
-mod topics;
-
-use cluster::Cluster;
 use highwater_consumer_groups::share::{
     DeliveredRecords, Outcome, PartitionLog, QueueRules, ShareJoin, ShareSettle, ShareTake, ShareWithdraw,
 };
@@ -17,7 +8,9 @@ use highwater_types::Offset;
 use highwater_types::limits::{
     SHARE_TAKE_RECORDS_MAX, SHARE_UNRECEIVED_RECORDS_MAX, SHARE_WINDOW_RECORDS_IN_UPGRADE,
 };
-use topics::Topics;
+
+use crate::support::cluster::Cluster;
+use crate::support::topics::Topics;
 
 fn join(consumer: &str, capacity: u32, log: PartitionLog) -> ShareJoin {
     ShareJoin {

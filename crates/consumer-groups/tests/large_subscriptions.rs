@@ -1,19 +1,12 @@
 //! Members that subscribe to thousands of topics.
-#![allow(clippy::unwrap_used)] // Clippy exempts tests, but not their helpers.
-
-#[path = "support/cluster.rs"]
-#[allow(dead_code, reason = "scenarios use the rest")]
-mod cluster;
-#[path = "support/topics.rs"]
-#[allow(dead_code, reason = "scenarios use the rest")]
-mod topics;
 
 use std::time::Duration;
 
-use cluster::Cluster;
 use highwater_consumer_groups::{GroupName, GroupsConfig, GroupsError, JoinRequest, MemberId, Subscription};
 use highwater_types::TopicName;
-use topics::Topics;
+
+use crate::support::cluster::Cluster;
+use crate::support::topics::Topics;
 
 fn join(topics: &Topics, subscribed: usize) -> Result<(), GroupsError> {
     let names = (0..subscribed).map(|number| TopicName::new(&format!("topic-{number}")).unwrap());

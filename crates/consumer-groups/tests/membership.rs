@@ -1,6 +1,5 @@
 //! Tests the member side of the protocol in isolation: its requests, and how it handles responses. The model
 //! checker covers both sides together.
-#![allow(clippy::unwrap_used)] // Clippy exempts tests, but not their helpers.
 
 use std::time::Duration;
 

@@ -12,23 +12,17 @@
 //! - a replica whose state differs from its coordinator's.
 //!
 //! For a sample of the states, also checks that every partition gets an owner once the faults stop.
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
+#![allow(clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
 
-#[path = "support/topics.rs"]
-#[allow(dead_code, reason = "scenarios use the rest")]
-mod topics;
-
-#[path = "model/checks.rs"]
 mod checks;
-#[path = "model/client.rs"]
 mod client;
-#[path = "model/search.rs"]
 mod search;
-#[path = "model/world.rs"]
 mod world;
 
 use search::search;
 use world::{Faults, World};
+
+use crate::support::topics;
 
 /// Returns `Faults` that allow this many joins and nothing else.
 fn joins(members: usize) -> Faults {

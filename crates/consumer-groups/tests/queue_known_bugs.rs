@@ -2,7 +2,6 @@
 //! whole process, so a single test injects the bugs one at a time. Run it with `cargo test -p highwater-consumer-groups
 //! --features mutants --test queue_known_bugs`.
 #![allow(clippy::unwrap_used)] // Clippy exempts tests, but not their helpers.
-#![cfg(feature = "mutants")]
 
 #[path = "support/cluster.rs"]
 mod cluster;

@@ -9,19 +9,14 @@
 //! - the replicated state, which a replica rebuilds from the log.
 //!
 //! A failed run prints its seed. `HIGHWATER_SEED` repeats it, and `HIGHWATER_SEEDS` sets the number of seeds.
-#![allow(clippy::unwrap_used)] // Clippy exempts tests, but not their helpers.
 
-#[path = "support/cluster.rs"]
-mod cluster;
-#[path = "queue_model/model.rs"]
 mod model;
-#[path = "support/topics.rs"]
-#[allow(dead_code, reason = "scenarios use the rest")]
-mod topics;
-#[path = "queue_model/world.rs"]
 mod world;
 
 use world::World;
+
+use crate::support::cluster;
+use crate::support::topics;
 
 #[test]
 fn a_queue_behaves_like_its_model() {

@@ -4,15 +4,12 @@
 //! Unindented lines are steps, documented in [`support::script`]. The indented lines below a step are its
 //! outcome. `#` starts a comment. `UPDATE_SCENARIOS=1` updates the outcomes in the files; always review the
 //! diff.
-#![allow(clippy::unwrap_used)] // Clippy exempts tests, but not their helpers.
-
-mod support;
 
 use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use support::script::play;
+use crate::support::script::play;
 
 fn scenarios() -> Vec<PathBuf> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");

@@ -1,25 +1,19 @@
 //! Runs a share group with random events: consumers take, finish and return records, while responses are lost,
 //! consumers crash, the coordinator changes, and the log gets new leaders and loses its end. A failed run prints its
 //! seed.
-#![allow(clippy::unwrap_used)] // Clippy exempts tests, but not their helpers.
-
-#[path = "support/cluster.rs"]
-mod cluster;
-#[path = "support/topics.rs"]
-#[allow(dead_code, reason = "scenarios use the rest")]
-mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cluster::Cluster;
 use highwater_consumer_groups::share::{
     DeliveredRecords, Outcome, PartitionLog, QueueRules, ShareDelivery, ShareJoin, ShareRank, ShareSettle,
     ShareTake, ShareWithdraw, upkeep_member,
 };
 use highwater_consumer_groups::{Decision, GroupName, GroupsConfig, GroupsError, MemberId, Uptime};
 use highwater_types::{LeaderEpoch, Offset, PartitionId};
-use topics::Topics;
+
+use crate::support::cluster::Cluster;
+use crate::support::topics::Topics;
 
 const CONSUMERS: usize = 3;
 

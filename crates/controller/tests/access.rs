@@ -1,9 +1,5 @@
 //! Tests the metadata commands and snapshots for users, access rules, quotas and revoked certificates.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use highwater_access::{
     AccessRule, Mechanism, Operation, Pattern, Permission, Quota, QuotaEntity, QuotaKind, Resource,
     ResourceKind, RuleUser, ScramCredential,
@@ -11,7 +7,8 @@ use highwater_access::{
 use highwater_controller::{FeatureLevel, MetadataCommand, MetadataError, MetadataState};
 use highwater_types::TimestampMs;
 use highwater_types::limits::CERTIFICATE_LIFETIME_MS_MAX;
-use support::*;
+
+use crate::support::*;
 
 fn credentials(password: &str) -> Vec<ScramCredential> {
     Mechanism::ALL.map(|mechanism| ScramCredential::new(mechanism, password, [1; 16])).to_vec()

@@ -1,7 +1,5 @@
 //! Tests the balancer's plans by carrying them out, round after round, until nothing is left to move.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -10,7 +8,8 @@ use highwater_controller::{
     Observations, Obstacle, PartitionCondition, metadata_voter_count, plan_next_moves, plan_troubles,
 };
 use highwater_types::{NodeId, PartitionId, PartitionIndex, TimestampMs};
-use support::*;
+
+use crate::support::*;
 
 const LONG: Duration = Duration::from_secs(86_400);
 const GIB: u64 = 1 << 30;

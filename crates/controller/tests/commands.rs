@@ -1,7 +1,5 @@
 //! Tests what each command changes, when it is rejected, and that it is idempotent.
 
-mod support;
-
 use highwater_controller::{
     ConfigChange, FeatureLevel, MetadataChange, MetadataCommand, MetadataError, MetadataState, Outcome,
     PartitionPhase,
@@ -10,8 +8,9 @@ use highwater_types::limits::PRODUCER_ID_BLOCK;
 use highwater_types::{
     ClusterId, ConfigError, ErrorCode, NodeId, PartitionId, PartitionIndex, ProducerId, TimestampMs,
 };
-use support::*;
 use uuid::Uuid;
+
+use crate::support::*;
 
 #[test]
 fn nothing_is_accepted_before_the_cluster_is_created() {

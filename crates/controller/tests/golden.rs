@@ -1,7 +1,5 @@
 //! Tests that data written by earlier builds can still be decoded and keeps its meaning.
 
-mod support;
-
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -18,8 +16,9 @@ use highwater_routing::{
     Policy, PolicySettings, Queue, QueueOptions, QueueProperties, RoutingChange,
 };
 use highwater_types::{ClusterId, Incarnation, NodeId, PartitionIndex, ProcessEpoch, TimestampMs};
-use support::*;
 use uuid::Uuid;
+
+use crate::support::*;
 
 /// Command history that covers every command of feature level 1.
 fn level_1() -> Vec<MetadataCommand> {

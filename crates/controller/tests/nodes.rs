@@ -1,8 +1,6 @@
 //! Tests the registration, maintenance and removal of nodes, disk replacement, and the cluster's feature
 //! level.
 
-mod support;
-
 use highwater_controller::codec::decode_response;
 use highwater_controller::{
     FeatureLevel, MetadataChange, MetadataCommand, MetadataError, MetadataState, NodeMode, Recovery,
@@ -10,8 +8,9 @@ use highwater_controller::{
 };
 use highwater_types::limits::{NODE_TEXT_BYTES_MAX, RETIRED_INCARNATIONS_MAX};
 use highwater_types::{ClusterId, ErrorCode, Incarnation, NodeId, TimestampMs};
-use support::*;
 use uuid::Uuid;
+
+use crate::support::*;
 
 #[test]
 fn a_node_of_another_cluster_or_an_old_build_cannot_register() {

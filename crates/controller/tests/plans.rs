@@ -2,8 +2,6 @@
 
 #![allow(clippy::print_stdout)]
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_controller::{
@@ -11,7 +9,8 @@ use highwater_controller::{
     plan_metadata_voters, plan_replication,
 };
 use highwater_types::NodeId;
-use support::*;
+
+use crate::support::*;
 
 /// Creates a cluster with one node for each entry in `racks`.
 fn racked(racks: &[&str]) -> MetadataState {

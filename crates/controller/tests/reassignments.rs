@@ -1,11 +1,10 @@
 //! Tests replica moves, including moves that are cancelled or changed while in progress.
 
-mod support;
-
 use highwater_controller::{MetadataChange, MetadataCommand, MetadataError, MetadataState, NodeMode};
 use highwater_types::limits::MOVES_PER_COMMAND_MAX;
 use highwater_types::{ErrorCode, NodeId};
-use support::*;
+
+use crate::support::*;
 
 /// Creates a five-node cluster with a topic `a`, whose partitions are ready and placed on nodes 1, 2 and 3.
 fn moving(partitions: u32) -> MetadataState {

@@ -4,8 +4,6 @@
 
 #![allow(clippy::print_stdout)]
 
-mod support;
-
 use highwater_controller::codec::{decode_response, encode_snapshot};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +18,8 @@ use highwater_routing::{
     PolicySettings, Queue, QueueProperties, RoutingChange,
 };
 use highwater_types::{Incarnation, NodeId, PartitionId, PartitionIndex, ProcessEpoch, TimestampMs};
-use support::*;
+
+use crate::support::*;
 
 const COMMANDS: usize = 240;
 

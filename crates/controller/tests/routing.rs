@@ -1,7 +1,5 @@
 //! Tests the metadata commands for exchanges, queues and bindings, and their effect on the topics of queues.
 
-mod support;
-
 use std::sync::Arc;
 
 use highwater_controller::{FeatureLevel, MetadataCommand, MetadataError, MetadataState, TopicRecord};
@@ -10,7 +8,8 @@ use highwater_routing::{
     Queue, QueueOptions, QueueProperties, RoutingChange,
 };
 use highwater_types::{ErrorCode, Incarnation, NodeId, ProcessEpoch, TimestampMs};
-use support::*;
+
+use crate::support::*;
 
 const PROCESS: NodeProcess =
     NodeProcess { node: NodeId(1), incarnation: Incarnation(256), epoch: ProcessEpoch(3) };

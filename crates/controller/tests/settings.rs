@@ -1,9 +1,5 @@
 //! Tests the metadata command and the snapshots for the settings of groups and nodes.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use std::time::Duration;
 
 use highwater_controller::{
@@ -13,7 +9,8 @@ use highwater_controller::{
 use highwater_routing::{Queue, QueueProperties, RoutingChange};
 use highwater_types::dynamic_settings::CONSUMER_SESSION_TIMEOUT;
 use highwater_types::{ConfigError, NodeId, TopicConfig};
-use support::*;
+
+use crate::support::*;
 
 fn alter(scope: SettingsScope, changes: &[(&str, Option<&str>)]) -> MetadataCommand {
     let change = |(name, value): &(&str, Option<&str>)| match value {

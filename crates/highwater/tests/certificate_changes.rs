@@ -9,19 +9,10 @@ use std::time::Duration;
 
 use highwater_client::{ClientConfig, Profile};
 
-#[path = "support/load.rs"]
-mod load;
-#[path = "support/node.rs"]
-mod node;
-#[path = "support/secure_cluster.rs"]
-mod secure_cluster;
-#[path = "support/waiting.rs"]
-mod waiting;
-
-use load::{Load, PARTITIONS};
-use node::stderr;
-use secure_cluster::SecureCluster;
-use waiting::wait_for;
+use crate::support::load::{Load, PARTITIONS};
+use crate::support::node::stderr;
+use crate::support::secure_cluster::SecureCluster;
+use crate::support::waiting::wait_for;
 
 const NODES: u8 = 3;
 const HEALTHY: [&str; 6] = ["cluster", "status", "--wait", "healthy", "--timeout", "90s"];

@@ -1,12 +1,9 @@
 //! Tests client commands against a `dev` node.
 
-#[path = "support/node.rs"]
-mod node;
-
 use std::io::{Read as _, Write as _};
 use std::process::{Command, Stdio};
 
-use node::{BINARY, Node, started, stderr};
+use crate::support::node::{BINARY, Node, started, stderr};
 
 #[test]
 fn produced_lines_are_consumed_byte_for_byte() {

@@ -3,8 +3,6 @@
 //! Nodes must not outlive their parent process. To check this, every test waits until the locks on all data
 //! directories are released.
 
-mod support;
-
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
@@ -12,7 +10,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use highwater_launcher::NodeProcess;
 use highwater_storage::directory::locked_by;
 
-use support::{BINARY, Cluster, run_nodes, text, wait_for};
+use crate::support::{BINARY, Cluster, run_nodes, text, wait_for};
 
 /// Sends SIGINT, like Ctrl-C.
 fn interrupt(pid: u32) {

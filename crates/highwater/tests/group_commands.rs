@@ -1,10 +1,5 @@
 //! Tests `highwater group` and `highwater consume --group`.
 
-#[path = "support/node.rs"]
-mod node;
-#[path = "support/waiting.rs"]
-mod waiting;
-
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
@@ -13,10 +8,11 @@ use std::process::{Child, Stdio};
 
 use highwater_client::{Client, OffsetCommit, TopicPartition};
 use highwater_types::{Offset, PartitionIndex};
-use node::{Node, started, stderr};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-use waiting::wait_for;
+
+use crate::support::node::{Node, started, stderr};
+use crate::support::waiting::wait_for;
 
 /// Commits offsets for a group without members.
 fn commit(node: &Node, group: &str, offsets: &[(&str, u32, i64)]) {

@@ -1,13 +1,11 @@
 //! Tests how much memory a node needs for idle queues. Runs the binary, because the result depends on its allocator.
 
-#[path = "support/node.rs"]
-mod node;
-
 use std::ops::Range;
 
 use highwater_client::{Client, NewQueue};
-use node::{Node, started};
 use tokio::task::JoinSet;
+
+use crate::support::node::{Node, started};
 
 /// What is left for each replica if 5,000 queues on three nodes may take 1 GiB, and each node needs 40 MiB for itself.
 const REPLICA_KIB_MAX: usize = ((1 << 20) - 3 * (40 << 10)) / 15_000;

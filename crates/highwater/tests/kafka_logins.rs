@@ -6,16 +6,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-#[path = "support/node.rs"]
-mod node;
-#[path = "support/secure_cluster.rs"]
-mod secure_cluster;
-#[path = "support/waiting.rs"]
-mod waiting;
-
-use node::{Node, stderr};
-use secure_cluster::SecureCluster;
-use waiting::wait_for;
+use crate::support::node;
+use crate::support::node::{Node, stderr};
+use crate::support::secure_cluster::SecureCluster;
+use crate::support::waiting::wait_for;
 
 /// The program sends a single record, so fully optimizing its code would cost more than it saves.
 const JVM_OPTIONS: [&str; 3] = ["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];

@@ -1,20 +1,15 @@
 //! Tests `highwater queue`.
 
-#[path = "support/node.rs"]
-mod node;
-#[path = "support/slow_link.rs"]
-mod slow_link;
-#[path = "support/waiting.rs"]
-mod waiting;
-
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use highwater_client::{Client, QueueMessage, QueueWorkerConfig};
-use node::{Node, started, stderr};
 use serde_json::Value;
-use waiting::wait_for;
+
+use crate::support::node::{Node, started, stderr};
+use crate::support::slow_link;
+use crate::support::waiting::wait_for;
 
 fn json(node: &Node, args: &[&str]) -> Value {
     serde_json::from_str(&node.stdout(&[args, &["--output", "json"]].concat())).expect("JSON")

@@ -9,16 +9,9 @@ use std::process::Output;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-#[path = "support/node.rs"]
-mod node;
-#[path = "support/secure_cluster.rs"]
-mod secure_cluster;
-#[path = "support/waiting.rs"]
-mod waiting;
-
-use node::{BINARY, program, stderr};
-use secure_cluster::SecureCluster;
-use waiting::wait_for;
+use crate::support::node::{BINARY, program, stderr};
+use crate::support::secure_cluster::SecureCluster;
+use crate::support::waiting::wait_for;
 
 const NODES: u8 = 2;
 const PASSWORD: &str = "marked-password";

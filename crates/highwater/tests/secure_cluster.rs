@@ -6,18 +6,11 @@ use std::io::BufRead as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
-#[path = "support/node.rs"]
-mod node;
-#[path = "support/secure_cluster.rs"]
-mod secure_cluster;
-#[path = "support/slow_link.rs"]
-mod slow_link;
-#[path = "support/waiting.rs"]
-mod waiting;
-
-use node::stderr;
-use secure_cluster::SecureCluster;
-use waiting::wait_for;
+use crate::support::node;
+use crate::support::node::stderr;
+use crate::support::secure_cluster::SecureCluster;
+use crate::support::slow_link;
+use crate::support::waiting::wait_for;
 
 /// Returns the lines of all private keys in a configuration.
 fn key_lines(configuration: &str) -> Vec<&str> {

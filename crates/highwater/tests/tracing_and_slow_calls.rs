@@ -1,8 +1,5 @@
 //! Tests that a node exports the calls it handles as OpenTelemetry spans and logs slow calls.
 
-#[path = "support/node.rs"]
-mod node;
-
 use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -23,7 +20,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status};
 
-use node::{BINARY, Node};
+use crate::support::node::{BINARY, Node};
 
 /// Timeout for receiving a span.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -1,5 +1,4 @@
 //! Tests partitions with a real Raft group, journal and segments, on a simulated disk.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,5 @@
 //! Tests that no log space stays reserved after individual records have been appended. Uses a real Raft group
 //! and real segments.
-#![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
 use std::time::Duration;

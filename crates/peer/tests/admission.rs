@@ -1,7 +1,4 @@
 //! Tests rejected connections. Both ends must learn the reason, and the dialer must not retry in a loop.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,11 +9,12 @@ use highwater_peer::{
     Admission, AdmitAll, Dialer, NotAdmitted, PeerIdentity, PeerLimits, PeerOptions, RefusalCode,
 };
 use highwater_types::{ClusterId, Incarnation, NodeId};
-use support::messages::{group, heartbeat};
-use support::network::MemoryNetwork;
-use support::receiver::Receiver;
-use support::{CLIENT, PATIENCE, SERVER, Served, identity, member, served_as, transport_as};
 use uuid::Uuid;
+
+use crate::support::messages::{group, heartbeat};
+use crate::support::network::MemoryNetwork;
+use crate::support::receiver::Receiver;
+use crate::support::{CLIENT, PATIENCE, SERVER, Served, identity, member, served_as, transport_as};
 
 /// Admits the given node only with the given incarnation. Admits all other nodes.
 struct Knows(NodeId, Incarnation);

@@ -1,7 +1,4 @@
 //! Tests requests and replies between two healthy nodes, over TCP and in-memory streams.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::collections::BTreeMap;
 use std::os::fd::AsFd as _;
@@ -19,15 +16,16 @@ use highwater_peer::{
 };
 use highwater_types::{ProcessEpoch, RaftGroupId};
 use parking_lot::Mutex;
-use support::messages::{
-    all_of, append, every_reply, every_request, fetch_batches, group, heartbeat, snapshot,
-};
-use support::receiver::Receiver;
-use support::{CLIENT, PATIENCE, Pair, SERVER, identity, member, transport};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
+
+use crate::support::messages::{
+    all_of, append, every_reply, every_request, fetch_batches, group, heartbeat, snapshot,
+};
+use crate::support::receiver::Receiver;
+use crate::support::{CLIENT, PATIENCE, Pair, SERVER, identity, member, transport};
 
 async fn every_request_arrives(transport: &PeerTransport, receiver: &Receiver) {
     let requests = every_request();

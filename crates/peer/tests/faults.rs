@@ -1,8 +1,5 @@
 //! Tests unreachable, silent, slow and broken peers. Every failed call must return a reason by its deadline,
 //! and must not affect other calls.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::future::{Future as _, pending, poll_fn};
 use std::pin::pin;
@@ -14,11 +11,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use highwater_consensus::{AppendReply, PeerReply, PeerRequest, Transport as _, TransportError};
 use highwater_peer::{Dialer, PeerLimits};
-use support::messages::{append, group, heartbeat, snapshot};
-use support::network::{Dials, MemoryNetwork};
-use support::receiver::Receiver;
-use support::{PATIENCE, Pair, SERVER, member, served, transport};
 use tokio::time::Instant;
+
+use crate::support::messages::{append, group, heartbeat, snapshot};
+use crate::support::network::{Dials, MemoryNetwork};
+use crate::support::receiver::Receiver;
+use crate::support::{PATIENCE, Pair, SERVER, member, served, transport};
 
 const STORED: PeerReply = PeerReply::AppendEntries(AppendReply::Stored);
 

@@ -1,15 +1,13 @@
 //! Tests that malformed input on one connection does not affect any other connection.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::time::Duration;
 
 use highwater_consensus::PeerReply;
 use highwater_peer::{Dialer as _, PeerLimits};
-use support::messages::{append, group, heartbeat, snapshot};
-use support::{PATIENCE, Pair};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use crate::support::messages::{append, group, heartbeat, snapshot};
+use crate::support::{PATIENCE, Pair};
 
 /// Returns the bytes that a node sends on its bulk lane for an append and a two-chunk snapshot.
 async fn recorded(limits: PeerLimits) -> Vec<u8> {

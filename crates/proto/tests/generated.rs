@@ -2,7 +2,6 @@
 //!
 //! The generated code is part of the repository. Generating it during the build would add the Protocol
 //! Buffers compilers and all of their dependencies to every first build.
-#![allow(clippy::unwrap_used)]
 
 use std::path::{Path, PathBuf};
 

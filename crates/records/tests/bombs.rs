@@ -1,14 +1,13 @@
 //! Tests that decompression stops at its limit, so that a small batch cannot exhaust memory.
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
-
-mod support;
+#![allow(clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
 
 use std::io::Write;
 
 use bytes::Bytes;
 use highwater_records::{Batch, BatchBuilder, BatchHeader, Compression, RecordsError, field};
 use highwater_types::TimestampMs;
-use support::reseal;
+
+use crate::support::reseal;
 
 const VALUE_BYTES: usize = 4 << 20;
 const LIMIT_BYTES: usize = 1 << 20;

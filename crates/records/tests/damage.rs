@@ -1,14 +1,13 @@
 //! Tests that corrupt batches are rejected unless the corruption is harmless, and never cause a panic.
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
-
-mod support;
+#![allow(clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
 
 use bytes::Bytes;
 use highwater_records::{
     Batch, BatchBuilder, BatchHeader, Compression, Header, Record, RecordsError, field, split_batches,
 };
 use highwater_types::{Offset, TimestampMs};
-use support::{golden_files, read_fully, reseal, sample};
+
+use crate::support::{golden_files, read_fully, reseal, sample};
 
 /// Returns whether the byte at `position` belongs to a field stamped by the log. The checksum does not cover
 /// these fields. Readers of a log check them against its run table instead.

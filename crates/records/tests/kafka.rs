@@ -1,7 +1,5 @@
 //! Tests that Kafka's Java client can read our batches, and that we can read Kafka's, with identical results.
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
-
-mod support;
+#![allow(clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,7 +8,8 @@ use std::{env, fs};
 use bytes::Bytes;
 use highwater_records::{Batch, BatchBuilder, Compression, Header, split_batches};
 use highwater_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use support::{describe, golden_dir, golden_files, sample};
+
+use crate::support::{describe, golden_dir, golden_files, sample};
 
 #[test]
 fn batches_of_kafka_decode_to_the_records_that_kafka_decodes() {

@@ -1,7 +1,5 @@
 //! Tests that arbitrary records survive being written to a batch and read back.
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
-
-mod support;
+#![allow(clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
 
 use bytes::Bytes;
 use highwater_records::{
@@ -12,7 +10,8 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
-use support::{read_fully, seeded};
+
+use crate::support::{read_fully, seeded};
 
 fn some_bytes(len_max: usize) -> impl Strategy<Value = Bytes> {
     prop_oneof![vec(any::<u8>(), 0..40), (any::<u8>(), 0..len_max).prop_map(|(byte, len)| vec![byte; len]),]

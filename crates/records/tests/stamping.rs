@@ -1,12 +1,11 @@
 //! Tests that a log stamps the offset and epoch of a batch without copying its body.
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
-
-mod support;
+#![allow(clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
 
 use bytes::Bytes;
 use highwater_records::{Batch, Compression, RecordsError, StampedBatch};
 use highwater_types::{LeaderEpoch, Offset};
-use support::{read_fully, sample};
+
+use crate::support::{read_fully, sample};
 
 #[test]
 fn stamping_changes_offset_and_epoch_only_and_shares_the_body() {

@@ -1,8 +1,6 @@
 //! Tests that every call, in every protocol, rejects clients that have not logged in and users without the
 //! required rights.
 
-mod support;
-
 use bytes::{Buf as _, BufMut as _, Bytes};
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
@@ -29,14 +27,16 @@ use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::{DESCRIPTORS, v1};
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
-use support::kafka_client::KafkaClient;
-use support::secure_node::{ADMIN, Client, SecureNode};
-use support::{append, soon};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
+
+use crate::support;
+use crate::support::kafka_client::KafkaClient;
+use crate::support::secure_node::{ADMIN, Client, SecureNode};
+use crate::support::{append, soon};
 
 const CLERK: Client = Client::User("clerk");
 

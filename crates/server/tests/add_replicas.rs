@@ -1,17 +1,16 @@
 //! Tests adding replicas to a cluster that started with one node, and therefore has only one replica per
 //! partition. Once other nodes have replicas too, the cluster must survive the loss of the first node.
 
-mod support;
-
 use std::time::Duration;
 
 use highwater_client::{Admin, Client, ClientError, OffsetCommit, TopicPartition};
 use highwater_proto::v1;
 use highwater_proto::v1::plan_reassignment_request::Goal;
 use highwater_types::{Offset, PartitionIndex};
-use support::kafka_client::KafkaClient;
-use support::{TestNode, append, soon, until_healthy, values, with_kafka};
 use tokio::time::{Instant, sleep};
+
+use crate::support::kafka_client::KafkaClient;
+use crate::support::{TestNode, append, soon, until_healthy, values, with_kafka};
 
 const GROUPS: &str = "__groups";
 

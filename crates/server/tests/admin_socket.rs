@@ -1,8 +1,6 @@
 //! Tests the Unix socket in the data directory, through which the machine's administrator can connect without a
 //! login.
 
-mod support;
-
 use std::os::unix::fs::PermissionsExt as _;
 
 use highwater_client::{
@@ -10,9 +8,10 @@ use highwater_client::{
 };
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
-use support::clusters::leader;
-use support::secure_node::SecureNode;
-use support::{TestNode, soon};
+
+use crate::support::clusters::leader;
+use crate::support::secure_node::SecureNode;
+use crate::support::{TestNode, soon};
 
 fn client(node: &TestNode) -> Client {
     let address = format!("unix:{}", node.node.data().join("admin.sock").display());

@@ -1,8 +1,6 @@
 //! Tests administrative operations on nodes under load: draining, maintenance, node removal, new nodes and
 //! replica moves. No acknowledged record may be lost.
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::path::PathBuf;
@@ -17,9 +15,10 @@ use highwater_proto::v1;
 use highwater_proto::v1::plan_reassignment_request::Goal;
 use highwater_server::{Node, NodeConfig, NodeData, NodeEnvironment, NodeFailure};
 use highwater_types::{NodeId, Offset, PartitionIndex};
-use support::gated_disk::{Gate, GatedDisk};
-use support::{TestNode, append, busy_upkeep, code, soon};
 use tokio::time::sleep;
+
+use crate::support::gated_disk::{Gate, GatedDisk};
+use crate::support::{TestNode, append, busy_upkeep, code, soon};
 
 const TOPIC: &str = "orders";
 const PARTITIONS: u32 = 4;

@@ -1,14 +1,8 @@
 //! Tests AMQP clients on a single node: work queues, exchanges, dead letters, and clients that violate the
 //! protocol. `amqp_access.rs` tests logins and rights.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
 use std::time::{Duration, Instant};
 
-use amqp_client::{AmqpClient, Delivery, FRAME_BYTES_MAX, with_amqp};
 use highwater_amqp::methods::{
     BasicAck, BasicConsume, BasicPublish, ChannelOpen, ConnectionOpen, ConnectionStartOk, ConnectionTuneOk,
     ExchangeDeclare, QueueBind, QueueDeclare, QueueDeclareOk, TxCommit, TxCommitOk, TxRollback, TxRollbackOk,
@@ -18,10 +12,12 @@ use highwater_amqp::{
     ChannelNumber, FrameWriter, Method, PROTOCOL_HEADER, Properties, ReplyCode, Secret, Table, Value,
 };
 use highwater_proto::v1::{DeleteRecordsPartition, DeleteRecordsRequest};
-use support::{TestNode, bounds, soon, until};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
+
+use crate::support::amqp_client::{AmqpClient, Delivery, FRAME_BYTES_MAX, with_amqp};
+use crate::support::{TestNode, bounds, soon, until};
 
 async fn start() -> TestNode {
     TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_amqp).await

@@ -1,13 +1,7 @@
 //! Tests what AMQP clients may do on a node that requires a login.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
 use std::collections::BTreeSet;
 
-use amqp_client::AmqpClient;
 use highwater_amqp::methods::{
     BasicGet, BasicPublish, ExchangeBind, ExchangeDeclare, ExchangeDelete, ExchangeUnbind, QueueBind,
     QueueDeclare, QueueDelete, QueuePurge, QueueUnbind,
@@ -16,7 +10,9 @@ use highwater_amqp::{Array, Method, MethodId, Properties, ReplyCode, Table, Valu
 use highwater_proto::v1::{
     AccessOperation, AccessRule, ChangeAccessRulesRequest, ResourceKind, RevokeCertificatesRequest,
 };
-use support::secure_node::{ADMIN, Client, SecureNode};
+
+use crate::support::amqp_client::AmqpClient;
+use crate::support::secure_node::{ADMIN, Client, SecureNode};
 
 /// The methods that need no rights: those for a connection, a channel or received messages, and those that only nodes
 /// send. Responses are not listed.

@@ -1,23 +1,19 @@
 //! Tests details of RabbitMQ's behavior that its clients' own test suites check.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
 use std::time::Duration;
 
-use amqp_client::{AmqpClient, with_amqp};
 use highwater_amqp::methods::{
     BasicCancel, BasicConsume, BasicPublish, BasicQos, ChannelClose, ConnectionClose, ConnectionUpdateSecret,
     ExchangeBind, ExchangeDeclare, QueueBind, QueueDeclare, QueueDelete,
 };
 use highwater_amqp::{Array, Method, Properties, Secret, Table, Value};
 use highwater_storage::disk::SimDisk;
-use support::TestNode;
-use support::simulated::{Simulated, live, seeded};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
+
+use crate::support::TestNode;
+use crate::support::amqp_client::{AmqpClient, with_amqp};
+use crate::support::simulated::{Simulated, live, seeded};
 
 async fn start() -> TestNode {
     TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_amqp).await

@@ -1,15 +1,9 @@
 //! Tests AMQP clients on three nodes, one of which dies. Confirmed messages must survive, and consumers must
 //! still be able to acknowledge the messages that they have received.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use amqp_client::{AmqpClient, with_amqp};
 use highwater_amqp::methods::{
     BasicConsume, BasicPublish, ExchangeDeclare, QueueBind, QueueDeclare, QueueDelete,
 };
@@ -17,9 +11,11 @@ use highwater_amqp::{Properties, ReplyCode, Table, Value};
 use highwater_consumer_groups::GroupName;
 use highwater_server::{NodeConfig, NodeEnvironment};
 use highwater_types::NodeId;
-use support::{TestNode, describe, soon, until_healthy};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::sleep;
+
+use crate::support::amqp_client::{AmqpClient, with_amqp};
+use crate::support::{TestNode, describe, soon, until_healthy};
 
 const QUEUE: &str = "jobs";
 /// Number of threads of each node.

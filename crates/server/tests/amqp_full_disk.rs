@@ -1,19 +1,15 @@
 //! Tests publishers of queues on a full disk: no message may vanish without its publisher being told.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
 use std::time::Duration;
 
-use amqp_client::AmqpClient;
 use highwater_amqp::methods::ConnectionClose;
 use highwater_amqp::{Method, Table};
 use highwater_storage::disk::SimDisk;
 use highwater_types::ErrorCode;
-use support::simulated::{Simulated, live, seeded};
 use tokio::time::sleep;
+
+use crate::support::amqp_client::AmqpClient;
+use crate::support::simulated::{Simulated, live, seeded};
 
 /// Longer than a node retries a message after any other error.
 const FULL_FOR: Duration = Duration::from_secs(40);

@@ -1,9 +1,7 @@
 //! Tests that the audit log contains each administrative request, with its user and what it changes, regardless
 //! of the protocol. It also contains each denied operation.
 //!
-//! The test replaces the logging of its process, so no other test may run in the same process.
-
-mod support;
+//! The test replaces the logging of its process, so it runs in a process of its own.
 
 use highwater_kafka::Api;
 use highwater_kafka::messages::alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse};
@@ -12,13 +10,18 @@ use highwater_kafka::messages::delete_topics::{DeleteTopicState, DeleteTopicsReq
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
-use support::captured_log::CapturedLog;
-use support::kafka_client::KafkaClient;
-use support::secure_node::{ADMIN, Client, SecureNode};
 use tracing_subscriber::filter::LevelFilter;
+
+use crate::support::captured_log::CapturedLog;
+use crate::support::kafka_client::KafkaClient;
+use crate::support::own_process::passed_in_own_process;
+use crate::support::secure_node::{ADMIN, Client, SecureNode};
 
 #[tokio::test]
 async fn every_protocol_logs_who_changed_what() {
+    if passed_in_own_process(every_protocol_logs_who_changed_what) {
+        return;
+    }
     let log = CapturedLog::start(LevelFilter::INFO);
     let node = SecureNode::start(&["clerk"]).await;
 

@@ -1,7 +1,5 @@
 //! Tests that malicious, broken and slow clients receive errors while the node continues to serve others.
 
-mod support;
-
 use std::time::Duration;
 
 use futures_util::stream;
@@ -11,12 +9,14 @@ use highwater_proto::v1;
 use highwater_storage::directory::Identity;
 use highwater_storage::disk::RealDisk;
 use highwater_types::limits;
-use support::{TestNode, at, batch, code, data, fetch, idempotent, produce, soon, until};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
+
+use crate::support::own_process::passed_in_own_process;
+use crate::support::{TestNode, at, batch, code, data, fetch, idempotent, produce, soon, until};
 
 /// Checks that the node still accepts and returns records.
 async fn assert_serves(node: &TestNode, topic: &str) {
@@ -218,6 +218,9 @@ fn resident_bytes() -> usize {
 
 #[tokio::test]
 async fn clients_that_do_not_read_use_little_memory_and_do_not_delay_others() {
+    if passed_in_own_process(clients_that_do_not_read_use_little_memory_and_do_not_delay_others) {
+        return;
+    }
     let node = TestNode::start().await;
     node.create("orders", 1, &[]).await;
     let mut log = node.log().await;

@@ -1,11 +1,5 @@
 //! Tests which open connections a node still serves after a user's password was set.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
-use amqp_client::{AmqpClient, with_amqp};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use highwater_amqp::ReplyCode;
@@ -19,14 +13,16 @@ use highwater_kafka::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandsh
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
-use support::kafka_client::KafkaClient;
-use support::secure_node::{ADMIN, Client, SecureNode};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Request, Streaming};
+
+use crate::support::amqp_client::{AmqpClient, with_amqp};
+use crate::support::kafka_client::KafkaClient;
+use crate::support::secure_node::{ADMIN, Client, SecureNode};
 
 const PASSWORD: &str = "s3cret";
 /// Login of the user "clerk" with this password.

@@ -1,8 +1,6 @@
 //! Tests that an idempotent producer of the Rust client keeps its sequence numbers: while the leader of a partition is
 //! restarted, and when another topic is deleted. Every record must be acknowledged once and in order.
 
-mod support;
-
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_client::{Client, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition};
@@ -10,7 +8,8 @@ use highwater_proto::v1::DeleteTopicRequest;
 use highwater_records::split_batches;
 use highwater_server::NodeConfig;
 use highwater_types::{NodeId, Offset, PartitionIndex};
-use support::{TestNode, data, describe, fetch, soon, three_nodes};
+
+use crate::support::{TestNode, data, describe, fetch, soon, three_nodes};
 
 const TOPIC: &str = "orders";
 

@@ -1,7 +1,5 @@
 //! Tests that clients get the addresses and the replicas that suit where they are: outside the cluster's network, or in a rack.
 
-mod support;
-
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,11 +13,13 @@ use highwater_kafka::{Api, ErrorCode};
 use highwater_server::NodeConfig;
 use highwater_types::{NodeId, PartitionIndex};
 use parking_lot::Mutex;
-use support::clusters::leader;
-use support::kafka_client::KafkaClient;
-use support::{TestNode, append, soon, until_healthy, with_kafka};
 use tokio::time::sleep;
 use tonic::transport::Endpoint;
+
+use crate::support;
+use crate::support::clusters::leader;
+use crate::support::kafka_client::KafkaClient;
+use crate::support::{TestNode, append, soon, until_healthy, with_kafka};
 
 /// Starts three nodes, each in a rack of its own and with external addresses, and creates the topic "orders".
 async fn cluster() -> Vec<TestNode> {

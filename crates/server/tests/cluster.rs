@@ -1,16 +1,16 @@
 //! Tests that three nodes form a cluster, replicate topics, and survive the loss of one node. The nodes run in
 //! this process and communicate over real sockets.
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_proto::v1;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
-use support::{TestNode, batch, describe, produce, soon, three_nodes, until_healthy};
 use tokio::time::sleep;
+
+use crate::support;
+use crate::support::{TestNode, batch, describe, produce, soon, three_nodes, until_healthy};
 
 /// Returns the leader of a topic's only partition once all nodes agree on it.
 async fn leader(nodes: &[TestNode], topic: &str) -> u64 {

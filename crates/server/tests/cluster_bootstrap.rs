@@ -1,8 +1,6 @@
 //! Tests that the initial voters form a cluster, and that the first one in the list bootstraps it exactly once.
 //! The voters run in this process and communicate over real sockets.
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
@@ -11,11 +9,12 @@ use highwater_proto::internal::v1::{IdentifyRequest, NodeState, cluster_service_
 use highwater_proto::v1;
 use highwater_server::{FirstVoter, Node, NodeConfig};
 use highwater_types::NodeId;
-use support::{batch, produce, soon};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tonic::transport::{Channel, Endpoint};
+
+use crate::support::{batch, produce, soon};
 
 /// Interval between checks of a condition.
 const LOOK_EVERY: Duration = Duration::from_millis(20);

@@ -1,16 +1,16 @@
 //! Tests that a replica with corrupt or missing segment files repairs itself from the other two replicas.
 
-mod support;
-
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
-use support::clusters::{reads_all, with_segments};
-use support::{TestNode, describe, log_files, partition_directory, soon};
 use tokio::time::sleep;
+
+use crate::support;
+use crate::support::clusters::{reads_all, with_segments};
+use crate::support::{TestNode, describe, log_files, partition_directory, soon};
 
 const RECORDS: i64 = 40;
 

@@ -1,8 +1,6 @@
 //! Tests nodes that have lost durable journal data, possibly including a vote or an acknowledged record. Such a
 //! node rejoins as a new member, but only if the cluster does not need its data.
 
-mod support;
-
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,10 +9,12 @@ use std::time::Duration;
 use highwater_proto::v1;
 use highwater_server::{NodeConfig, NodeFailure};
 use highwater_types::NodeId;
-use support::clusters::{reads_all, with_segments};
-use support::{TestNode, append, bounds, contents, describe, log_files, soon};
 use tempfile::TempDir;
 use tokio::time::sleep;
+
+use crate::support;
+use crate::support::clusters::{reads_all, with_segments};
+use crate::support::{TestNode, append, bounds, contents, describe, log_files, soon};
 
 const RECORDS: i64 = 40;
 

@@ -1,17 +1,13 @@
 //! Delayed messages on a single node: when they arrive, what happens to them in the meantime, and invalid delays.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
 use std::time::{Duration, Instant};
 
-use amqp_client::{AmqpClient, Delivery, with_amqp};
 use highwater_amqp::methods::{BasicPublish, ExchangeDeclare, QueueBind};
 use highwater_amqp::{Array, Properties, ReplyCode, Table, Value};
 use highwater_client::{Client, ClientError, ErrorCode};
-use support::{TestNode, soon};
+
+use crate::support::amqp_client::{AmqpClient, Delivery, with_amqp};
+use crate::support::{TestNode, soon};
 
 async fn start() -> TestNode {
     TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_amqp).await

@@ -1,23 +1,22 @@
 //! Tests clients that are connected to a node that does not lead their partitions. The node forwards each
 //! request to the leader exactly once.
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_proto::v1;
 use highwater_proto::v1::log_service_client::LogServiceClient;
-use support::clusters::leader;
-use support::{
-    TestNode, append, at, batch, bounds, code, data, describe, fetch, idempotent, produce, soon, three_nodes,
-    values,
-};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Request, Streaming};
+
+use crate::support::clusters::leader;
+use crate::support::{
+    TestNode, append, at, batch, bounds, code, data, describe, fetch, idempotent, produce, soon, three_nodes,
+    values,
+};
 
 fn stranger(nodes: &[TestNode], leader: u64) -> &TestNode {
     nodes.iter().find(|node| node.node.id().0 != leader).expect("there are others")

@@ -1,15 +1,14 @@
 //! Tests a killed node that restarts on a full disk. Its partitions must respond with `NO_SPACE`, and recover
 //! automatically once space is available.
 
-mod support;
-
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_storage::disk::SimDisk;
 use highwater_types::{ClusterId, SystemRandom};
-use support::broker_on_store::{open, serve, small_journal};
-use support::{append, batch, bounds, code, produce, soon};
+
+use crate::support::broker_on_store::{open, serve, small_journal};
+use crate::support::{append, batch, bounds, code, produce, soon};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_start_on_a_full_disk_answers_no_space_and_recovers_once_there_is_space() {

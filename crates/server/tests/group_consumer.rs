@@ -1,8 +1,6 @@
 //! Tests the Rust client's consumer groups on real nodes while members leave and crash, coordinators crash, and
 //! topics change.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +12,11 @@ use highwater_client::{
 use highwater_proto::v1;
 use highwater_server::NodeConfig;
 use parking_lot::Mutex;
-use support::{TestNode, append, soon, three_nodes, until};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
+
+use crate::support::{TestNode, append, soon, three_nodes, until};
 
 const GROUP: &str = "g";
 const TOPIC: &str = "orders";

@@ -1,8 +1,6 @@
 //! Tests consumers that use `GroupSession` through any node: assignments, commits, releases, and failures of
 //! clients, leaders and coordinators.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -12,11 +10,12 @@ use highwater_proto::v1::group_session_request::Message as RequestMessage;
 use highwater_records::BatchBuilder;
 use highwater_server::NodeConfig;
 use highwater_types::TimestampMs;
-use support::clusters::leader;
-use support::group_sessions::{Session, groups, start};
-use support::{TestNode, append, code, once_led, produce, soon, three_nodes};
 use tokio::time::{Instant, sleep};
 use tonic::Status;
+
+use crate::support::clusters::leader;
+use crate::support::group_sessions::{Session, groups, start};
+use crate::support::{TestNode, append, code, once_led, produce, soon, three_nodes};
 
 /// Starts a node with the given session timeout for groups, and creates topic "orders" with four partitions.
 async fn node_with_orders(session_timeout: Duration) -> TestNode {

@@ -1,18 +1,18 @@
 //! Tests consumer groups using plain gRPC calls to any node: joining, leaving, partition assignment, offsets,
 //! and coordinator failures.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_server::NodeConfig;
-use support::{TestNode, append, code, is_leaderless, once_led, soon, three_nodes};
 use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
+
+use crate::support;
+use crate::support::{TestNode, append, code, is_leaderless, once_led, soon, three_nodes};
 
 type Client = GroupServiceClient<Channel>;
 

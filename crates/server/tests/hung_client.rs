@@ -1,8 +1,6 @@
 //! Tests clients that hold a connection open without using it: their process hangs, or they have not sent
 //! anything yet.
 
-mod support;
-
 use std::net::SocketAddr;
 use std::sync::mpsc;
 use std::thread;
@@ -13,10 +11,11 @@ use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
-use support::clusters::leader;
-use support::{TestNode, http_get, soon};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
+
+use crate::support::clusters::leader;
+use crate::support::{TestNode, http_get, soon};
 
 /// Opens a connection and makes one call. The client then hangs until the returned sender is dropped.
 async fn hung_connection(node: &TestNode) -> mpsc::Sender<()> {

@@ -1,8 +1,6 @@
 //! Tests reads while one of three leaders hangs: it accepts calls but never responds. Records from the other
 //! leaders must still be returned in time.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,9 +12,6 @@ use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_server::{LogService, LogServiceServer};
 use highwater_server::NodeEnvironment;
 use parking_lot::Mutex;
-use support::clusters::leader;
-use support::group_sessions::{Session, groups, start};
-use support::{TestNode, append, at, data, describe, soon};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -24,6 +19,10 @@ use tokio_stream::Pending;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint, Server};
 use tonic::{Code, Request, Response, Status, Streaming};
+
+use crate::support::clusters::leader;
+use crate::support::group_sessions::{Session, groups, start};
+use crate::support::{TestNode, append, at, data, describe, soon};
 
 /// Timeout for reads in this test. It is half of the timeout for calls between nodes, so a read that waits for
 /// the hung node fails the test.

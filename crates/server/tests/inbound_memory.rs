@@ -1,15 +1,15 @@
 //! Tests clients that start large messages and never finish them. The node limits the total memory for
 //! unfinished messages, and frees it when other clients need it. The test measures the memory of its process,
-//! so no other test may run in the same process.
-
-mod support;
+//! so it runs in a process of its own.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use highwater_types::limits;
 use http::{Method, Request};
-use support::{TestNode, batch, produce, soon};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
+
+use crate::support::own_process::passed_in_own_process;
+use crate::support::{TestNode, batch, produce, soon};
 
 const MESSAGE_BYTES: u32 = 16 << 20;
 const SENT_BYTES: usize = 15 << 20;
@@ -48,6 +48,9 @@ async fn stall(node: std::net::SocketAddr, beginning: Bytes) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unfinished_messages_use_bounded_memory_and_are_evicted_for_others() {
+    if passed_in_own_process(unfinished_messages_use_bounded_memory_and_are_evicted_for_others) {
+        return;
+    }
     let node = TestNode::start().await;
     node.create("orders", 1, &[("max.message.bytes", "16777216")]).await;
     let mut beginning = BytesMut::with_capacity(SENT_BYTES);

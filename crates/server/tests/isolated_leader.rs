@@ -2,20 +2,20 @@
 //! records that its successor appends. Other tests in this file check what nodes report when they cannot
 //! reach a metadata leader.
 
-mod support;
-
 use std::time::Duration;
 
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
-use support::clusters::leader;
-use support::peer_link::PeerLink;
-use support::{TestNode, append, data, fetch, once_led, produce, soon, values};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
+
+use crate::support;
+use crate::support::clusters::leader;
+use crate::support::peer_link::PeerLink;
+use crate::support::{TestNode, append, data, fetch, once_led, produce, soon, values};
 
 const POLL: Duration = Duration::from_millis(20);
 

@@ -3,8 +3,6 @@
 //!
 //! `access_control.rs` tests clients that have not logged in: the node closes their connections, as Kafka does.
 
-mod support;
-
 use std::collections::BTreeSet;
 
 use highwater_kafka::messages::{
@@ -21,9 +19,10 @@ use highwater_kafka::messages::{
 use highwater_kafka::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
-use support::kafka_client::KafkaClient;
-use support::secure_node::{ADMIN, Client, SecureNode};
 use uuid::Uuid;
+
+use crate::support::kafka_client::KafkaClient;
+use crate::support::secure_node::{ADMIN, Client, SecureNode};
 
 const CLERK: Client = Client::User("clerk");
 const TOPIC: &str = "orders";

@@ -1,11 +1,6 @@
 //! Tests that the access rules that Kafka's tools add apply, and that these tools and Highwater's own administer the
 //! same rules.
 
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-mod support;
-
-use amqp_client::{AmqpClient, with_amqp};
 use highwater_kafka::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
 use highwater_kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse};
 use highwater_kafka::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
@@ -15,9 +10,11 @@ use highwater_proto::v1;
 use highwater_proto::v1::access_service_client::AccessServiceClient;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
-use support::kafka_client::KafkaClient;
-use support::secure_node::{ADMIN, Client, SecureNode};
-use support::{TestNode, batch, code, once_led, produce, with_kafka};
+
+use crate::support::amqp_client::{AmqpClient, with_amqp};
+use crate::support::kafka_client::KafkaClient;
+use crate::support::secure_node::{ADMIN, Client, SecureNode};
+use crate::support::{TestNode, batch, code, once_led, produce, with_kafka};
 
 /// Kafka's codes for resource types, pattern types, operations and permissions.
 const ANY: i8 = 1;

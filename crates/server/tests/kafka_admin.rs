@@ -1,7 +1,5 @@
 //! Tests Kafka's administrative APIs: topics, configurations, the cluster, leaders and replicas.
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -53,10 +51,12 @@ use highwater_proto::v1::ConfigSource;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
 use highwater_types::limits::GROUPS_WITH_SETTINGS_MAX;
-use support::kafka_client::KafkaClient;
-use support::{TestNode, append, batch, code, produce, soon, with_kafka};
 use tokio::time::sleep;
 use uuid::Uuid;
+
+use crate::support;
+use crate::support::kafka_client::KafkaClient;
+use crate::support::{TestNode, append, batch, code, produce, soon, with_kafka};
 
 const TOPIC: i8 = 2;
 const NODE: i8 = 4;

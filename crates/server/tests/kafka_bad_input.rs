@@ -1,8 +1,6 @@
 //! Tests connections to the Kafka listener that send something else than Kafka's requests, or only a part of a request.
 //! The node closes such a connection and logs what it received. Other clients are not affected.
 
-mod support;
-
 use highwater_kafka::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use highwater_kafka::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
@@ -12,13 +10,15 @@ use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_storage::disk::SimDisk;
 use highwater_types::limits::{KAFKA_REQUEST_BYTES_MAX, NODE_INBOUND_BYTES_MAX};
-use support::captured_log::CapturedLog;
-use support::kafka_client::KafkaClient;
-use support::simulated::{Simulated, live, seeded};
-use support::{TestNode, batch, soon, until, with_kafka};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tracing_subscriber::filter::LevelFilter;
+
+use crate::support::captured_log::CapturedLog;
+use crate::support::kafka_client::KafkaClient;
+use crate::support::own_process::passed_in_own_process;
+use crate::support::simulated::{Simulated, live, seeded};
+use crate::support::{TestNode, batch, soon, until, with_kafka};
 
 /// Last version of `Produce` that identifies topics by name.
 const PRODUCE_BY_NAME: i16 = 12;
@@ -31,6 +31,9 @@ async fn assert_serves(client: &mut KafkaClient) {
 
 #[tokio::test]
 async fn whoever_sends_something_else_is_disconnected_and_the_log_says_what_came() {
+    if passed_in_own_process(whoever_sends_something_else_is_disconnected_and_the_log_says_what_came) {
+        return;
+    }
     let log = CapturedLog::start(LevelFilter::WARN);
     let node = TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_kafka).await;
     let address = node.node.kafka_address().expect("it serves Kafka clients");

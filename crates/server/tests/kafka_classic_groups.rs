@@ -1,8 +1,6 @@
 //! Tests classic groups that use Kafka's protocol: how members join, sync, send heartbeats and leave, and how
 //! tools see the groups.
 
-mod support;
-
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,8 +14,9 @@ use highwater_kafka::messages::leave_group::{LeaveGroupRequest, LeaveGroupRespon
 use highwater_kafka::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use highwater_kafka::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
 use highwater_kafka::{Api, ErrorCode};
-use support::kafka_client::KafkaClient;
-use support::{TestNode, soon, with_kafka};
+
+use crate::support::kafka_client::KafkaClient;
+use crate::support::{TestNode, soon, with_kafka};
 
 const GROUP: &str = "connect-cluster";
 

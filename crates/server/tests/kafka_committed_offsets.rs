@@ -1,7 +1,5 @@
 //! Tests offset commits over Kafka's protocol by clients that are not members of the group.
 
-mod support;
-
 use std::time::Duration;
 
 use highwater_kafka::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
@@ -18,9 +16,10 @@ use highwater_kafka::messages::offset_fetch::{
 use highwater_kafka::{Api, ErrorCode};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
-use support::kafka_client::KafkaClient;
-use support::{TestNode, once_led, soon, with_kafka};
 use uuid::Uuid;
+
+use crate::support::kafka_client::KafkaClient;
+use crate::support::{TestNode, once_led, soon, with_kafka};
 
 /// Last version of `OffsetCommit` and `OffsetFetch` that identifies topics by name.
 const BY_NAME: i16 = 9;

@@ -1,7 +1,5 @@
 //! Tests group members that use Kafka's new consumer group protocol (KIP-848).
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -20,9 +18,10 @@ use highwater_kafka::messages::offset_fetch::{
 };
 use highwater_kafka::{Api, ErrorCode};
 use highwater_server::NodeConfig;
-use support::kafka_client::KafkaClient;
-use support::{TestNode, soon, with_kafka};
 use uuid::Uuid;
+
+use crate::support::kafka_client::KafkaClient;
+use crate::support::{TestNode, soon, with_kafka};
 
 const GROUP: &str = "billing";
 

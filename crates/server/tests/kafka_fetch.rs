@@ -1,8 +1,6 @@
 //! Tests fetches over Kafka's protocol: long polls, size limits, fetch sessions and topic ids. Time is simulated, so
 //! long polls do not delay the tests.
 
-mod support;
-
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,12 +15,13 @@ use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_storage::disk::SimDisk;
-use support::kafka_client::KafkaClient;
-use support::simulated::{Simulated, live, seeded};
-use support::{batch, produce};
 use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 use uuid::Uuid;
+
+use crate::support::kafka_client::KafkaClient;
+use crate::support::simulated::{Simulated, live, seeded};
+use crate::support::{batch, produce};
 
 /// Last version of `Fetch` that identifies topics by name.
 const BY_NAME: i16 = 12;

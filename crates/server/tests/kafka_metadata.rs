@@ -1,7 +1,5 @@
 //! Tests what Kafka clients learn first: the supported versions, the addresses of the nodes, and the topics.
 
-mod support;
-
 use std::time::Duration;
 
 use highwater_kafka::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
@@ -21,9 +19,10 @@ use highwater_kafka::messages::metadata::{
 };
 use highwater_kafka::{Api, ErrorCode};
 use highwater_server::NodeConfig;
-use support::kafka_client::KafkaClient;
-use support::{TestNode, soon, with_kafka};
 use tokio::time::sleep;
+
+use crate::support::kafka_client::KafkaClient;
+use crate::support::{TestNode, soon, with_kafka};
 
 async fn start(change: impl FnOnce(NodeConfig) -> NodeConfig) -> (TestNode, KafkaClient) {
     let directory = tempfile::tempdir().expect("a temporary directory");

@@ -1,7 +1,5 @@
 //! Tests queries for offsets and leader epochs over Kafka's protocol: `ListOffsets` and `OffsetForLeaderEpoch`.
 
-mod support;
-
 use highwater_kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopic,
@@ -12,8 +10,9 @@ use highwater_kafka::messages::offset_for_leader_epoch::{
 };
 use highwater_kafka::{Api, ErrorCode};
 use highwater_types::TimestampMs;
-use support::kafka_client::KafkaClient;
-use support::{TestNode, append_at, with_kafka};
+
+use crate::support::kafka_client::KafkaClient;
+use crate::support::{TestNode, append_at, with_kafka};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;

@@ -1,7 +1,5 @@
 //! Tests idempotent producers that use Kafka's protocol.
 
-mod support;
-
 use highwater_kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use highwater_kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
@@ -12,8 +10,9 @@ use highwater_kafka::messages::produce::{
 use highwater_kafka::{Api, ErrorCode};
 use highwater_records::BatchBuilder;
 use highwater_types::{Clock as _, ProducerEpoch, ProducerId, Sequence, SystemClock};
-use support::kafka_client::KafkaClient;
-use support::{TestNode, with_kafka};
+
+use crate::support::kafka_client::KafkaClient;
+use crate::support::{TestNode, with_kafka};
 
 /// Last version of `Produce` that identifies topics by name.
 const VERSION: i16 = 12;

@@ -1,8 +1,6 @@
 //! Tests members of share groups that use Kafka's protocol (KIP-932): they share the records of a partition, and
 //! acknowledge each record.
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -25,11 +23,13 @@ use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_records::split_batches;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
-use support::clusters::leader;
-use support::kafka_client::KafkaClient;
-use support::secure_node::{ADMIN, Client, SecureNode};
-use support::{TestNode, append, batch, produce, soon, with_kafka};
 use uuid::Uuid;
+
+use crate::support;
+use crate::support::clusters::leader;
+use crate::support::kafka_client::KafkaClient;
+use crate::support::secure_node::{ADMIN, Client, SecureNode};
+use crate::support::{TestNode, append, batch, produce, soon, with_kafka};
 
 const GROUP: &str = "workers";
 const ACCEPT: i8 = 1;

@@ -1,7 +1,5 @@
 //! Tests what a cluster says and does while a restarted node catches up. A low catch-up rate stands for a large backlog.
 
-mod support;
-
 use std::time::Duration;
 
 use highwater_client::Client;
@@ -9,11 +7,12 @@ use highwater_kafka::Api;
 use highwater_kafka::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
-use support::clusters::leader;
-use support::kafka_client::KafkaClient;
-use support::{TestNode, append, soon, until_healthy, until_ready, with_kafka};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
+
+use crate::support::clusters::leader;
+use crate::support::kafka_client::KafkaClient;
+use crate::support::{TestNode, append, soon, until_healthy, until_ready, with_kafka};
 
 async fn start(id: u64, directory: TempDir, others: &[TestNode]) -> TestNode {
     let seeds = others.iter().map(|other| other.node.grpc_address().to_string()).collect();

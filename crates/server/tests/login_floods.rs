@@ -1,10 +1,8 @@
 //! Tests a node that is flooded with connections from strangers: clients that never log in. Clients that have logged in
 //! keep working, new clients can still log in, no leader changes, and memory use stays bounded.
 //!
-//! The test measures the memory of its process, so no other test may run in the same process. The long form has
+//! The test measures the memory of its process, so it runs in a process of its own. The long form has
 //! ten thousand strangers: see CONTRIBUTING.md.
-
-mod support;
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -17,13 +15,15 @@ use highwater_kafka::Api;
 use highwater_kafka::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_server::NodeConfig;
 use highwater_tls::TlsConnector;
-use support::kafka_client::KafkaClient;
-use support::secure_node::{ADMIN, Client, SecureNode};
-use support::{TestNode, soon};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
+
+use crate::support::kafka_client::KafkaClient;
+use crate::support::own_process::passed_in_own_process;
+use crate::support::secure_node::{ADMIN, Client, SecureNode};
+use crate::support::{TestNode, soon};
 
 /// Variable with the number of strangers on each port.
 const STRANGERS: &str = "HIGHWATER_STRANGERS";
@@ -264,6 +264,9 @@ async fn send(producer: &Producer) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn strangers_keep_no_client_from_its_work() {
+    if passed_in_own_process(strangers_keep_no_client_from_its_work) {
+        return;
+    }
     let wanted = std::env::var(STRANGERS).map_or(STRANGERS_DEFAULT, |text| text.parse().expect("a number"));
     let strangers = strangers_possible(wanted);
     // There are twice as many strangers as connection slots.

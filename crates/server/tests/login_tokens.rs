@@ -1,13 +1,7 @@
 //! Tests clients that log in with tokens from an identity provider.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
 use std::time::{Duration, SystemTime};
 
-use amqp_client::{AmqpClient, with_amqp};
 use highwater_amqp::methods::{BasicPublish, BasicQos, ConnectionUpdateSecret};
 use highwater_amqp::{Method, Properties, ReplyCode, Secret, Table};
 use highwater_client::{ClientConfig, Login};
@@ -20,16 +14,19 @@ use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_server::NodeConfig;
 use highwater_tls::TlsConnector;
 use highwater_types::ErrorCode;
-use support::identity_provider::IdentityProvider;
-use support::kafka_client::KafkaClient;
-use support::secure_node::{Client, SecureNode, with_remote_http_clients};
-use support::soon;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request};
+
+use crate::support;
+use crate::support::amqp_client::{AmqpClient, with_amqp};
+use crate::support::identity_provider::IdentityProvider;
+use crate::support::kafka_client::KafkaClient;
+use crate::support::secure_node::{Client, SecureNode, with_remote_http_clients};
+use crate::support::soon;
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
 

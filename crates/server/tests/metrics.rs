@@ -1,8 +1,6 @@
 //! Tests the values on `/metrics`. Also checks that the documentation, the dashboard and the alerts use only
 //! metrics that a node exposes.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,9 +10,10 @@ use highwater_kafka::Api;
 use highwater_kafka::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
-use support::kafka_client::KafkaClient;
-use support::secure_node::SecureNode;
-use support::{TestNode, append, batch, fetch, produce, promql, soon, with_kafka};
+
+use crate::support::kafka_client::KafkaClient;
+use crate::support::secure_node::SecureNode;
+use crate::support::{TestNode, append, batch, fetch, produce, promql, soon, with_kafka};
 
 /// Labels that Prometheus adds to every series.
 const PROMETHEUS_OWN: [&str; 2] = ["instance", "job"];
@@ -223,7 +222,7 @@ async fn the_documented_metrics_match_a_running_node() {
     assert!(
         written == shown,
         "docs/monitoring.md does not list what a node shows. Write the list anew:\n  \
-         UPDATE_METRICS=1 cargo test -p highwater-server --test metrics\n\n{shown}"
+         UPDATE_METRICS=1 cargo test -p highwater-server --test server metrics::\n\n{shown}"
     );
 }
 

@@ -2,11 +2,10 @@
 //! passed by mistake). Such an offset is rejected with an error that contains the high watermark, and the
 //! committed offset does not change.
 
-mod support;
-
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
-use support::{TestNode, append, once_led, three_nodes};
+
+use crate::support::{TestNode, append, once_led, three_nodes};
 
 fn reset(offsets: &[(u32, i64)]) -> v1::ResetOffsetsRequest {
     let reset = |(partition, offset): &(u32, i64)| v1::OffsetReset {

@@ -1,8 +1,6 @@
 //! Tests that the peer port serves the Raft protocol and calls between nodes, and rejects everyone who is not a
 //! member.
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
@@ -20,13 +18,14 @@ use highwater_server::{Node, NodeConfig, NodeEnvironment, NodeFailure, StartErro
 use highwater_tls::ClientTls;
 use highwater_types::{Incarnation, NodeId, ProcessEpoch, SystemRandom};
 use parking_lot::Mutex;
-use support::clusters::leader;
-use support::secure_node::{ADMIN, Client, SecureNode};
-use support::{TestNode, append, bounds, soon, until_healthy};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tonic::Code;
 use tonic::transport::Endpoint;
+
+use crate::support::clusters::leader;
+use crate::support::secure_node::{ADMIN, Client, SecureNode};
+use crate::support::{TestNode, append, bounds, soon, until_healthy};
 
 /// Number of connections that never finish their handshake. Exceeds the limit on concurrent handshakes.
 const STRANGERS: usize = highwater_types::limits::PEER_HANDSHAKES_MAX + 10;

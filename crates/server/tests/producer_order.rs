@@ -1,8 +1,6 @@
 //! Tests an idempotent producer that sends batches without waiting for responses. If a batch is rejected for
 //! any reason, no later batch may be appended before it.
 
-mod support;
-
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
@@ -10,13 +8,14 @@ use highwater_records::BatchBuilder;
 use highwater_storage::disk::SimDisk;
 use highwater_storage::journal::JournalOptions;
 use highwater_types::{ClusterId, ProducerEpoch, ProducerId, Sequence, SystemRandom, TimestampMs};
-use support::broker_on_store::{open, serve, small_journal};
-use support::gated_disk::GatedDisk;
-use support::{produce, soon, values};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
+
+use crate::support::broker_on_store::{open, serve, small_journal};
+use crate::support::gated_disk::GatedDisk;
+use crate::support::{produce, soon, values};
 
 const TOPIC: &str = "orders";
 

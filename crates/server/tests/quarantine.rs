@@ -1,20 +1,20 @@
 //! Tests nodes with corrupt data. A corrupt partition is out of service, but the others still work. A node with
 //! a corrupt journal is read-only.
 
-mod support;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use futures_util::stream;
 use highwater_proto::v1;
-use support::{
-    TestNode, append, at, batch, bounds, code, contents, data, describe, log_files, partition_directory,
-    produce, soon,
-};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+
+use crate::support;
+use crate::support::{
+    TestNode, append, at, batch, bounds, code, contents, data, describe, log_files, partition_directory,
+    produce, soon,
+};
 
 const QUARANTINED: &str = "QUARANTINED";
 const DAMAGED: u32 = 1;

@@ -1,8 +1,6 @@
 //! Tests a queue with `durability=memory` whose node loses power, and with it messages that were finished. New messages
 //! then get the same offsets. The queue's coordinator is on another node, so it still knows the lost messages.
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,8 +10,9 @@ use highwater_client::{Client, HeldMessage, NewQueue, QueueConsumer};
 use highwater_server::{NodeConfig, NodeData, NodeEnvironment};
 use highwater_storage::disk::SimDisk;
 use highwater_types::NodeId;
-use support::{TestNode, bounds, describe, soon, until, until_led};
 use tokio::runtime::{Builder, Runtime};
+
+use crate::support::{TestNode, bounds, describe, soon, until, until_led};
 
 const QUEUE: &str = "jobs";
 const OLD: usize = 40;

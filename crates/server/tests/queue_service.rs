@@ -1,26 +1,22 @@
 //! Work queues over gRPC: who gets which message, what happens to failed ones, and what the descriptions show.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use amqp_client::{AmqpClient, with_amqp};
 use highwater_amqp::methods::{BasicPublish, QueueDeclare};
 use highwater_amqp::{Properties, Table, Value};
 use highwater_proto::v1;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::v1::take_messages_request::Message as Wanted;
 use highwater_proto::v1::take_messages_response::Message as Answer;
-use support::{TestNode, code, soon, three_nodes, until_healthy};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
+
+use crate::support::amqp_client::{AmqpClient, with_amqp};
+use crate::support::{TestNode, code, soon, three_nodes, until_healthy};
 
 type Queues = QueueServiceClient<Channel>;
 

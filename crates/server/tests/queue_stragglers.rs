@@ -1,16 +1,17 @@
 //! Tests messages that nobody finishes while many later ones are finished. They must not keep the others on the disk, and
 //! must not get lost with them.
 
-mod support;
-
 use std::time::Duration;
 
 use highwater_client::{Client, NewMessage, NewQueue, QueueChange};
 use highwater_proto::v1;
 use highwater_types::topic_name::STRAGGLERS_TOPIC;
-use support::clusters::leader;
-use support::stragglers::{overtake, until_bounds};
-use support::{TestNode, batch, code, describe, log_files, produce, soon, three_nodes, until, until_healthy};
+
+use crate::support::clusters::leader;
+use crate::support::stragglers::{overtake, until_bounds};
+use crate::support::{
+    TestNode, batch, code, describe, log_files, produce, soon, three_nodes, until, until_healthy,
+};
 
 fn connect(node: &TestNode) -> Client {
     Client::connect([node.node.grpc_address().to_string()]).expect("an address")

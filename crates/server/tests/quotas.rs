@@ -1,13 +1,7 @@
 //! Tests quotas on a running node. Time is simulated, so pauses do not delay the tests.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
 use std::time::Duration;
 
-use amqp_client::AmqpClient;
 use futures_util::stream;
 use highwater_amqp::Table;
 use highwater_kafka::messages::alter_client_quotas::{
@@ -27,12 +21,14 @@ use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_storage::disk::SimDisk;
-use support::kafka_client::KafkaClient;
-use support::simulated::{Simulated, live, seeded};
-use support::{batch, fetch, produce};
 use tokio::time::{Instant, sleep};
 use tokio_stream::StreamExt as _;
 use tonic::Request;
+
+use crate::support::amqp_client::AmqpClient;
+use crate::support::kafka_client::KafkaClient;
+use crate::support::simulated::{Simulated, live, seeded};
+use crate::support::{batch, fetch, produce};
 
 /// Rate that each quota allows, in bytes per second.
 const RATE: u64 = 100_000;

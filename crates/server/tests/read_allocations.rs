@@ -3,6 +3,7 @@
 //!
 //! The reader runs in a child process, so that only the node's allocations are counted.
 
+#[allow(dead_code, reason = "the main test program uses the rest")]
 mod support;
 
 use std::alloc::System;

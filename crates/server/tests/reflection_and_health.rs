@@ -1,7 +1,5 @@
 //! Tests reflection and health checks for gRPC tools, and the messages logged after a power loss.
 
-mod support;
-
 use std::fs;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -9,7 +7,6 @@ use std::time::Duration;
 
 use futures_util::stream;
 use highwater_server::NodeConfig;
-use support::{TestNode, append, soon};
 use tonic::Code;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -19,6 +16,8 @@ use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{FileDescriptorResponse, ServerReflectionRequest};
 use tonic_reflection::pb::v1alpha;
+
+use crate::support::{TestNode, append, soon};
 
 const SERVICES: [&str; 2] = ["highwater.v1.LogService", "highwater.v1.AdminService"];
 

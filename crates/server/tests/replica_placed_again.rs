@@ -1,8 +1,6 @@
 //! Tests a replica that moves away from a node and returns while the node is still deleting the old replica's
 //! files. The new replica must keep every record that it acknowledges.
 
-mod support;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,9 +9,10 @@ use highwater_proto::v1;
 use highwater_proto::v1::plan_reassignment_request::Goal;
 use highwater_server::{Node, NodeConfig, NodeData, NodeEnvironment};
 use highwater_types::{NodeId, PartitionIndex};
-use support::gated_disk::{Gate, GatedDisk};
-use support::{TestNode, busy_upkeep, soon, values};
 use tokio::time::sleep;
+
+use crate::support::gated_disk::{Gate, GatedDisk};
+use crate::support::{TestNode, busy_upkeep, soon, values};
 
 /// The topic whose second partition leaves the node and returns to it.
 const TOPIC: &str = "orders";

@@ -1,8 +1,6 @@
 //! Tests the deletion of topics, and of records by size, by age and on request. Each deletion frees disk space
 //! and affects no other data.
 
-mod support;
-
 use std::time::Duration;
 
 use highwater_proto::v1;
@@ -11,8 +9,10 @@ use highwater_storage::{Durability, LogId, NewEntry, NewPayload, RaftLogOptions,
 use highwater_types::{
     Clock as _, PartitionId, PartitionIndex, RaftGroupId, RaftIndex, SystemClock, SystemRandom, Term, TopicId,
 };
-use support::broker_on_store::{open, small_journal};
-use support::{
+
+use crate::support;
+use crate::support::broker_on_store::{open, small_journal};
+use crate::support::{
     TestNode, append, append_at, batch, bounds, busy_upkeep, data, describe, fetch, log_files, soon, until,
     values,
 };

@@ -3,14 +3,8 @@
 //!
 //! The test replaces the logging of its process, so no other test may run in the same process.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
 use std::time::Duration;
 
-use amqp_client::{AmqpClient, with_amqp};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use highwater_access::ScramCredential;
@@ -26,12 +20,15 @@ use highwater_kafka::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandsh
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_server::NodeConfig;
-use support::captured_log::CapturedLog;
-use support::identity_provider::IdentityProvider;
-use support::kafka_client::KafkaClient;
-use support::secure_node::{ADMIN, Client, SecureNode};
 use tonic::Request;
 use tracing_subscriber::filter::LevelFilter;
+
+use crate::support::amqp_client::{AmqpClient, with_amqp};
+use crate::support::captured_log::CapturedLog;
+use crate::support::identity_provider::IdentityProvider;
+use crate::support::kafka_client::KafkaClient;
+use crate::support::own_process::passed_in_own_process;
+use crate::support::secure_node::{ADMIN, Client, SecureNode};
 
 const PASSWORD: &str = "marked-password";
 const WRONG_PASSWORD: &str = "marked-attempt";
@@ -110,6 +107,9 @@ async fn set_credential(node: &SecureNode) -> String {
 
 #[tokio::test]
 async fn no_secret_is_in_the_log_the_metrics_or_an_answer() {
+    if passed_in_own_process(no_secret_is_in_the_log_the_metrics_or_an_answer) {
+        return;
+    }
     let log = CapturedLog::start(LevelFilter::TRACE);
     let provider = IdentityProvider::start().await;
     let change = |config: &mut NodeConfig| {

@@ -1,8 +1,6 @@
 //! Tests what a cluster does about ordinary slips and changes: an unmounted disk, new addresses, a full disk, and a topic that
 //! was deleted by mistake.
 
-mod support;
-
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +11,15 @@ use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_server::{Node, NodeConfig, NodeData, NodeEnvironment};
 use highwater_storage::disk::SimDisk;
 use highwater_types::{ErrorCode, NodeId};
-use support::clusters::leader;
-use support::{
+use tempfile::TempDir;
+use tokio::time::sleep;
+
+use crate::support;
+use crate::support::clusters::leader;
+use crate::support::{
     TestNode, append, bounds, busy_upkeep, describe, http_get, once_led, soon, three_nodes, until,
     until_healthy, until_led,
 };
-use tempfile::TempDir;
-use tokio::time::sleep;
 
 fn admin(node: &TestNode) -> Admin {
     Client::with_config(ClientConfig::new([node.node.grpc_address().to_string()])).expect("an address").admin()

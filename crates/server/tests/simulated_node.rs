@@ -3,8 +3,6 @@
 //!
 //! `SEED=<n>` runs the test with only that seed.
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::env;
 use std::ops::Range;
@@ -17,7 +15,8 @@ use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_records::Record;
 use highwater_storage::disk::SimDisk;
 use highwater_types::{Offset, PartitionIndex};
-use support::simulated::{NOW, Simulated, live, seeded};
+
+use crate::support::simulated::{NOW, Simulated, live, seeded};
 
 const PARTITIONS: u32 = 3;
 const RECORDS: usize = 300;

@@ -1,14 +1,13 @@
 //! Tests clients that send many small requests without waiting for responses. Flow control slows these clients
 //! down, but their connections must stay open.
 
-mod support;
-
 use bytes::{Buf as _, BufMut as _, BytesMut};
 use highwater_proto::v1;
 use http::{Method, Request};
 use prost::Message as _;
-use support::{TestNode, soon};
 use tokio::net::TcpStream;
+
+use crate::support::{TestNode, soon};
 
 /// Number of requests. This is several times the HTTP/2 library's limit on unread frames, and more than a
 /// stream's flow-control window can hold.

@@ -2,18 +2,17 @@
 //! rejects further requests for that partition with `THROTTLED` and does not append their records. Other
 //! requests on the stream are still processed. The partition resumes as soon as the disk does.
 
-mod support;
-
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_storage::journal::JournalOptions;
 use highwater_types::{ClusterId, SystemRandom, limits};
-use support::broker_on_store::{open, serve};
-use support::gated_disk::GatedDisk;
-use support::{append, batch, bounds, produce, soon};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+
+use crate::support::broker_on_store::{open, serve};
+use crate::support::gated_disk::GatedDisk;
+use crate::support::{append, batch, bounds, produce, soon};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stalled_partition_is_throttled_and_does_not_delay_others_on_its_stream() {

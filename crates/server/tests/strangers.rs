@@ -1,15 +1,9 @@
 //! Tests what a node tells clients without a valid login, that they cannot keep out other clients, and that none of
 //! them can assign a new node to a cluster.
 
-mod support;
-
-#[path = "support/amqp_client.rs"]
-mod amqp_client;
-
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use amqp_client::{AmqpClient, with_amqp};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use highwater_amqp::PROTOCOL_HEADER;
@@ -23,9 +17,6 @@ use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_server::{Node, NodeConfig, NodeEnvironment};
 use highwater_tls::TlsConnector;
 use highwater_types::NodeId;
-use support::kafka_client::KafkaClient;
-use support::secure_node::{ADMIN, Client, SecureNode, with_remote_http_clients};
-use support::{TestNode, http_get_over, soon, with_kafka};
 use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
@@ -33,6 +24,11 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request};
+
+use crate::support::amqp_client::{AmqpClient, with_amqp};
+use crate::support::kafka_client::KafkaClient;
+use crate::support::secure_node::{ADMIN, Client, SecureNode, with_remote_http_clients};
+use crate::support::{TestNode, http_get_over, soon, with_kafka};
 
 /// First byte of a TLS alert.
 const TLS_ALERT: u8 = 0x15;

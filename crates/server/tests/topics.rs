@@ -1,11 +1,10 @@
 //! Tests changes to topics that are in use, and restarts with both durability settings.
 
-mod support;
-
 use std::collections::HashMap;
 
 use highwater_proto::v1;
-use support::{TestNode, append, bounds, busy_upkeep, code, describe, log_files, values};
+
+use crate::support::{TestNode, append, bounds, busy_upkeep, code, describe, log_files, values};
 
 fn alter(set: &[(&str, &str)], reset: &[&str]) -> v1::AlterTopicConfigsRequest {
     v1::AlterTopicConfigsRequest {

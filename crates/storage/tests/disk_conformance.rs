@@ -1,5 +1,4 @@
 //! Conformance tests for the `Disk` trait, run on real and simulated disks.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::io::{ErrorKind, IoSlice};
 use std::path::Path;

@@ -1,8 +1,5 @@
 //! Tests that a store preserves a replica's incarnation across crashes, and detects whether the replica might
 //! be missing acknowledged entries (R20).
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod support;
 
 use std::sync::Arc;
 
@@ -11,7 +8,7 @@ use highwater_storage::{Durability, NewPayload, RaftLog, Store, StoreOptions};
 use highwater_types::Incarnation;
 use tokio::sync::oneshot;
 
-use support::*;
+use crate::support::*;
 
 const SEGMENT_BYTES: u64 = 16 << 10;
 

@@ -1,6 +1,5 @@
 //! Tests that reading an unreadable mapped page terminates the process with a clear message and a dedicated
 //! exit code.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -17,7 +16,7 @@ const SEGMENT: &str = "topics/0b5f-0/00000000000000000000.log";
 /// Runs the test `child` of this binary in a separate process.
 fn run_child(root: &Path, makes_markers: bool) -> Output {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "child", "--nocapture", "--test-threads=1"]).env(ROOT, root);
+    command.args(["--exact", "sigbus::child", "--nocapture", "--test-threads=1"]).env(ROOT, root);
     if makes_markers {
         command.env(MAKES_MARKERS, "1");
     }

@@ -1,6 +1,5 @@
 //! Tests which data survives a power loss on the simulated disk and which data is lost. Each seed produces a
 //! different run, and a failed test reports its seed.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeSet;
 use std::io::IoSlice;

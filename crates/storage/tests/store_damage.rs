@@ -6,10 +6,8 @@
 //!
 //! By default, the tests skip spare files and most of the unused space in journal files. To include every
 //! byte, run
-//! `HIGHWATER_DAMAGE=all cargo test --release -p highwater-storage --test store_damage`
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking, and says what it saw")]
-
-mod support;
+//! `HIGHWATER_DAMAGE=all cargo test --release -p highwater-storage --test storage store_damage::`
+#![allow(clippy::print_stdout, reason = "a test says what it saw")]
 
 use std::collections::BTreeMap;
 use std::io::IoSlice;
@@ -22,7 +20,8 @@ use highwater_storage::journal::JournalOptions;
 use highwater_storage::{Durability, NewPayload, Payload, RaftLogOptions, RaftLogSnapshot, Store};
 use highwater_types::{Offset, RaftGroupId};
 
-use support::*;
+use crate::support;
+use crate::support::*;
 
 type Files = BTreeMap<String, Vec<u8>>;
 type Found = BTreeMap<RaftGroupId, Seen>;

@@ -1,8 +1,5 @@
 //! Tests entries rejected by a log, entries synced despite `durability=memory`, and a journal frame of an
 //! unknown kind.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod support;
 
 use bytes::Bytes;
 use highwater_storage::disk::SimDisk;
@@ -12,7 +9,7 @@ use highwater_storage::journal::frame::{
 use highwater_storage::{Durability, LogError, NewPayload, Payload};
 use highwater_types::{LeaderEpoch, Offset, RaftIndex};
 
-use support::*;
+use crate::support::*;
 
 #[tokio::test]
 async fn a_stamped_batch_with_a_wrong_offset_or_epoch_is_refused_and_nothing_is_appended() {

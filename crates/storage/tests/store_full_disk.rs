@@ -1,8 +1,5 @@
 //! Tests the store on a disk that is full during a checkpoint or while entries are applied. The store must
 //! not lose any data, the node must keep running, and a retry must succeed once there is space.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod support;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,7 +9,7 @@ use highwater_storage::{Durability, NewPayload, Store};
 use highwater_types::RaftIndex;
 use highwater_types::limits::DISK_RESERVE_BYTES;
 
-use support::*;
+use crate::support::*;
 
 #[tokio::test]
 async fn a_checkpoint_on_a_full_disk_fails_and_succeeds_once_there_is_space() {

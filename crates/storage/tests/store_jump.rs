@@ -1,9 +1,7 @@
 //! Tests a follower that installs a leader's snapshot. The power is cut at every disk operation, and every byte
 //! of the snapshot file is corrupted. The store must then either open with the log from before or after the
 //! installation, or report the corruption.
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking, and says what it saw")]
-
-mod support;
+#![allow(clippy::print_stdout, reason = "a test says what it saw")]
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +13,8 @@ use highwater_storage::{
 };
 use highwater_types::{Offset, RaftGroupId, RaftIndex};
 
-use support::*;
+use crate::support;
+use crate::support::*;
 
 const GROUP: u32 = 1;
 /// Number of entries in the leader's log, excluding the last one.

@@ -1,8 +1,5 @@
 //! Tests an append that is larger than a journal file. Once space for the append has been reserved, the disk
 //! fills up. The append must still fit into the files prepared for it.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod support;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,7 +8,7 @@ use highwater_storage::disk::{Disk, SimDisk};
 use highwater_storage::{Durability, NewPayload, ReserveError, Store};
 use highwater_types::limits::DISK_RESERVE_BYTES;
 
-use support::*;
+use crate::support::*;
 
 const ENTRIES: u64 = 20;
 

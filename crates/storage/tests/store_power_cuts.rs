@@ -1,7 +1,7 @@
 //! Tests power loss and killed processes at random points while a store is running or recovering. All
 //! acknowledged data must survive every crash.
 //!
-//! Run `cargo test -p highwater-storage --test store_power_cuts`. By default, this causes about 2000 crashes.
+//! Run `cargo test -p highwater-storage --test storage store_power_cuts::`. By default, this causes about 2000 crashes.
 //! These environment variables control the test:
 //!
 //! - `HIGHWATER_SEED=n` replays one seed. A failure prints its seed.
@@ -9,13 +9,11 @@
 //!   minute in a debug build.
 //! - `HIGHWATER_FIRST_SEED=n` sets the first seed.
 //! - `HIGHWATER_TRACE=1` prints every step.
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking, and says what it saw")]
+#![allow(clippy::print_stdout, reason = "a test says what it saw")]
 
-mod support;
-
-use support::from_environment;
-use support::model::Death;
-use support::workload::Workload;
+use crate::support::from_environment;
+use crate::support::model::Death;
+use crate::support::workload::Workload;
 
 /// Default number of seeds.
 const SEEDS: u64 = 240;

@@ -1,8 +1,6 @@
 //! Tests the store on a real disk: many threads append during checkpoints and group removals, and a process
 //! is killed with SIGKILL.
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking, and says what it saw")]
-
-mod support;
+#![allow(clippy::print_stdout, reason = "a test says what it saw")]
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -16,7 +14,7 @@ use highwater_storage::disk::RealDisk;
 use highwater_storage::{Durability, NewPayload, RaftLog, Store};
 use highwater_types::RaftIndex;
 
-use support::*;
+use crate::support::*;
 
 const THREADS: u32 = 8;
 const GROUPS_PER_THREAD: u32 = 2;
@@ -191,7 +189,7 @@ fn what_a_killed_process_acked_survives_every_restart() {
     let mut acked = [0_u64; 4];
     for round in 0..5 {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "child_that_appends_until_it_is_killed", "--nocapture"])
+            .args(["--exact", "store_real_disk::child_that_appends_until_it_is_killed", "--nocapture"])
             .env(CHILD_DIRECTORY, directory.path())
             .stdout(Stdio::piped())
             .spawn()

@@ -1,8 +1,6 @@
 //! Tests each of the store's rules about torn tails, failed syncs, full disks, the order of completions, and
 //! data that must survive a restart.
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test fails by panicking, and says what it saw")]
-
-mod support;
+#![allow(clippy::print_stdout, reason = "a test says what it saw")]
 
 use std::future::Future;
 use std::path::Path;
@@ -21,7 +19,7 @@ use highwater_types::RaftGroupId;
 use highwater_types::limits::{DISK_RESERVE_BYTES, SEGMENT_FIRST_ALLOCATION_BYTES};
 use parking_lot::Mutex;
 
-use support::*;
+use crate::support::*;
 
 fn start(disk: &SimDisk) -> Arc<Store> {
     let store = open(disk.for_process(), &Seeded::new(1)).unwrap();

@@ -1,15 +1,12 @@
 //! Tests an append whose last entries are truncated before the append is written to the journal. The remaining
 //! entries must be recorded as written. Otherwise, the next checkpoint would skip them.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod support;
 
 use bytes::Bytes;
 use highwater_storage::disk::SimDisk;
 use highwater_storage::{Durability, NewPayload, Payload};
 use highwater_types::RaftIndex;
 
-use support::*;
+use crate::support::*;
 
 fn control(number: u8) -> NewPayload {
     NewPayload::Ready(Payload::Control(Bytes::copy_from_slice(&[number; 8])))

@@ -1,14 +1,11 @@
 //! Short versions of the kill and power cut tests, which run on every change. For the long versions, use
 //! `cargo run -p highwater-crash`.
-#![allow(clippy::unwrap_used, clippy::print_stdout)]
-
-#[macro_use]
-mod support;
+#![allow(clippy::print_stdout)]
 
 use highwater_crash::crashes::{killed_under_load, power_cut_under_load};
 use highwater_crash::loop_disk::LoopDisk;
 
-use support::{promise_kept, seed};
+use crate::support::{promise_kept, seed};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fifty_kills_under_load_lose_no_acked_record() {

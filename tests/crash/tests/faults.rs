@@ -1,10 +1,7 @@
 //! Short tests that inject one fault at a time into a real node. They run on every change. For the long
 //! versions, use `cargo run -p highwater-crash`. If this machine does not support a test, the test prints the
 //! reason and is skipped.
-#![allow(clippy::unwrap_used, clippy::print_stdout)]
-
-#[macro_use]
-mod support;
+#![allow(clippy::print_stdout)]
 
 use std::time::Duration;
 
@@ -12,7 +9,7 @@ use highwater_crash::faults::{
     clock_jump, failed_sync, full_disk, graceful_stop, many_topics, refused_start, remount, requirements,
 };
 
-use support::{promise_kept, seed};
+use crate::support::{promise_kept, seed};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_producing_by_name_and_resumes_by_itself() {

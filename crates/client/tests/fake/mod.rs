@@ -2,8 +2,6 @@
 //! sequence gaps like real nodes, and fail on demand. The nodes of a cluster share the committed data, and
 //! each serves the partitions it leads.
 
-#![allow(dead_code, reason = "each test file uses a part of it")]
-
 mod admin;
 pub(crate) mod coordination;
 mod groups;

@@ -1,6 +1,6 @@
 //! Helpers for the consensus tests: a counting state machine, batches to propose, and a reader for the values
 //! in a log.
-#![allow(dead_code, unreachable_pub, clippy::unwrap_used)]
+#![allow(unreachable_pub)]
 
 pub mod cluster;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use highwater_consumer_groups::membership::{MemberRequest, Sent, Verdict};
 use highwater_consumer_groups::{GroupsError, MemberAnswer, MemberId, Membership, PartitionSet, Uptime};
 
-use crate::client::REBALANCE;
+use super::client::REBALANCE;
 
 /// A member that uses the consumer protocol.
 #[derive(Debug, Clone, Default)]

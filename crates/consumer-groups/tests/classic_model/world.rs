@@ -16,9 +16,9 @@ use highwater_consumer_groups::{
 };
 use highwater_types::{Offset, PartitionIndex, TimestampMs, TopicName};
 
-use crate::client::{Ask, Body, Client, Message, REBALANCE, SESSION, joined, synced};
-use crate::modern::Modern;
-use crate::topics::Topics;
+use super::client::{Ask, Body, Client, Message, REBALANCE, SESSION, joined, synced};
+use super::modern::Modern;
+use super::topics::Topics;
 
 const TOPIC: &str = "t";
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use highwater_consumer_groups::{Group, GroupPhase};
 use highwater_types::{Offset, PartitionId};
 
-use crate::world::{World, group};
+use super::world::{World, group};
 
 /// Describes the first invariant violation in the state `after`, or in the transition from `before` to `after`.
 /// Returns `None` if there is none.

@@ -2,8 +2,8 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use crate::checks::{fault, never_rests};
-use crate::world::{Event, World};
+use super::checks::{fault, never_rests};
+use super::world::{Event, World};
 
 /// Maximum number of states per search. If a search finds more, the test fails, because such a search is too
 /// slow for the regular test suite.

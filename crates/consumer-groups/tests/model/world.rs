@@ -13,8 +13,8 @@ use highwater_consumer_groups::{
 };
 use highwater_types::{Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, TopicName};
 
-use crate::client::{Ask, Body, Client, Message, REBALANCE, SESSION, body_of};
-use crate::topics::Topics;
+use super::client::{Ask, Body, Client, Message, REBALANCE, SESSION, body_of};
+use super::topics::Topics;
 
 const TOPIC: &str = "t";
 

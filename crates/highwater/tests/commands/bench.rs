@@ -4,8 +4,8 @@ use std::process::Stdio;
 
 use serde_json::Value;
 
-use crate::node::{Node, started, stderr};
-use crate::waiting::wait_for;
+use crate::support::node::{Node, started, stderr};
+use crate::support::waiting::wait_for;
 
 fn measured(node: &Node, args: &str) -> Value {
     let args: Vec<&str> = args.split(' ').chain(["--output", "json"]).collect();

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::node::{started, stderr};
+use crate::support::node::{started, stderr};
 
 /// Returns a non-empty segment file below `folder`.
 fn segment_below(folder: &Path) -> Option<PathBuf> {

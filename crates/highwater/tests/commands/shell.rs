@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use crate::node::{BINARY, stderr};
+use crate::support::node::{BINARY, stderr};
 
 #[test]
 fn completion_scripts_are_valid() {

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use crate::node::{BINARY, started, stderr};
+use crate::support::node::{BINARY, started, stderr};
 
 #[test]
 fn on_a_terminal_topic_delete_asks_and_the_topic_can_be_brought_back() {

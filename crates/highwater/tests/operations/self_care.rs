@@ -6,9 +6,9 @@ use std::process::Command;
 
 use highwater_launcher::{NodeProcess, free_address};
 
-use crate::load::Load;
+use crate::operations::load::Load;
+use crate::operations::{Shell, TIMEOUT};
 use crate::support::{BINARY, wait_for};
-use crate::{Shell, TIMEOUT};
 
 /// A file system in memory, unmounted on drop.
 struct Disk(PathBuf);

@@ -7,7 +7,7 @@ use prost::Message as _;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorSet};
 
-use crate::facts::assert_released_facts_hold;
+use crate::support::released::assert_released_facts_hold;
 
 #[test]
 fn released_methods_messages_and_fields_stay_the_same_on_the_wire() {

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use highwater_kafka::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
 use highwater_kafka::{Api, ErrorCode};
 
-use crate::kafka_call;
+use crate::released::kafka_call;
 
 /// The oldest version of JoinGroup in which a new member joins in two steps. The first response only assigns a
 /// member id. The member then repeats the request with this id.

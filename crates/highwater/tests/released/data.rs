@@ -6,8 +6,10 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::node::{BINARY, Node, program, stderr};
-use crate::queues_and_access::{QUEUES, assert_lists_hold, assert_queues_hold, assert_share_group_holds};
+use crate::released::queues_and_access::{
+    QUEUES, assert_lists_hold, assert_queues_hold, assert_share_group_holds,
+};
+use crate::support::node::{BINARY, Node, program, stderr};
 
 const READ_ALL: [&str; 5] = ["--from", "earliest", "--until-end", "--format", "json"];
 

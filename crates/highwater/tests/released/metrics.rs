@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use crate::classic_groups;
-use crate::facts::assert_released_facts_hold;
-use crate::node::{started, stderr};
-use crate::waiting::wait_for;
+use crate::released::classic_groups;
+use crate::support::node::{started, stderr};
+use crate::support::released::assert_released_facts_hold;
+use crate::support::waiting::wait_for;
 
 #[test]
 fn released_metrics_keep_their_names_types_and_labels() {

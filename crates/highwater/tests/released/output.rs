@@ -5,8 +5,8 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::facts::assert_released_facts_hold;
-use crate::node::{BINARY, Node, program, started, stderr};
+use crate::support::node::{BINARY, Node, program, started, stderr};
+use crate::support::released::assert_released_facts_hold;
 
 /// Commands to run, in an order in which each one has data to show.
 const COMMANDS: &[&str] = &[

@@ -11,9 +11,9 @@ use highwater_kafka::messages::describe_share_group_offsets::{
 };
 use serde_json::Value;
 
-use crate::kafka_call::call;
-use crate::node::{Node, stderr};
-use crate::waiting::wait_for;
+use crate::released::kafka_call::call;
+use crate::support::node::{Node, stderr};
+use crate::support::waiting::wait_for;
 
 /// Topics that store the messages of the queues.
 pub(crate) const QUEUES: [&str; 3] = ["emails", "failed", "reminders"];

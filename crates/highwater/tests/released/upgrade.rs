@@ -12,9 +12,9 @@ use std::time::Duration;
 use highwater_launcher::NodeProcess;
 use serde_json::Value;
 
-use crate::classic_groups::{self, Joined};
-use crate::node::{BINARY, program};
-use crate::waiting::wait_for;
+use crate::released::classic_groups::{self, Joined};
+use crate::support::node::{BINARY, program};
+use crate::support::waiting::wait_for;
 
 const NODES: usize = 3;
 /// Feature level of version 0.1.0, which has neither queues nor a listener for Kafka's clients.

@@ -11,7 +11,7 @@ use highwater_types::PartitionIndex;
 use tokio::runtime::Runtime;
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::waiting::wait_for;
+use super::waiting::wait_for;
 
 const TOPIC: &str = "orders";
 pub(crate) const PARTITIONS: u32 = 3;

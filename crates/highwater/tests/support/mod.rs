@@ -1,6 +1,11 @@
 //! Runs `highwater dev --nodes 3` for tests.
 
-mod waiting;
+pub(crate) mod load;
+pub(crate) mod node;
+pub(crate) mod released;
+pub(crate) mod secure_cluster;
+pub(crate) mod slow_link;
+pub(crate) mod waiting;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};

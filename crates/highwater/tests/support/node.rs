@@ -1,6 +1,5 @@
 //! Starts a node for a test, and runs commands against it.
 
-#![allow(dead_code, reason = "each test file uses a part of it")]
 #![allow(clippy::print_stderr, reason = "a failed test shows the node's log")]
 
 use std::ffi::OsStr;

@@ -1,7 +1,5 @@
 //! A cluster with TLS, configured by `highwater cluster prepare`. Each node is a separate process.
 
-#![allow(dead_code, reason = "each test file uses a part of it")]
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -10,8 +8,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use highwater_launcher::NodeProcess;
 
-use crate::node::{BINARY, program, stderr};
-use crate::waiting::wait_for;
+use super::node::{BINARY, program, stderr};
+use super::waiting::wait_for;
 
 const NODES_MAX: u8 = 10;
 static CLUSTERS: AtomicU8 = AtomicU8::new(0);

@@ -1,7 +1,7 @@
 //! Two nodes for tests: a client with a transport, and a server with fake replicas. They communicate over TCP
 //! or over in-memory streams that tests can freeze, cut and record.
 // Each test file uses only some of these helpers. Like tests, the helpers may panic.
-#![allow(dead_code, unreachable_pub, clippy::unwrap_used)]
+#![allow(unreachable_pub)]
 
 pub mod messages;
 pub mod network;

@@ -1,5 +1,4 @@
 //! An AMQP client with a single connection to a node. It uses one channel at a time.
-#![allow(dead_code, reason = "each test binary uses a part of it")]
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,5 +1,4 @@
-//! Captures the log messages of the test process. Only one test per process can use it.
-#![allow(dead_code, reason = "each test binary uses a part of it")]
+//! Captures the log messages of the test process. A test that uses it needs a process of its own.
 
 use std::io;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! In-process nodes with temporary directories, and gRPC clients for them.
-#![allow(dead_code, reason = "each test binary uses a part of it")]
 
+pub(crate) mod amqp_client;
 pub(crate) mod broker_on_store;
 pub(crate) mod captured_log;
 pub(crate) mod clusters;
@@ -8,6 +8,7 @@ pub(crate) mod gated_disk;
 pub(crate) mod group_sessions;
 pub(crate) mod identity_provider;
 pub(crate) mod kafka_client;
+pub(crate) mod own_process;
 pub(crate) mod peer_link;
 pub(crate) mod promql;
 pub(crate) mod secure_node;

@@ -12,7 +12,7 @@ use highwater_storage::disk::SimDisk;
 use highwater_types::Clock as _;
 use highwater_types::ClusterId;
 
-use crate::support::{Counter, FixedClock, NODE, open, open_simulated, options};
+use crate::data_directory::support::{Counter, FixedClock, NODE, open, open_simulated, options};
 
 #[test]
 fn a_missing_directory_is_created_and_keeps_its_identity() {

@@ -5,7 +5,7 @@ use std::path::Path;
 use highwater_storage::directory::{Shutdown, layout, revoke_boot_record};
 use highwater_storage::disk::{Disk, SimDisk};
 
-use crate::support::open_simulated;
+use crate::data_directory::support::open_simulated;
 
 #[test]
 fn an_open_reports_how_the_last_process_ended() {

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use highwater_storage::directory::{DirectoryError, Identity, Shutdown};
 use highwater_storage::disk::RealDisk;
 
-use crate::support::open;
+use crate::data_directory::support::open;
 
 const ROOT: &str = "HIGHWATER_TEST_DIRECTORY_ROOT";
 
@@ -45,7 +45,7 @@ fn holder() {
 fn spawn_holder(root: &Path) -> Child {
     use std::io::BufRead;
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "lock::holder", "--nocapture", "--test-threads=1"])
+        .args(["--exact", "data_directory::lock::holder", "--nocapture", "--test-threads=1"])
         .env(ROOT, root)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

@@ -6,7 +6,7 @@ use std::path::Path;
 use highwater_storage::directory::{DirectoryError, Identity, layout};
 use highwater_storage::disk::{Disk, SimDisk, sigbus};
 
-use crate::support::{Counter, FixedClock, open_simulated};
+use crate::data_directory::support::{Counter, FixedClock, open_simulated};
 
 #[test]
 fn unreadable_files_are_listed_until_they_are_cleared() {

@@ -10,7 +10,7 @@ use highwater_storage::directory::{DataDirectory, DirectoryError, DirectoryOptio
 use highwater_storage::disk::RealDisk;
 use highwater_types::{ClusterId, NodeId};
 
-use crate::support::{Counter, FixedClock, NODE, open};
+use crate::data_directory::support::{Counter, FixedClock, NODE, open};
 
 /// Returns all files below a directory, along with their contents.
 fn contents(root: &Path) -> Vec<(PathBuf, Vec<u8>)> {

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 use highwater_storage::directory::{DataDirectory, DirectoryError, DirectoryOptions};
 use highwater_types::{ClusterId, TimestampMs};
 
-use crate::support::{Counter, FixedClock, open, options};
+use crate::data_directory::support::{Counter, FixedClock, open, options};
 
 #[test]
 fn a_half_recovered_directory_is_refused_until_the_recovery_is_finished() {

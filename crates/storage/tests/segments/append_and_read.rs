@@ -4,7 +4,7 @@ use highwater_records::Compression;
 use highwater_storage::segment::{Append, SegmentError, SegmentedLog, verify_partition};
 use highwater_types::{Offset, RaftIndex, Term, TimestampMs};
 
-use crate::support::{
+use crate::segments::support::{
     Bed, DIR, Model, Rng, append, assert_same, assert_slices, checkpoint, fill, on_both_disks,
 };
 

@@ -6,7 +6,7 @@ use std::thread;
 use highwater_storage::segment::{MapBudget, SegmentError, SegmentedLog};
 use highwater_types::{Offset, TimestampMs};
 
-use crate::support::{
+use crate::segments::support::{
     Bed, Model, Rng, append, assert_same, assert_slices, checkpoint, concat, fill, on_both_disks,
 };
 

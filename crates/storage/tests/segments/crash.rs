@@ -9,7 +9,7 @@ use highwater_storage::segment::{
 };
 use highwater_types::{Offset, TimestampMs};
 
-use crate::support::{DIR, Model, Rng, append, assert_same_in_order};
+use crate::segments::support::{DIR, Model, Rng, append, assert_same_in_order};
 
 const SEEDS: u64 = 400;
 

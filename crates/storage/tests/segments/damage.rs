@@ -10,7 +10,7 @@ use highwater_storage::segment::{
 };
 use highwater_types::{Offset, TimestampMs};
 
-use crate::support::{Bed, DIR, Model, Rng, assert_same, checkpoint, concat, fill};
+use crate::segments::support::{Bed, DIR, Model, Rng, assert_same, checkpoint, concat, fill};
 
 fn sealed_and_active() -> (Bed, SimDisk, Model, SegmentManifest) {
     let mut bed = Bed::sim(1);

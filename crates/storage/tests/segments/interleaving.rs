@@ -6,7 +6,7 @@ use highwater_storage::disk::{Disk, SimDisk};
 use highwater_storage::segment::{MapBudget, SegmentedLog};
 use highwater_types::Offset;
 
-use crate::support::{Model, Rng, append, assert_same, fill, small_segments};
+use crate::segments::support::{Model, Rng, append, assert_same, fill, small_segments};
 
 #[test]
 fn a_sync_during_a_write_does_not_count_for_that_write() {

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use highwater_types::Offset;
 
-use crate::support::{Bed, Model, Rng, fill};
+use crate::segments::support::{Bed, Model, Rng, fill};
 
 #[test]
 fn kafka_dump_log_reads_sealed_segments_record_by_record() {

@@ -10,7 +10,7 @@ use highwater_storage::segment::{
 };
 use highwater_types::{Offset, RaftIndex, TimestampMs};
 
-use crate::support::{Bed, DIR, Model, Rng, append, assert_same, checkpoint, concat, fill};
+use crate::segments::support::{Bed, DIR, Model, Rng, append, assert_same, checkpoint, concat, fill};
 
 /// Maximum number of bytes processed in one step of a repair or scrub.
 const STEP_BYTES: u64 = 100;

@@ -5,7 +5,9 @@ use highwater_records::Compression;
 use highwater_storage::segment::SegmentError;
 use highwater_types::Offset;
 
-use crate::support::{Bed, Model, Rng, append, assert_same, assert_slices, checkpoint, fill, on_both_disks};
+use crate::segments::support::{
+    Bed, Model, Rng, append, assert_same, assert_slices, checkpoint, fill, on_both_disks,
+};
 
 #[test]
 fn a_slice_outlives_its_deleted_segment() {

@@ -8,7 +8,7 @@ use highwater_types::{FilePosition, Offset, RaftIndex, Term};
 
 use prost::Message;
 
-use crate::support::Rng;
+use crate::segments::support::Rng;
 
 #[test]
 fn the_run_table_agrees_with_a_list_of_all_batches() {

@@ -6,7 +6,7 @@ use highwater_storage::segment::{SegmentError, verify_partition};
 use highwater_types::Offset;
 use highwater_types::limits::{DISK_RESERVE_BYTES, SEGMENT_FIRST_ALLOCATION_BYTES};
 
-use crate::support::{Bed, DIR, Model, append, assert_same, checkpoint};
+use crate::segments::support::{Bed, DIR, Model, append, assert_same, checkpoint};
 
 #[test]
 fn reserved_bytes_are_appended_on_a_full_disk_across_segments() {

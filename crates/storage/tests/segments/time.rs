@@ -3,7 +3,7 @@
 use highwater_records::Compression;
 use highwater_types::{Offset, TimestampMs};
 
-use crate::support::{Bed, Model, Rng, append, checkpoint};
+use crate::segments::support::{Bed, Model, Rng, append, checkpoint};
 
 #[test]
 fn the_smallest_offset_at_or_after_a_time_is_found_whatever_the_order() {

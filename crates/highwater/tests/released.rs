@@ -6,14 +6,8 @@
 mod api;
 mod classic_groups;
 mod data;
-#[path = "../support/released.rs"]
-mod facts;
 mod kafka_call;
 mod metrics;
-#[path = "../support/node.rs"]
-mod node;
 mod output;
 mod queues_and_access;
 mod upgrade;
-#[path = "../support/waiting.rs"]
-mod waiting;

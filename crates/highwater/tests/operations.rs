@@ -3,8 +3,6 @@
 
 mod load;
 mod self_care;
-#[path = "../support/mod.rs"]
-mod support;
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -13,7 +11,8 @@ use highwater_launcher::NodeProcess;
 use serde_json::Value;
 
 use load::Load;
-use support::{BINARY, Cluster, text, wait_for};
+
+use crate::support::{BINARY, Cluster, text, wait_for};
 
 const TIMEOUT: &str = "120s";
 

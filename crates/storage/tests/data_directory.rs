@@ -1,5 +1,4 @@
 //! Tests the data directory on real and simulated disks.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod creation;
 mod last_shutdown;

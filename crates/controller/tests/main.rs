@@ -1,0 +1,15 @@
+//! The test program of this package. It has one module for each file, so that shared code is compiled and linked once.
+#![allow(clippy::unwrap_used, reason = "clippy exempts tests, but not their helpers")]
+
+mod support;
+
+mod access;
+mod balancer;
+mod commands;
+mod golden;
+mod nodes;
+mod plans;
+mod reassignments;
+mod replay;
+mod routing;
+mod settings;
