@@ -11,6 +11,7 @@
 mod https_get;
 mod identity_provider;
 mod login_stats;
+pub(crate) mod permissions;
 mod principal;
 
 use std::fmt;

@@ -7,26 +7,13 @@
 //!
 //! [`highwater_amqp`] encodes and decodes the frames. Clients can reach every queue through any node.
 
-pub(crate) mod api_messages;
 mod arguments;
-mod blocking;
-mod carbon_copies;
 mod channel;
-mod confirms;
 mod connection;
-mod copies;
-mod dead_letters;
-mod death_header;
-mod delays;
 mod exception;
-mod expiry;
 mod frame_reader;
 mod handshake;
-mod message;
 mod outbox;
-mod publishing;
-mod unsent;
-mod upkeep;
 
 use std::io;
 use std::sync::Arc;
@@ -36,9 +23,6 @@ use highwater_broker::{Broker, ByteBudget};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub(crate) use self::copies::{MessageCopy, copies};
-pub(crate) use self::delays::deliver_delayed;
-pub(crate) use self::upkeep::maintain_queues;
 use crate::access::Access;
 use crate::listener::connection::{ClientStream, Connection};
 use crate::listener::inbound_budget::InboundBudget;

@@ -21,7 +21,7 @@ pub(crate) mod groups;
 pub(crate) mod list_offsets;
 mod log_service;
 mod login_layer;
-pub(crate) mod meter;
+mod meter;
 pub(crate) mod produce;
 pub(crate) mod produce_stream;
 mod queue_service;
@@ -69,17 +69,13 @@ use self::log_service::Log;
 use self::login_layer::LoginLayer;
 use self::queue_service::QueueCalls;
 use self::share_group_service::ShareGroups;
-use crate::access::{Access, LoginStats};
+use crate::access::Access;
 use crate::bootstrap::Bootstrap;
 use crate::error::StartError;
-use crate::kafka::RequestStats;
 use crate::listener::connection::{ClientStream, Connection};
-use crate::listener::connection_limit::Slots;
 use crate::listener::inbound_budget::InboundBudget;
 use crate::listener::slow_readers::BudgetExhausted;
-use crate::metrics::ListenerStats;
 use crate::queues::Messaging;
-use crate::quotas::QuotaStats;
 
 /// Idle time before a keep-alive ping is sent. If a client vanishes without closing its connection, its messages return to
 /// their queues after this time and the timeout: 15 seconds, like those of a node that vanishes.
@@ -112,11 +108,8 @@ type Layers = Stack<LoginLayer, Stack<CallLayer, Stack<DateLayer, Identity>>>;
 pub(crate) struct Grpc {
     router: Router<Layers>,
     stopping: CancellationToken,
-    calls: Arc<CallStats>,
-    quotas: Arc<QuotaStats>,
-    logins: Arc<LoginStats>,
-    inbound: InboundBudget,
-    outbound: ByteBudget,
+    pub(crate) inbound: InboundBudget,
+    pub(crate) outbound: ByteBudget,
 }
 
 impl Grpc {
@@ -143,7 +136,7 @@ impl Grpc {
         report_health(&reporter, if serves { ServingStatus::Serving } else { ServingStatus::NotServing }).await;
         let stopped = CancellationToken::new();
         tokio::spawn(report_stop(reporter, stopping.clone(), stopped.clone()));
-        let (quotas, logins) = (access.quotas().stats(), access.stats());
+
         let inbound = InboundBudget::new(limits::NODE_INBOUND_BYTES_MAX);
         let outbound = ByteBudget::new(limits::NODE_OUTBOUND_BYTES_MAX);
         let log = Log {
@@ -187,7 +180,7 @@ impl Grpc {
             .http2_max_header_list_size(HEADER_LIST_BYTES_MAX)
             .http2_max_pending_accept_reset_streams(Some(PENDING_RESETS_MAX))
             .layer(DateLayer::new(Arc::clone(broker.clock())))
-            .layer(CallLayer::new(Arc::clone(&calls), inbound.clone(), stopped))
+            .layer(CallLayer::new(calls, inbound.clone(), stopped))
             .layer(LoginLayer { login: access.login(), access: Some(access.clone()) })
             .add_service(log)
             .add_service(groups)
@@ -210,19 +203,7 @@ impl Grpc {
             .add_service(reflection)
             .add_service(older_reflection)
             .add_service(health);
-        Ok(Self { router, stopping, calls, quotas, logins, inbound, outbound })
-    }
-
-    /// Returns the counters and budgets exported by `/metrics`.
-    pub(crate) fn stats(
-        &self,
-        kafka: Arc<RequestStats>,
-        connections: Vec<(&'static str, Slots)>,
-    ) -> ListenerStats {
-        let (inbound, outbound) = (self.inbound.clone(), self.outbound.clone());
-        let (calls, quotas) = (Arc::clone(&self.calls), Arc::clone(&self.quotas));
-        let logins = Arc::clone(&self.logins);
-        ListenerStats { calls, kafka, quotas, logins, inbound, outbound, connections }
+        Ok(Self { router, stopping, inbound, outbound })
     }
 
     /// Serves connections until the node shuts down. Calls in progress are completed.

@@ -52,7 +52,7 @@ use crate::listener::peer_port::PeerPort;
 use crate::listener::removed_nodes::closing_removed_nodes;
 use crate::listener::strangers::closing_strangers;
 use crate::metrics::{self, ListenerStats};
-use crate::queues::{CoordinatorCalls, Messaging, OldestMessages};
+use crate::queues::{self, CoordinatorCalls, Messaging, OldestMessages};
 use bootstrap_or_join::ClusterJoin;
 use peer_server::PeerServer;
 use start::{Addresses, NodeStart, StartedNode};
@@ -205,19 +205,27 @@ impl Node {
             bootstrap,
             passed_on,
             messaging.clone(),
-            calls,
+            Arc::clone(&calls),
             access.clone(),
             stopping.clone(),
         )
         .await?;
         let kafka_stats = Arc::new(kafka::RequestStats::new());
-        let stats = server.stats(Arc::clone(&kafka_stats), connections);
+        let stats = ListenerStats {
+            calls,
+            kafka: Arc::clone(&kafka_stats),
+            quotas: access.quotas().stats(),
+            logins: access.stats(),
+            inbound: server.inbound.clone(),
+            outbound: server.outbound.clone(),
+            connections,
+        };
         let budgets = kafka::Budgets { inbound: stats.inbound.clone(), outbound: stats.outbound.clone() };
         let (stopped, upkeep) =
-            (stopping.clone(), amqp::maintain_queues(Arc::clone(&broker), messaging.clone()));
+            (stopping.clone(), queues::maintain_queues(Arc::clone(&broker), messaging.clone()));
         tokio::spawn(async move { stopped.run_until_cancelled(upkeep).await });
         let (stopped, delays) =
-            (stopping.clone(), amqp::deliver_delayed(Arc::clone(&broker), messaging.clone()));
+            (stopping.clone(), queues::deliver_delayed(Arc::clone(&broker), messaging.clone()));
         tokio::spawn(async move { stopped.run_until_cancelled(delays).await });
         let share_calls = CoordinatorCalls::new(Arc::clone(&broker), forwarding.clone());
         let oldest_messages = messaging.oldest_messages().clone();

@@ -7,25 +7,39 @@
 //!     └─ join, take, settle ──────────────────────▶ (it decides who gets which record)
 //! ```
 //!
-//! A queue is a topic with one partition, and a share group with the topic's name. This module does not know
-//! which protocol the clients use.
+//! A queue is a topic with one partition, and a share group with the topic's name. This module decides what
+//! happens to a message, whichever protocol its clients use. It keeps the properties of a message in AMQP's encoding.
 
+pub(crate) mod api_messages;
+pub(crate) mod blocking;
+pub(crate) mod carbon_copies;
+mod cleanup;
+pub(crate) mod confirms;
 mod consumer;
 mod coordinator_calls;
+pub(crate) mod copies;
+pub(crate) mod dead_letters;
+pub(crate) mod death_header;
 mod delayed;
+pub(crate) mod expiry;
 mod growth_reports;
 mod inspect;
+pub(crate) mod message;
 mod message_sizes;
 mod oldest_messages;
 mod places;
+mod publish_rights;
 mod publisher;
+pub(crate) mod publishing;
 mod queue_log;
 mod recent_records;
+mod release_delayed;
 mod replies;
 mod retry;
 mod room;
 mod settler;
 mod stragglers;
+mod unsent;
 mod upkeep;
 mod withdrawal;
 
@@ -53,15 +67,18 @@ pub(crate) use self::inspect::Inspected;
 pub(crate) use self::message_sizes::MessageSizes;
 pub(crate) use self::oldest_messages::{OldestMessage, OldestMessages};
 pub(crate) use self::places::SharedPlaces;
+pub(crate) use self::publish_rights::check_routes;
 pub(crate) use self::publisher::{PublishResults, Published, Publisher};
 use self::queue_log::QueueLog;
 pub(crate) use self::queue_log::{read_records, stored};
+pub(crate) use self::release_delayed::deliver_delayed;
 pub(crate) use self::replies::accept_reply;
 pub(crate) use self::retry::retry;
 pub(crate) use self::room::Place;
 use self::room::{Room, rejects_messages};
 pub(crate) use self::settler::{Confirmation, Held};
 pub(crate) use self::stragglers::read_straggler;
+pub(crate) use self::upkeep::maintain_queues;
 pub(crate) use self::withdrawal::Withdrawal;
 use crate::access::Rights;
 use crate::grpc::Forwarding;
@@ -135,8 +152,8 @@ impl Messaging {
     /// consumers and publishers.
     pub(crate) fn new(broker: Arc<Broker>, forwarding: Forwarding, stopping: CancellationToken) -> Self {
         let calls = CoordinatorCalls::new(Arc::clone(&broker), forwarding.clone());
-        let upkeep = upkeep::run(Arc::clone(&broker), forwarding.clone(), calls.clone());
-        tokio::spawn(stopping.clone().run_until_cancelled_owned(upkeep));
+        let cleanup = cleanup::run(Arc::clone(&broker), forwarding.clone(), calls.clone());
+        tokio::spawn(stopping.clone().run_until_cancelled_owned(cleanup));
         tokio::spawn(stopping.clone().run_until_cancelled_owned(stragglers::compact::run(calls.clone())));
         let shared = Arc::new(Shared {
             broker,

@@ -5,6 +5,7 @@
 //! `Produce`, which fails with `THROTTLED`. A forwarded call counts toward the quota only on the node that
 //! forwards it.
 
+mod meter;
 mod token_bucket;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::meter::Meter;
 use self::token_bucket::TokenBucket;
 use crate::access::Rights;
 

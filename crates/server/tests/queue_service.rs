@@ -371,6 +371,23 @@ async fn messages_that_expired_or_were_returned_too_often_become_dead_letters() 
     assert_eq!(reasons, BTreeSet::from(["delivery_limit", "expired"]));
 }
 
+/// The same rule as for RabbitMQ's clients.
+#[tokio::test]
+async fn a_message_with_a_time_to_live_of_zero_reaches_a_waiting_consumer_and_expires_when_it_returns() {
+    let node = TestNode::start().await;
+    let mut queues = queues(&node).await;
+    create(&mut queues, "now", "failed").await;
+    let mut taker = Taker::start(&mut queues, "now", 1).await;
+    let message = v1::NewQueueMessage { body: "urgent".into(), ttl_ms: Some(0), ..Default::default() };
+    let request = v1::PutMessagesRequest { queue: "now".to_owned(), messages: vec![message], delay_ms: 0 };
+    queues.put_messages(request).await.expect("stored");
+    let urgent = taker.next().await;
+    taker.send(Wanted::Requeue(v1::RequeueMessages { delivery_ids: vec![urgent.delivery_id], delay_ms: 0 }));
+    let letters = until_length(&mut queues, "failed", 1, 0).await.dead_letters;
+    assert_eq!(letters.iter().map(|letter| letter.reason.as_str()).collect::<Vec<_>>(), ["expired"]);
+    until_length(&mut queues, "now", 0, 0).await;
+}
+
 #[tokio::test]
 async fn changed_settings_apply_to_waiting_messages_and_to_connected_consumers() {
     let node = TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_amqp).await;

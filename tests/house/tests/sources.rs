@@ -133,13 +133,12 @@ fn every_rule_that_a_comment_refers_to_is_in_the_table_of_rules() {
 
 #[test]
 fn only_the_simulation_and_the_model_checks_can_switch_on_known_bugs() {
+    let can_enable = |line: &str| !line.starts_with('#') && !line.starts_with("required-features");
     let workspace = Workspace::read().expect("cargo describes the workspace");
     let mut wrong = Vec::new();
     for member in workspace.packages {
         let text = fs::read_to_string(&member.manifest_path).expect("cargo just read it");
-        for line in
-            text.lines().map(str::trim).filter(|line| line.contains("mutants") && !line.starts_with('#'))
-        {
+        for line in text.lines().map(str::trim).filter(|line| line.contains("mutants") && can_enable(line)) {
             let allowed = match member.name.as_str() {
                 "highwater-types" => "mutants = []",
                 "simulation" | "highwater-consumer-groups" => "mutants = [\"highwater-types/mutants\"]",
@@ -155,4 +154,43 @@ fn only_the_simulation_and_the_model_checks_can_switch_on_known_bugs() {
         "only tests/simulation and model checks may use the feature `mutants`:\n  {}",
         wrong.join("\n  ")
     );
+}
+
+#[test]
+fn no_front_end_imports_another() {
+    const FRONT_ENDS: [&str; 3] = ["amqp", "grpc", "kafka"];
+    let (mut wrong, mut files) = (Vec::new(), 0);
+    for (path, text) in sources() {
+        let Ok(in_server) = path.strip_prefix("crates/server/src") else { continue };
+        let Some(own) = FRONT_ENDS.into_iter().find(|own| in_server.with_extension("").starts_with(own)) else {
+            continue;
+        };
+        files += 1;
+        let code = code_only(&text);
+        let imported =
+            FRONT_ENDS.into_iter().filter(|other| *other != own && code.contains(&format!("crate::{other}")));
+        wrong.extend(imported.map(|other| format!("{} imports {other}", path.display())));
+    }
+    assert!(files > 0, "the front ends have moved");
+    assert!(wrong.is_empty(), "move what they share below both:\n  {}", wrong.join("\n  "));
+}
+
+/// Cargo finds no files by itself in a package with one test program, so a forgotten file would never run.
+#[test]
+fn every_test_file_belongs_to_a_test_program() {
+    let sources = sources();
+    let mut forgotten = Vec::new();
+    for (main, modules) in sources.iter().filter(|(path, _)| path.ends_with("tests/main.rs")) {
+        let manifest =
+            fs::read_to_string(root().join(main.with_file_name("../Cargo.toml"))).expect("a package");
+        for (path, _) in sources.iter().filter(|(path, _)| path.parent() == main.parent() && path != main) {
+            let name = path.file_stem().expect("a file").to_string_lossy();
+            if !modules.contains(&format!("\nmod {name};"))
+                && !manifest.contains(&format!("[[test]]\nname = \"{name}\""))
+            {
+                forgotten.push(path.display().to_string());
+            }
+        }
+    }
+    assert!(forgotten.is_empty(), "add these files to their tests/main.rs:\n  {}", forgotten.join("\n  "));
 }

@@ -126,8 +126,7 @@ impl AsyncWrite for Valved {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Dials {
     Connect,
-    /// Connection attempts fail immediately, as if no node were listening.
-    Refused,
+
     /// Connection attempts never complete.
     Hang,
 }
@@ -188,7 +187,7 @@ impl Dialer for MemoryNetwork {
         let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
         let mut state = self.state.lock();
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-        let listener = state.listener.as_ref().filter(|_| dials == Dials::Connect).ok_or_else(refused)?;
+        let listener = state.listener.as_ref().ok_or_else(refused)?;
         listener.send(theirs).map_err(|_| refused())?;
         let valve = Arc::<Valve>::default();
         state.valves.push(Arc::clone(&valve));

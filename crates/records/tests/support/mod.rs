@@ -1,5 +1,6 @@
 //! Test helpers: reproducible random tests, batch descriptions in the format of `golden/Golden.java`, and
 //! recomputed checksums for deliberately corrupted batches.
+#![allow(clippy::print_stdout, reason = "a random test prints its seed")]
 #![allow(dead_code)] // No test binary uses all helpers.
 
 use std::env;

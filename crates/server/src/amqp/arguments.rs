@@ -1,12 +1,13 @@
-//! Parses the arguments of declarations and bindings, and the message headers that bindings match.
+//! Parses the arguments of declarations and bindings.
 
 use std::sync::Arc;
 
 use highwater_amqp::methods::ExchangeDeclare;
-use highwater_amqp::{Properties, ReplyCode, Table, Value};
-use highwater_routing::{Argument, Arguments, ExchangeKind, ExchangeProperties, Overflow, QueueOptions};
+use highwater_amqp::{ReplyCode, Table, Value};
+use highwater_routing::{Arguments, ExchangeKind, ExchangeProperties, Overflow, QueueOptions};
 
 use super::exception::Exception;
+use crate::queues::message::argument;
 
 const ALTERNATE_EXCHANGE: &str = "alternate-exchange";
 /// Argument of a delayed exchange: the type by which it routes messages when their delay is over.
@@ -112,28 +113,6 @@ pub(super) fn binding_arguments(arguments: &Table) -> Arguments {
     let argument =
         |(name, value): (&[u8], Value<'_>)| (String::from_utf8_lossy(name).into_owned(), argument(&value));
     arguments.fields().map(argument).collect()
-}
-
-/// Returns the value of a message header.
-pub(super) fn header(properties: &Properties, name: &str) -> Option<Argument> {
-    properties.headers.as_ref()?.get(name).as_ref().map(argument)
-}
-
-fn argument(value: &Value<'_>) -> Argument {
-    match *value {
-        Value::Void => Argument::Void,
-        Value::Bool(value) => Argument::Boolean(value),
-        Value::F32(number) => Argument::Float(f64::from(number).to_bits()),
-        Value::F64(number) => Argument::Float(number.to_bits()),
-        Value::LongString(bytes) | Value::ByteString(bytes) => Argument::Bytes(bytes.to_vec()),
-        Value::Timestamp(seconds) => Argument::Timestamp(seconds),
-        Value::Decimal { .. } | Value::Array(_) | Value::Table(_) => {
-            let encoded: Table = [("", *value)].into_iter().collect();
-            Argument::Encoded(encoded.encoded().to_vec())
-        }
-        // All others are integers.
-        _ => value.as_integer().map_or(Argument::Void, Argument::Integer),
-    }
 }
 
 fn number<T: TryFrom<i64>>(name: &str, value: &Value<'_>) -> Result<T, Exception> {

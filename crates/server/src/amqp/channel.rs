@@ -25,14 +25,14 @@ use self::consume::ChannelConsumers;
 use self::reply::DirectReplies;
 use self::transaction::Transaction;
 use super::Services;
-use super::blocking::Blocking;
 use super::connection::{ReceivedCommand, close_channel};
-use super::dead_letters::DeadLetters;
 use super::exception::Exception;
 use super::outbox::Outbox;
-use super::publishing::Publishing;
 use crate::access::Rights;
-use crate::grpc::meter::Meter;
+use crate::queues::blocking::Blocking;
+use crate::queues::dead_letters::DeadLetters;
+use crate::queues::publishing::Publishing;
+use crate::quotas::Meter;
 
 /// Maximum time that a closed channel spends on publishing the messages already received, unless its client waits for that.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use highwater_access::Transfer;
 use highwater_amqp::methods::{
-    ChannelClose, ChannelCloseOk, ChannelOpenOk, ConnectionClose, ConnectionCloseOk, ConnectionUpdateSecretOk,
+    ChannelClose, ChannelCloseOk, ChannelOpenOk, ConnectionBlocked, ConnectionClose, ConnectionCloseOk,
+    ConnectionUnblocked, ConnectionUpdateSecretOk,
 };
 use highwater_amqp::{
     ChannelNumber, Command, CommandAssembler, Frame, FrameKind, Method, PROTOCOL_HEADER, ReplyCode,
@@ -26,15 +27,15 @@ use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected as _;
 
 use super::Services;
-use super::blocking::Blocking;
 use super::channel::{Channel, ChannelContext};
 use super::exception::Exception;
 use super::frame_reader::{FrameReader, ReceiveError};
 use super::handshake::{Agreement, HandshakeError, shake_hands, update_secret};
-use super::message::content_bytes;
 use super::outbox::Outbox;
-use crate::grpc::meter::Meter;
 use crate::listener::connection::{ClientStream, Connection};
+use crate::queues::blocking::Blocking;
+use crate::queues::message::content_bytes;
+use crate::quotas::Meter;
 
 /// Maximum number of commands that can wait for a channel's task.
 const COMMANDS_WAITING_MAX: usize = 64;
@@ -112,7 +113,7 @@ pub(super) async fn serve<IO: ClientStream>(
         let mut session = Session {
             frames,
             outbox: outbox.clone(),
-            blocking: Blocking::new(agreement.knows_blocking.then(|| outbox.clone())),
+            blocking: blocking(agreement.knows_blocking.then(|| outbox.clone())),
             services,
             agreement,
             id,
@@ -348,6 +349,20 @@ impl<R: AsyncRead + Unpin> Session<R> {
         }
         close_channel(&self.outbox, number, exception);
     }
+}
+
+/// Creates the state that a full disk changes. `outbox` is `None` if the client does not understand the notifications.
+fn blocking(outbox: Option<Outbox>) -> Arc<Blocking> {
+    Blocking::new(move |is_blocked| {
+        let method: Method = match is_blocked {
+            // The reason that RabbitMQ gives. Some programs compare it.
+            true => ConnectionBlocked { reason: "low on disk".to_owned() }.into(),
+            false => ConnectionUnblocked {}.into(),
+        };
+        if let Some(outbox) = &outbox {
+            outbox.method(ChannelNumber::CONNECTION, method);
+        }
+    })
 }
 
 /// Tells the client that the connection is closed, and why. Waits until the client confirms it.

@@ -15,12 +15,12 @@ use super::commit_stream::{self, ANSWERS_WAITING_MAX};
 use super::forward::{Forwarding, Origin};
 use super::group_session::GroupSession;
 use super::groups::Groups;
-use super::meter::Meter;
 use super::response_stream::{PUSHES_WAITING_MAX, ResponseSender, ResponseStream};
 use crate::access::Access;
 use crate::grpc::call_layer::RequestAborted;
 use crate::grpc::convert::broker_error::status;
 use crate::listener::connection::ConnectionInfo;
+use crate::quotas::Meter;
 
 /// Implements the `GroupService`.
 pub(crate) struct GroupCalls {

@@ -49,10 +49,10 @@ use self::reader::{Reader, Sources};
 use self::session::Session;
 use super::forward::Forwarding;
 use super::groups::Groups;
-use super::meter::Meter;
 use super::response_stream::{ResponseSender, StreamEnd};
 use crate::grpc::call_layer::RequestAborted;
 use crate::grpc::convert::broker_error::{shutting_down, status};
+use crate::quotas::Meter;
 
 /// Minimum and maximum delay before a request to the group's coordinator is retried.
 const COORDINATOR_RETRY: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));

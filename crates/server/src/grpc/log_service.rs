@@ -15,7 +15,6 @@ use tracing::Instrument as _;
 use super::authorize::Authorize as _;
 use super::fetch::Fetcher;
 use super::forward::{Forwarding, Origin, ProduceUpstreams};
-use super::meter::Meter;
 use super::produce_stream::{ANSWERS_WAITING_MAX, ProduceStream};
 use super::response_stream::{PUSHES_WAITING_MAX, ResponseSender, ResponseStream};
 use super::subscribe::SubscribeStream;
@@ -26,6 +25,7 @@ use crate::grpc::call_layer::record_topic;
 use crate::grpc::convert::broker_error::status;
 use crate::listener::connection::ConnectionInfo;
 use crate::listener::slow_readers::OutboundPermit;
+use crate::quotas::Meter;
 
 /// Implements the `LogService`.
 pub(crate) struct Log {

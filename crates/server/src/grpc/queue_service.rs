@@ -2,7 +2,6 @@
 //!
 //! Calls are not forwarded as a whole: [`Messaging`] reaches every queue from every node.
 
-mod dead_letters;
 mod describe;
 mod policies;
 mod publish;
@@ -27,17 +26,18 @@ use tracing::Instrument as _;
 
 use self::settings::SettingsChange;
 use self::take_session::TakeSession;
-use super::authorize::{check_found_queue, may_create_queue};
 use super::forward::{Forwarding, Origin};
-use super::meter::Meter;
 use super::produce::produce;
 use super::response_stream::{ResponseSender, ResponseStream};
+use crate::access::permissions::{check_found_queue, may_create_queue};
 use crate::access::{Access, Rights};
-use crate::amqp::api_messages::{has_upkeep, new_record};
 use crate::grpc::call_layer::record_topic;
 use crate::grpc::convert::broker_error::status;
 use crate::listener::connection::ConnectionInfo;
+use crate::queues::api_messages::{has_upkeep, new_record};
+use crate::queues::dead_letters::DeadLetters;
 use crate::queues::{Delay, Messaging, QueueTopic};
+use crate::quotas::Meter;
 
 /// Maximum number of responses that wait to be sent to a consumer.
 const RESPONSES_WAITING_MAX: usize = 16;
@@ -303,6 +303,7 @@ impl QueueService for QueueCalls {
             calls: self.clone(),
             rights: self.access.sender(&request),
             meter: Meter::of(&self.access, &request, Transfer::Consume),
+            dead_letters: DeadLetters::new(Arc::clone(&self.broker), self.messaging.clone()),
             client,
             requests: request.into_inner(),
             responses,

@@ -20,12 +20,12 @@ use tonic::Status;
 use self::sources::{Next, Sources};
 use super::convert;
 use super::forward::{Forwarding, Origin};
-use super::meter::Meter;
 use super::record_format::RecordFormat;
 use super::response_stream::{ResponseSender, StreamEnd};
 use crate::access::Rights;
 use crate::grpc::authorize::Authorize as _;
 use crate::grpc::convert::broker_error::{detail, shutting_down, status};
+use crate::quotas::Meter;
 
 /// Stream of one subscription.
 pub(crate) struct SubscribeStream<S> {

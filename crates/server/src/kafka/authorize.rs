@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use super::describe_configs::resource_type;
 use super::handler::{Call, Handler};
-use crate::grpc::authorize::may_write_something;
+use crate::access::permissions::may_write_something;
 
 /// First version of `FindCoordinator` in which a request has a list of groups.
 const FIND_SEVERAL_SINCE: i16 = 4;

@@ -1,5 +1,6 @@
 //! Shared test helpers: a reproducible seed, and a macro that skips tests whose faults the machine cannot
 //! inject.
+#![allow(clippy::print_stdout, reason = "a skipped test says why")]
 
 use highwater_crash::TestError;
 

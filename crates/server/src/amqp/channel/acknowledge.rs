@@ -9,10 +9,10 @@ use highwater_amqp::methods::BasicRecoverOk;
 use highwater_routing::Queue;
 
 use super::Channel;
-use crate::amqp::death_header::Death;
 use crate::amqp::exception::Exception;
-use crate::amqp::message::PublishedMessage;
 use crate::queues::Held;
+use crate::queues::death_header::Death;
+use crate::queues::message::PublishedMessage;
 
 /// Unacknowledged messages by delivery tag.
 #[derive(Default)]

@@ -21,14 +21,11 @@ use tokio::time::{Instant, sleep, timeout};
 use super::acknowledge::{Delivered, Unacknowledged};
 use super::reply::REPLY_TO;
 use super::{Channel, ChannelContext};
+use crate::access::permissions::{check_found_queue, check_queue};
 use crate::amqp::arguments::consumer_priority;
-use crate::amqp::death_header::Death;
 use crate::amqp::exception::Exception;
-use crate::amqp::expiry::{is_immediate, is_too_old};
-use crate::amqp::message::{PublishedMessage, content_bytes, read_stored, set_delivery_count};
 use crate::amqp::outbox::Outbox;
-use crate::grpc::authorize::{check_found_queue, check_queue};
-use crate::grpc::record_format::timestamp_ms;
+use crate::queues::message::{PublishedMessage, content_bytes, set_delivery_count};
 use crate::queues::{Consumer, ConsumerOptions, Held, Message, Messaging, QueueTopic, SharedPlaces};
 
 /// Maximum number of messages in flight to a consumer that uses no acknowledgements.
@@ -304,31 +301,18 @@ impl Channel {
         Ok(())
     }
 
-    /// Returns the message to deliver. If the message has expired or exceeds the delivery limit, removes it as a
-    /// dead letter and returns `None`. `has_waited` states whether no consumer was waiting for the message.
+    /// Returns the message to deliver, unless it has become a dead letter.
     async fn alive(
         &mut self,
         queue: &Queue,
         message: Message,
         has_waited: bool,
     ) -> Result<Option<(PublishedMessage, Held)>, Exception> {
-        let Message { record, returns, held, .. } = message;
-        let published_at = timestamp_ms(&record);
-        let mut message = read_stored(record, &queue.name);
-        let now = self.context.services.broker.clock().now();
-        let has_too_many = queue.properties.options.delivery_limit.is_some_and(|limit| returns > limit);
-        let properties = &message.content.properties;
-        let is_late = (has_waited || returns > 0) && is_immediate(queue, properties);
-        let death = match is_late || is_too_old(queue, properties, published_at, now) {
-            true => Death::Expired,
-            false if has_too_many => Death::DeliveryLimit,
-            false => {
-                set_delivery_count(&mut message.content.properties, returns);
-                return Ok(Some((message, held)));
-            }
-        };
-        self.dead_letters.add(queue, message, Some(held), death).await?;
-        Ok(None)
+        let deliverable = self.dead_letters.deliverable(queue, message, has_waited).await?;
+        Ok(deliverable.map(|(Message { returns, held, .. }, mut message)| {
+            set_delivery_count(&mut message.content.properties, returns);
+            (message, held)
+        }))
     }
 
     /// Records that a message was delivered to the client.

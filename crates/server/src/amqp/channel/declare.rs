@@ -10,11 +10,11 @@ use highwater_broker::QueueOnTopic;
 use highwater_routing::{Binding, DEFAULT_EXCHANGE, Destination, Queue, QueueOptions, QueueProperties};
 
 use super::{Channel, ChannelContext};
+use crate::access::permissions::{check_found_queue, check_queue};
 use crate::amqp::arguments::{
     QUORUM_DELIVERY_LIMIT, binding_arguments, exchange_properties, expects_delivery_limit, queue_options,
 };
 use crate::amqp::exception::Exception;
-use crate::grpc::authorize::{check_found_queue, check_queue};
 use crate::queues::QueueTopic;
 
 impl Channel {

@@ -4,22 +4,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_access::{Operation, Resource};
-use highwater_amqp::methods::{BasicPublish, BasicReturn};
-use highwater_amqp::{Content, Properties, ReplyCode};
-use highwater_broker::{QueueOnTopic, REPLY_ADDRESS_PREFIX, Routes};
-use highwater_routing::{Overflow, Queue, RoutingError, message_delay};
+use highwater_amqp::methods::{BasicAck, BasicNack, BasicPublish, BasicReturn};
+use highwater_amqp::{Content, Method, Properties, ReplyCode};
+use highwater_broker::{REPLY_ADDRESS_PREFIX, Routes};
+use highwater_routing::{Overflow, Queue, RoutingError};
 
 use super::{Channel, ChannelContext};
-use crate::amqp::arguments::header;
-use crate::amqp::carbon_copies::take_copy_keys;
-use crate::amqp::copies::{MessageCopy, delayed_copies};
-use crate::amqp::death_header::Death;
 use crate::amqp::exception::Exception;
-use crate::amqp::expiry::needs_upkeep;
-use crate::amqp::message::{PublishedMessage, write_record};
-use crate::amqp::publishing::Outgoing;
-use crate::grpc::authorize::check_queue;
-use crate::queues::{Place, Published, QueueTopic};
+use crate::queues::carbon_copies::take_copy_keys;
+use crate::queues::confirms::Confirm;
+use crate::queues::copies::{MessageCopy, delayed_copies};
+use crate::queues::death_header::Death;
+use crate::queues::expiry::needs_upkeep;
+use crate::queues::message::{PublishedMessage, header, write_record};
+use crate::queues::publishing::Outgoing;
+use crate::queues::{Place, Published, QueueTopic, check_routes};
 
 /// A message, and where it is routed to.
 #[derive(Default)]
@@ -63,7 +62,8 @@ impl Channel {
         }
         self.set_reply_address(&mut content.properties)?;
         self.check_user_id(&content.properties)?;
-        let copy_keys = take_copy_keys(&mut content.properties)?;
+        let copy_keys = take_copy_keys(&mut content.properties)
+            .map_err(|error| Exception::new(ReplyCode::PreconditionFailed, error.to_string()))?;
         if !exchange.is_empty() {
             // Check this first. Otherwise, users without rights could find out which exchanges exist.
             self.context.rights.check(Operation::Describe, Resource::topic(&exchange))?;
@@ -85,64 +85,13 @@ impl Channel {
             }
             routes => routes?,
         };
-        self.check_queues(&exchange, keys.clone(), &routes.queues)?;
-        let delay = match routes.delayed.is_empty() {
-            true => Duration::ZERO,
-            false => self.check_delayed(&routes.delayed, keys, properties)?,
-        };
+        let ChannelContext { services, rights, .. } = &self.context;
+        let delay = check_routes(rights, &services.broker, &exchange, keys, properties, &routes)?;
         let message = Publication { exchange, routing_key, copy_keys, is_mandatory, content, routes, delay };
         match &mut self.transaction {
             Some(transaction) => transaction.publish(message, &self.context.services.transactions),
             None => self.deliver(message).await,
         }
-    }
-
-    /// Checks that the client may write to the queues that its message reaches. The error is the same whether or not a
-    /// queue exists.
-    fn check_queues<'a>(
-        &self,
-        exchange: &str,
-        routing_keys: impl Iterator<Item = &'a String> + Clone,
-        queues: &[QueueOnTopic],
-    ) -> Result<(), Exception> {
-        let ChannelContext { services, rights, .. } = &self.context;
-        if exchange.is_empty() {
-            let may_write = |queue: &QueueOnTopic| {
-                rights.allows(Operation::Write, Resource::topic(queue.topic_name.as_str()))
-            };
-            if queues.len() >= routing_keys.clone().count() && queues.iter().all(may_write) {
-                return Ok(());
-            }
-            // The client has named the queues itself. One is missing or forbidden, so check all names in the client's order.
-            for key in routing_keys.filter(|key| !key.starts_with(REPLY_ADDRESS_PREFIX)) {
-                check_queue(rights, &services.broker, Operation::Write, key)?;
-            }
-        }
-        // Also check this for named queues, because a name may have lost its queue since the message was routed.
-        for queue in queues {
-            let (topic, shown) =
-                (queue.topic_name.as_str(), "the topics of all queues that the message reaches");
-            rights.check_hidden(Operation::Write, Resource::topic(topic), &shown)?;
-        }
-        Ok(())
-    }
-
-    /// Checks a message that some exchanges delay, and returns its delay. Its queues are known only when the delay is over.
-    /// The client therefore needs the right to write to the exchanges, and to all queues that they would choose now.
-    fn check_delayed<'a>(
-        &self,
-        exchanges: &[Arc<str>],
-        routing_keys: impl Iterator<Item = &'a String> + Clone,
-        properties: &Properties,
-    ) -> Result<Duration, Exception> {
-        let header = |name: &str| header(properties, name);
-        for exchange in exchanges {
-            self.context.rights.check(Operation::Write, Resource::topic(exchange))?;
-            let queues = self.context.services.broker.queues();
-            let reached = queues.route_after_delay(exchange, routing_keys.clone(), &header);
-            self.check_queues(exchange, routing_keys.clone(), &reached)?;
-        }
-        Ok(message_delay(&header)?.unwrap_or_default())
     }
 
     /// Publishes a message to its queues, or sends it to the client that waits for this reply.
@@ -263,7 +212,15 @@ impl Channel {
         }
         let Some(confirms) = &mut self.publishing.confirms else { return };
         for confirm in confirms.take() {
-            self.context.outbox.method(self.context.number, confirm);
+            let method: Method = match confirm {
+                Confirm::Stored { tag, includes_earlier } => {
+                    BasicAck { delivery_tag: tag, multiple: includes_earlier }.into()
+                }
+                Confirm::Failed { tag } => {
+                    BasicNack { delivery_tag: tag, multiple: false, requeue: false }.into()
+                }
+            };
+            self.context.outbox.method(self.context.number, method);
         }
     }
 }

@@ -10,8 +10,8 @@ use prost::Message as _;
 
 use super::{Channel, ChannelContext};
 use crate::amqp::exception::Exception;
-use crate::amqp::message::{content_bytes, read_record};
 use crate::amqp::outbox::Outbox;
+use crate::queues::message::{content_bytes, read_record};
 
 /// Name that clients use instead of their address.
 pub(super) const REPLY_TO: &str = "amq.rabbitmq.reply-to";

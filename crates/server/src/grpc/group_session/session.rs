@@ -19,8 +19,8 @@ use super::member::{MemberEvent, SessionMember};
 use super::protocol;
 use super::reader::{Push, Reader, Start};
 use crate::grpc::convert::broker_error::status;
-use crate::grpc::meter::Meter;
 use crate::grpc::response_stream::{ResponseSender, StreamEnd};
+use crate::quotas::Meter;
 
 /// Maximum number of pending commits and releases. Once this limit is reached, no more messages are read from
 /// the client.

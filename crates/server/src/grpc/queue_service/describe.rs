@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{QueueCalls, settings};
 use crate::access::Rights;
-use crate::amqp::api_messages::last_removal;
 use crate::grpc::convert::broker_error::detail;
 use crate::grpc::convert::bytes_or;
+use crate::queues::api_messages::last_removal;
 use crate::queues::{Inspected, QueueTopic, read_records};
 
 /// Maximum time to wait for the leader and the coordinator of a queue. Their data is then missing.

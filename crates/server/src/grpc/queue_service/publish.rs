@@ -4,18 +4,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use highwater_access::{Operation, Resource};
+use highwater_access::Operation;
 use highwater_broker::{BrokerError, Routes};
 use highwater_proto::v1;
-use highwater_routing::{DEFAULT_EXCHANGE, ExchangeKind, ExchangeProperties, RoutingError, message_delay};
+use highwater_routing::{DEFAULT_EXCHANGE, ExchangeKind, ExchangeProperties, RoutingError};
 use highwater_types::ErrorCode;
 
 use super::{QueueCalls, broker_error, full_queue};
 use crate::access::Rights;
-use crate::amqp::api_messages::{header_of, new_content};
-use crate::amqp::{MessageCopy, copies};
-use crate::grpc::authorize::may_create_topic;
-use crate::queues::{Place, QueueTopic, retry};
+use crate::access::permissions::may_create_topic;
+use crate::queues::api_messages::new_content;
+use crate::queues::copies::{MessageCopy, copies};
+use crate::queues::message::header;
+use crate::queues::{Place, QueueTopic, check_routes, retry};
 
 /// Time after which a message is no longer retried. Shorter than the timeouts of clients, which would publish it again.
 const STORE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -64,7 +65,7 @@ impl QueueCalls {
         batches: &mut BTreeMap<QueueTopic, Batch>,
     ) -> Result<(), BrokerError> {
         let (queues, content) = (self.broker.queues(), new_content(message)?);
-        let header = |name: &str| header_of(&content, name);
+        let header = |name: &str| header(&content.properties, name);
         let mut routes = queues.route(exchange, [routing_key], &header);
         if routes.as_ref().ok().is_none_or(Routes::is_empty) && queues.catch_up().await? {
             routes = queues.route(exchange, [routing_key], &header);
@@ -74,18 +75,9 @@ impl QueueCalls {
             Err(RoutingError::NotFound(_)) => return Ok(()),
             routes => routes.map_err(|error| broker_error(error.into()))?,
         };
-        let mut targets = routes.queues.clone();
-        for delaying in &routes.delayed {
-            // The message is stored outside of the queues until its delay is over.
-            message_delay(&header).map_err(|error| broker_error(error.into()))?;
-            rights.check(Operation::Write, Resource::topic(delaying))?;
-            targets.extend(queues.route_after_delay(delaying, [routing_key], &header));
-        }
-        for target in &targets {
-            // The client must not learn which queues are subscribed.
-            let shown = "the topics of all queues that the message reaches";
-            rights.check_hidden(Operation::Write, Resource::topic(target.topic_name.as_str()), &shown)?;
-        }
+        let keys = [routing_key.to_owned()];
+        check_routes(rights, &self.broker, exchange, keys.iter(), &content.properties, &routes)
+            .map_err(broker_error)?;
         let bytes = content.body.iter().map(|part| part.len() as u64).sum();
         for target in &routes.queues {
             let (topic, options) = (QueueTopic::from(target.clone()), &target.queue.properties.options);
@@ -93,7 +85,7 @@ impl QueueCalls {
             let place = place.ok_or_else(|| full_queue(&target.queue.name))?;
             batches.entry(topic).or_default().places.push(place);
         }
-        for copy in copies(&self.broker, routes, exchange, &[routing_key.to_owned()], &content) {
+        for copy in copies(&self.broker, routes, exchange, &keys, &content) {
             let MessageCopy { topic, record, needs_upkeep } = copy;
             let batch = batches.entry(topic).or_default();
             batch.records.push(record);

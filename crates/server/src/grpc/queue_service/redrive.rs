@@ -14,13 +14,14 @@ use tokio_util::task::TaskTracker;
 
 use super::QueueCalls;
 use crate::access::Rights;
-use crate::amqp::MessageCopy;
-use crate::amqp::api_messages::{has_upkeep, last_removal, restored};
 use crate::grpc::record_format::structured;
-use crate::queues::{ConsumerOptions, Held, Message, QueueTopic};
+use crate::queues::api_messages::{has_upkeep, last_removal, restored};
+use crate::queues::{ConsumerOptions, Held, Message, QueueTopic, retry};
 
 /// Time after which the call returns, even if there are more messages. Shorter than the timeouts of clients.
 const WORK_TIME: Duration = Duration::from_secs(2);
+/// Time after which a message is no longer retried while its queue has no leader.
+const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time without a message after which the remaining messages are left out, because other consumers took them or they
 /// wait for their next delivery.
 const IDLE_TIME: Duration = Duration::from_secs(1);
@@ -103,9 +104,12 @@ impl QueueCalls {
             Err(error) if error.code == ErrorCode::UnknownQueue => return Ok((held, false)),
             Err(error) => return Err(error),
         };
-        let record = restored(record, &removal);
-        let needs_upkeep = has_upkeep(&origin.queue);
-        self.store(&MessageCopy { topic: QueueTopic::from(origin), record, needs_upkeep }).await?;
+        let (record, has_upkeep) = (&restored(record, &removal), has_upkeep(&origin.queue));
+        let topic = &QueueTopic::from(origin);
+        retry(STORE_TIMEOUT, move || self.messaging.append(topic, vec![record.clone()], STORE_TIMEOUT)).await?;
+        if has_upkeep {
+            self.messaging.note_growth(topic);
+        }
         Ok((held, true))
     }
 }

@@ -7,10 +7,10 @@ use highwater_types::ErrorCode;
 use prost::Message as _;
 
 use super::QueueCalls;
-use crate::amqp::api_messages::{content, new_record};
 use crate::grpc::convert::broker_error::{shutting_down, status};
-use crate::grpc::meter::Meter;
 use crate::grpc::response_stream::{ResponseSender, StreamEnd};
+use crate::queues::api_messages::{content, new_record};
+use crate::quotas::Meter;
 
 impl QueueCalls {
     /// Sends replies to the client that waits for them.

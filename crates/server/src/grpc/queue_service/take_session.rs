@@ -21,13 +21,15 @@ use tonic::Status;
 
 use super::QueueCalls;
 use crate::access::Rights;
-use crate::amqp::api_messages::{content, rejected, routing_key_of, undeliverable};
 use crate::grpc::authorize::Authorize as _;
 use crate::grpc::convert::broker_error::{shutting_down, status};
-use crate::grpc::meter::Meter;
 use crate::grpc::record_format::structured;
 use crate::grpc::response_stream::{ResponseSender, StreamEnd};
+use crate::queues::api_messages::{add_error, content};
+use crate::queues::dead_letters::DeadLetters;
+use crate::queues::message::{PublishedMessage, routing_key_of};
 use crate::queues::{Confirmation, Consumer, ConsumerOptions, Held, Message, QueueTopic};
+use crate::quotas::Meter;
 
 /// Maximum delay before a returned message is delivered again.
 const DELAY_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
@@ -37,6 +39,7 @@ pub(super) struct TakeSession<S> {
     pub(super) calls: QueueCalls,
     pub(super) rights: Rights,
     pub(super) meter: Meter,
+    pub(super) dead_letters: DeadLetters,
     /// Address of the client.
     pub(super) client: Option<SocketAddr>,
     pub(super) requests: S,
@@ -66,7 +69,7 @@ struct Deliveries {
 struct Delivered {
     held: Held,
     /// The queue and the message, if the queue keeps rejected messages.
-    dead_letter: Option<(Arc<Queue>, v1::Record)>,
+    dead_letter: Option<(Arc<Queue>, PublishedMessage)>,
 }
 
 impl<S> TakeSession<S>
@@ -81,6 +84,8 @@ where
             () = responses.closed() => StreamEnd::ClientGone,
         };
         responses.end(end).await;
+        // Ignore the error: the originals of these dead letters stay in their queue.
+        let _ = self.dead_letters.flush().await;
     }
 
     async fn serve(&mut self) -> Result<(), StreamEnd> {
@@ -103,8 +108,11 @@ where
                     }
                     self.send(ResponseMessage::Stored(answer), 0).await?;
                 }
+                copied = self.dead_letters.next() => {
+                    copied.and_then(|copied| self.dead_letters.on_published(copied)).map_err(failed)?;
+                }
                 request = self.requests.next(), if !is_ended => match request {
-                    Some(Ok(request)) => self.on_request(&mut deliveries, request)?,
+                    Some(Ok(request)) => self.on_request(&mut deliveries, request).await?,
                     Some(Err(broken)) => return Err(StreamEnd::Failed(broken)),
                     None => {
                         is_ended = true;
@@ -182,20 +190,20 @@ where
 
     /// Sends a message to the client, unless it has expired or was returned too often.
     async fn deliver(&mut self, deliveries: &mut Deliveries, message: Message) -> Result<(), StreamEnd> {
-        let Message { record, returns, is_redelivered, mut held } = message;
-        let record = structured(record);
         self.follow_queue_changes(deliveries).await?;
         let QueueOnTopic { queue, topic_name } = &deliveries.queue;
         // The client may have lost access to the queue in the meantime.
         self.rights.check(Operation::Read, Resource::topic(topic_name.as_str())).map_err(failed)?;
-        if let Some(letters) = undeliverable(&self.calls.broker, queue, &record, returns) {
-            tokio::spawn(self.calls.clone().dead_letter(letters, held, None));
-            return Ok(());
-        }
+        // A client that takes a single message has not been waiting for it.
+        let has_waited = deliveries.consumer.is_none();
+        let deliverable = self.dead_letters.deliverable(queue, message, has_waited).await.map_err(failed)?;
+        let Some((message, published)) = deliverable else { return Ok(()) };
+        let Message { record, returns, is_redelivered, mut held } = message;
+        let record = structured(record);
         held.note_delivery(&deliveries.delivered);
         deliveries.last_id += 1;
         let delivery_id = deliveries.last_id;
-        let dead_letter = has_dead_letters(queue).then(|| (Arc::clone(queue), record.clone()));
+        let dead_letter = has_dead_letters(queue).then(|| (Arc::clone(queue), published));
         deliveries.held.insert(delivery_id, Delivered { held, dead_letter });
         let (timestamp_ms, offset) = (record.timestamp_ms, record.offset.unwrap_or_default());
         let routing_key = routing_key_of(&record);
@@ -236,8 +244,8 @@ where
     }
 
     /// Handles a message from the client.
-    fn on_request(
-        &self,
+    async fn on_request(
+        &mut self,
         deliveries: &mut Deliveries,
         request: v1::TakeMessagesRequest,
     ) -> Result<(), StreamEnd> {
@@ -258,12 +266,15 @@ where
             Some(RequestMessage::Reject(v1::RejectMessages { delivery_ids, error })) => {
                 for id in delivery_ids {
                     let (Delivered { held, dead_letter }, confirmation) = deliveries.take(id)?;
-                    let Some((queue, record)) = dead_letter else {
+                    let Some((queue, mut message)) = dead_letter else {
                         held.settle_confirmed(Outcome::Finished, confirmation);
                         continue;
                     };
-                    let letters = rejected(&self.calls.broker, &queue, record, &error);
-                    tokio::spawn(self.calls.clone().dead_letter(letters, held, Some(confirmation)));
+                    add_error(&mut message, &error);
+                    self.dead_letters
+                        .add_rejected(&queue, message, held, confirmation)
+                        .await
+                        .map_err(failed)?;
                 }
             }
             Some(RequestMessage::Stop(v1::StopMessages {})) => {

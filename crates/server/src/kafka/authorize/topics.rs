@@ -9,7 +9,7 @@ use highwater_kafka::{ErrorCode as Kafka, Frame};
 use uuid::Uuid;
 
 use super::{message, split};
-use crate::grpc::authorize::may_create_topic;
+use crate::access::permissions::may_create_topic;
 use crate::kafka::authorized_operations as operations;
 use crate::kafka::handler::{Call, Handler};
 

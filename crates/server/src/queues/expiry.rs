@@ -1,8 +1,12 @@
-//! When messages expire, and which ones the upkeep of their queue must know about.
+//! When messages expire or exceed their delivery limit, and which ones the upkeep of their queue must know about.
 
 use highwater_amqp::Properties;
 use highwater_routing::{Overflow, Queue};
 use highwater_types::TimestampMs;
+
+use super::consumer::Message;
+use super::death_header::Death;
+use crate::grpc::record_format::timestamp_ms;
 
 /// Returns the time to live of a message in a queue: the lower of the queue's and its own.
 fn time_to_live_ms(queue: &Queue, properties: &Properties) -> Option<u64> {
@@ -11,7 +15,7 @@ fn time_to_live_ms(queue: &Queue, properties: &Properties) -> Option<u64> {
 }
 
 /// Returns the time at which a message expires.
-pub(super) fn expires_at(
+pub(crate) fn expires_at(
     queue: &Queue,
     properties: &Properties,
     published_at_ms: Option<i64>,
@@ -20,26 +24,30 @@ pub(super) fn expires_at(
     Some(TimestampMs(published_at.saturating_add_unsigned(ttl)))
 }
 
-/// Returns whether a message expires unless a consumer receives it at once.
-pub(super) fn is_immediate(queue: &Queue, properties: &Properties) -> bool {
-    time_to_live_ms(queue, properties) == Some(0)
-}
-
-/// Returns whether a message has expired before a consumer could receive it. As in RabbitMQ, a message with a time to
-/// live of 0 expires unless a consumer receives it at once, so it is still valid when it reaches a consumer.
-pub(super) fn is_too_old(
+/// Returns why a message must not be delivered, or `None` if it may be. `has_waited` states whether no consumer was
+/// waiting for the message.
+pub(super) fn death_before_delivery(
     queue: &Queue,
+    message: &Message,
     properties: &Properties,
-    published_at_ms: Option<i64>,
+    has_waited: bool,
     now: TimestampMs,
-) -> bool {
-    !is_immediate(queue, properties)
-        && expires_at(queue, properties, published_at_ms).is_some_and(|at| at <= now)
+) -> Option<Death> {
+    let has_expired = match time_to_live_ms(queue, properties) {
+        // As in RabbitMQ, such a message is valid only for a consumer that receives it at once.
+        Some(0) => has_waited || message.returns > 0,
+        _ => expires_at(queue, properties, timestamp_ms(&message.record)).is_some_and(|at| at <= now),
+    };
+    if has_expired {
+        return Some(Death::Expired);
+    }
+    let limit = queue.properties.options.delivery_limit?;
+    (message.returns > limit).then_some(Death::DeliveryLimit)
 }
 
 /// Returns whether the queue's upkeep must know about a message: because the message or another one can leave the queue
 /// without a consumer, or because the queue has priorities.
-pub(super) fn needs_upkeep(queue: &Queue, properties: &Properties) -> bool {
+pub(crate) fn needs_upkeep(queue: &Queue, properties: &Properties) -> bool {
     let options = &queue.properties.options;
     let drops_oldest = options.overflow == Overflow::DropHead;
     let has_limit = options.messages_max.is_some() || options.bytes_max.is_some();

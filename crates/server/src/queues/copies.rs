@@ -8,8 +8,8 @@ use highwater_broker::{Broker, Routes};
 use highwater_proto::v1;
 use highwater_routing::message_delay;
 
-use super::arguments::header;
 use super::expiry::needs_upkeep;
+use super::message::header;
 use super::message::write_record;
 use crate::queues::{Delay, QueueTopic};
 
@@ -45,7 +45,7 @@ pub(crate) fn copies(
 }
 
 /// Returns the copies of a message for the exchanges that delay it.
-pub(super) fn delayed_copies(
+pub(crate) fn delayed_copies(
     broker: &Broker,
     exchanges: &[Arc<str>],
     delay: Duration,

@@ -28,7 +28,7 @@ const OPEN_MAX: usize = 2048;
 const UNSENT_BYTES_MAX: usize = 1 << 20;
 
 /// Publishes the messages of one client or of a queue's upkeep.
-pub(super) struct Publishing {
+pub(crate) struct Publishing {
     messaging: Messaging,
     rights: Rights,
     /// `None` if the messages are not those of a client.
@@ -36,7 +36,7 @@ pub(super) struct Publishing {
     /// `None` until the first message.
     stream: Option<(Publisher, PublishResults)>,
     /// `None` if the client has not enabled publisher confirms.
-    pub(super) confirms: Option<Confirms>,
+    pub(crate) confirms: Option<Confirms>,
     unsent: UnsentBatches,
     /// Batches without a result, by id.
     in_flight: BTreeMap<u64, Batch>,
@@ -45,21 +45,21 @@ pub(super) struct Publishing {
 }
 
 /// A message to one queue.
-pub(super) struct Outgoing {
+pub(crate) struct Outgoing {
     /// Tag of the publisher confirm, or `None` if none is needed.
-    pub(super) tag: Option<u64>,
-    pub(super) record: v1::Record,
+    pub(crate) tag: Option<u64>,
+    pub(crate) record: v1::Record,
     /// The original message, if this is a dead letter.
-    pub(super) original: Option<Arc<Original>>,
+    pub(crate) original: Option<Arc<Original>>,
     /// Whether the queue's upkeep must know about the message.
-    pub(super) needs_upkeep: bool,
+    pub(crate) needs_upkeep: bool,
     /// The message's place in the queue, reserved until the queue contains the message.
-    pub(super) _place: Place,
+    pub(crate) _place: Place,
 }
 
 impl Publishing {
     /// Creates a publisher that acts with the given rights.
-    pub(super) fn new(messaging: Messaging, rights: Rights, blocking: Option<Arc<Blocking>>) -> Self {
+    pub(crate) fn new(messaging: Messaging, rights: Rights, blocking: Option<Arc<Blocking>>) -> Self {
         Self {
             messaging,
             rights,
@@ -73,7 +73,7 @@ impl Publishing {
     }
 
     /// Enables publisher confirms for all subsequent messages.
-    pub(super) fn confirm(&mut self) {
+    pub(crate) fn confirm(&mut self) {
         self.confirms.get_or_insert_default();
     }
 
@@ -83,7 +83,7 @@ impl Publishing {
     /// # Errors
     /// Returns an error if an earlier message was rejected for a reason that closes the channel, or if the node is
     /// stopping. The same applies to all functions below.
-    pub(super) async fn add(&mut self, queue: QueueTopic, message: Outgoing) -> Result<(), BrokerError> {
+    pub(crate) async fn add(&mut self, queue: QueueTopic, message: Outgoing) -> Result<(), BrokerError> {
         while self.open >= OPEN_MAX || self.unsent.bytes() >= UNSENT_BYTES_MAX {
             let published = self.next().await?;
             self.on_published(published)?;
@@ -94,7 +94,7 @@ impl Publishing {
     }
 
     /// Sends as many batches as possible without waiting.
-    pub(super) fn send(&mut self) {
+    pub(crate) fn send(&mut self) {
         while let Some(id) = self.unsent.next_id(&self.in_flight) {
             let (publisher, _) = self.stream.get_or_insert_with(|| self.messaging.publisher(&self.rights));
             let Some(slot) = publisher.try_reserve() else { return };
@@ -106,7 +106,7 @@ impl Publishing {
 
     /// Sends the next batch, or waits for the result of an earlier one. Returns the result, or `None` after any other event.
     /// Cancel-safe.
-    pub(super) async fn next(&mut self) -> Result<Option<Published>, BrokerError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Published>, BrokerError> {
         let (next, resume_at) = (self.unsent.next_id(&self.in_flight), self.unsent.resume_at());
         if self.stream.is_none() && next.is_none() {
             return std::future::pending().await;
@@ -128,7 +128,7 @@ impl Publishing {
     }
 
     /// Waits until every message is stored or has failed.
-    pub(super) async fn flush(&mut self) -> Result<(), BrokerError> {
+    pub(crate) async fn flush(&mut self) -> Result<(), BrokerError> {
         while self.open > 0 {
             let published = self.next().await?;
             self.on_published(published)?;
@@ -137,7 +137,7 @@ impl Publishing {
     }
 
     /// Like [`Publishing::flush`], but goes on with the other messages if one fails. Returns the first error.
-    pub(super) async fn flush_all(&mut self) -> Result<(), BrokerError> {
+    pub(crate) async fn flush_all(&mut self) -> Result<(), BrokerError> {
         let mut outcome = Ok(());
         while self.open > 0 {
             let published = self.next().await?;
@@ -147,7 +147,7 @@ impl Publishing {
     }
 
     /// Handles what [`Publishing::next`] has returned.
-    pub(super) fn on_published(&mut self, published: Option<Published>) -> Result<(), BrokerError> {
+    pub(crate) fn on_published(&mut self, published: Option<Published>) -> Result<(), BrokerError> {
         let Some(Published { id, result }) = published else { return Ok(()) };
         let Some(batch) = self.in_flight.remove(&id) else { return Ok(()) };
         let (is_stored, mut untold) = (result.is_ok(), None);
@@ -174,7 +174,7 @@ impl Publishing {
                 return Err(error);
             }
             let (queue, messages) = (&batch.queue.name, batch.messages.len());
-            tracing::warn!(%queue, messages, %error, "failed to store messages from an AMQP client");
+            tracing::warn!(%queue, messages, %error, "failed to store messages");
             let is_deleted =
                 matches!(error.code, ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition)
                     && !queue.is_internal();

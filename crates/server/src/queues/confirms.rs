@@ -2,12 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use highwater_amqp::Method;
-use highwater_amqp::methods::{BasicAck, BasicNack};
+/// What a client is told about its messages.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Confirm {
+    /// The message is durable in all its queues. With `includes_earlier`, so are all earlier ones that are not confirmed.
+    Stored { tag: u64, includes_earlier: bool },
+    /// At least one queue may not have the message.
+    Failed { tag: u64 },
+}
 
 /// Messages published since the client enabled publisher confirms. Tags start at 1.
 #[derive(Debug, Default)]
-pub(super) struct Confirms {
+pub(crate) struct Confirms {
     last_tag: u64,
     /// The messages for which some queues have not reported a result yet, by tag.
     open: BTreeMap<u64, OpenConfirm>,
@@ -25,7 +31,7 @@ struct OpenConfirm {
 
 impl Confirms {
     /// Adds a message that is routed to `queues` queues. Returns its tag.
-    pub(super) fn add(&mut self, queues: usize) -> u64 {
+    pub(crate) fn add(&mut self, queues: usize) -> u64 {
         self.last_tag += 1;
         match queues {
             0 => self.stored.push(self.last_tag),
@@ -35,7 +41,7 @@ impl Confirms {
     }
 
     /// Records the result from one queue.
-    pub(super) fn settle(&mut self, tag: u64, is_stored: bool) {
+    pub(crate) fn settle(&mut self, tag: u64, is_stored: bool) {
         let Some(confirm) = self.open.get_mut(&tag) else { return };
         confirm.queues -= 1;
         confirm.has_failed |= !is_stored;
@@ -47,13 +53,13 @@ impl Confirms {
     }
 
     /// Returns whether a message has failed since the last call of [`Confirms::take`].
-    pub(super) fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         !self.failed.is_empty()
     }
 
     /// Returns the confirms for all messages with a known outcome. A single confirm covers all stored messages up to
     /// the first message that has failed or is still in progress.
-    pub(super) fn take(&mut self) -> Vec<Method> {
+    pub(crate) fn take(&mut self) -> Vec<Confirm> {
         let failed = std::mem::take(&mut self.failed);
         let mut stored = std::mem::take(&mut self.stored);
         stored.sort_unstable();
@@ -62,12 +68,11 @@ impl Confirms {
         let joined = stored.partition_point(|tag| *tag < first_open.min(first_failed));
         let mut confirms = Vec::new();
         if let Some(last) = joined.checked_sub(1).and_then(|last| stored.get(last)) {
-            confirms.push(BasicAck { delivery_tag: *last, multiple: joined > 1 }.into());
+            confirms.push(Confirm::Stored { tag: *last, includes_earlier: joined > 1 });
         }
-        let single = |tag: &u64| BasicAck { delivery_tag: *tag, multiple: false }.into();
+        let single = |tag: &u64| Confirm::Stored { tag: *tag, includes_earlier: false };
         confirms.extend(stored[joined..].iter().map(single));
-        let nack = |tag| BasicNack { delivery_tag: tag, multiple: false, requeue: false }.into();
-        confirms.extend(failed.into_iter().map(nack));
+        confirms.extend(failed.into_iter().map(|tag| Confirm::Failed { tag }));
         confirms
     }
 }
@@ -85,12 +90,12 @@ mod tests {
         confirms.settle(1, true);
         confirms.settle(3, true);
         confirms.settle(2, true);
-        let ack = |delivery_tag, multiple| Method::from(BasicAck { delivery_tag, multiple });
+        let ack = |tag, includes_earlier| Confirm::Stored { tag, includes_earlier };
         assert_eq!(confirms.take(), [ack(1, false), ack(3, false), ack(4, false)]);
         confirms.settle(2, false);
         confirms.settle(5, true);
-        let nack = BasicNack { delivery_tag: 2, multiple: false, requeue: false };
-        assert_eq!(confirms.take(), [ack(5, false), nack.into()]);
+
+        assert_eq!(confirms.take(), [ack(5, false), Confirm::Failed { tag: 2 }]);
         confirms.add(0);
         confirms.add(0);
         assert_eq!(confirms.take(), [ack(7, true)]);

@@ -1,4 +1,4 @@
-//! Moves delayed messages through their levels, and routes them when their delay is over. [`crate::queues`] explains the
+//! Moves delayed messages through their levels, and routes them when their delay is over. [`super::delayed`] explains the
 //! levels and stores the messages.
 //!
 //! Each level has a task on the node that leads it. The task stores a message in the next level or in its queues, and then
@@ -21,8 +21,8 @@ use prost::Message as _;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::arguments::header;
 use super::expiry::needs_upkeep;
+use super::message::header;
 use super::message::{read_record, write_record, write_unattended_deaths};
 use crate::queues::{Delay, Messaging, QueueTopic, may_wait_until};
 

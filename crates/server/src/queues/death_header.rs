@@ -7,18 +7,18 @@ use highwater_types::TimestampMs;
 use super::carbon_copies::visible_copy_keys;
 use super::message::PublishedMessage;
 
-pub(super) const X_DEATH: &str = "x-death";
+pub(crate) const X_DEATH: &str = "x-death";
 /// Headers with the exchange, the queue and the reason of the first time that a message was removed from a queue.
-pub(super) const FIRST_DEATH: [&str; 3] =
+pub(crate) const FIRST_DEATH: [&str; 3] =
     ["x-first-death-exchange", "x-first-death-queue", "x-first-death-reason"];
 /// The same for the last time.
-pub(super) const LAST_DEATH: [&str; 3] = ["x-last-death-exchange", "x-last-death-queue", "x-last-death-reason"];
+pub(crate) const LAST_DEATH: [&str; 3] = ["x-last-death-exchange", "x-last-death-queue", "x-last-death-reason"];
 /// Field with the time to live that the message had.
 const ORIGINAL_EXPIRATION: &str = "original-expiration";
 
 /// Why a message was removed from its queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Death {
+pub(crate) enum Death {
     /// A consumer rejected it.
     Rejected,
     /// The message exceeded its time to live.
@@ -42,7 +42,7 @@ impl Death {
 
 /// Adds an entry to the header, or increments the count of the existing entry for this queue and reason. The newest
 /// entry comes first.
-pub(super) fn add_death(message: &mut PublishedMessage, queue: &str, death: Death, now: TimestampMs) {
+pub(crate) fn add_death(message: &mut PublishedMessage, queue: &str, death: Death, now: TimestampMs) {
     let PublishedMessage { exchange, routing_key, content, unattended_deaths } = message;
     let (exchange, queue, properties) = (name_of_text(exchange), name_of_text(queue), &mut content.properties);
     let headers = properties.headers.take().unwrap_or_default();
@@ -90,7 +90,7 @@ pub(super) fn add_death(message: &mut PublishedMessage, queue: &str, death: Deat
 /// Returns whether dead-lettering would send a message back to a queue that it has left since a client last published
 /// or rejected it. Such a message would circulate forever. Like RabbitMQ 4, ignores the entries that a client has
 /// published: programs retry a message by publishing it again with all its headers.
-pub(super) fn is_cycle(message: &PublishedMessage, queue: &str) -> bool {
+pub(crate) fn is_cycle(message: &PublishedMessage, queue: &str) -> bool {
     let Some(headers) = &message.content.properties.headers else { return false };
     // The header already lists the queue that the message is leaving, so an immediate return to that queue is a
     // cycle, too.
@@ -116,7 +116,7 @@ fn has(entry: Fields<'_>, name: &str, expected: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::amqp::message::read_record;
+    use crate::queues::message::read_record;
 
     #[test]
     fn deaths_are_counted_by_queue_and_reason_and_only_unattended_ones_show_cycles() {

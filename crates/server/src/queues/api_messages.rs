@@ -3,18 +3,14 @@
 
 use bytes::Bytes;
 use highwater_amqp::{Content, Properties, ShortString, Table, Value};
-use highwater_broker::{Broker, BrokerError};
+use highwater_broker::BrokerError;
 use highwater_proto::v1;
-use highwater_routing::{Argument, DEFAULT_EXCHANGE, Queue};
+use highwater_routing::{DEFAULT_EXCHANGE, Queue};
 use highwater_types::TimestampMs;
 use highwater_types::limits::ROUTING_NAME_BYTES_MAX;
 
-use super::arguments::header;
-use super::copies::MessageCopy;
-use super::dead_letters::dead_letters;
-use super::death_header::{Death, FIRST_DEATH, LAST_DEATH, X_DEATH};
-use super::expiry::{is_too_old, needs_upkeep};
-pub(crate) use super::message::routing_key_of;
+use super::death_header::{FIRST_DEATH, LAST_DEATH, X_DEATH};
+use super::expiry::needs_upkeep;
 use super::message::{PROPERTIES, PublishedMessage, properties_of, read_record, write_record};
 
 /// Header with the error that a consumer reported when it rejected the message.
@@ -88,11 +84,6 @@ pub(crate) fn new_record(queue: &str, message: v1::NewQueueMessage) -> Result<v1
     }
 }
 
-/// Returns the value of a message's header, for exchanges that route by headers.
-pub(crate) fn header_of(content: &Content, name: &str) -> Option<Argument> {
-    header(&content.properties, name)
-}
-
 /// Returns the content and the headers of a message. The properties of a RabbitMQ client become headers with their AMQP
 /// names. Omits tables and arrays.
 pub(crate) fn content(record: v1::Record) -> (Bytes, Vec<v1::Header>) {
@@ -127,42 +118,14 @@ pub(crate) fn content(record: v1::Record) -> (Bytes, Vec<v1::Header>) {
     (body.into_iter().next().unwrap_or_default(), short.chain(fields).collect())
 }
 
-/// Returns the dead letters for a message that a consumer rejected because of `error`. They must be stored before the
-/// message is removed from its queue.
-pub(crate) fn rejected(broker: &Broker, queue: &Queue, record: v1::Record, error: &str) -> Vec<MessageCopy> {
-    let mut message = read_record(record, &queue.name);
+/// Adds the error with which a consumer has rejected a message to its headers. Does nothing if `error` is empty.
+pub(crate) fn add_error(message: &mut PublishedMessage, error: &str) {
     if !error.is_empty() {
         let error = &error[..error.floor_char_boundary(ERROR_BYTES_MAX)];
         let error = (X_ERROR.as_bytes(), Value::LongString(error.as_bytes()));
         let headers = message.content.properties.headers.take().unwrap_or_default();
         message.content.properties.headers = Some(without(&headers, &[X_ERROR]).chain([error]).collect());
     }
-    letters(broker, queue, message, Death::Rejected)
-}
-
-/// Returns the dead letters for a message that must not be delivered, because it has expired or was returned too often.
-/// Returns `None` for all other messages.
-pub(crate) fn undeliverable(
-    broker: &Broker,
-    queue: &Queue,
-    record: &v1::Record,
-    returns: u32,
-) -> Option<Vec<MessageCopy>> {
-    let message = read_record(record.clone(), &queue.name);
-    let (properties, now) = (&message.content.properties, broker.clock().now());
-    let death = match is_too_old(queue, properties, record.timestamp_ms, now) {
-        true => Death::Expired,
-        false if queue.properties.options.delivery_limit.is_some_and(|limit| returns > limit) => {
-            Death::DeliveryLimit
-        }
-        false => return None,
-    };
-    Some(letters(broker, queue, message, death))
-}
-
-fn letters(broker: &Broker, queue: &Queue, message: PublishedMessage, death: Death) -> Vec<MessageCopy> {
-    let exchange = &queue.properties.options.dead_letter_exchange;
-    exchange.as_ref().map(|exchange| dead_letters(broker, queue, exchange, message, death)).unwrap_or_default()
 }
 
 /// Returns why a message was last removed from a queue. Returns `None` if it is not a dead letter.
@@ -211,7 +174,7 @@ fn without<'a>(headers: &'a Table, names: &'a [&str]) -> impl Iterator<Item = (&
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::amqp::death_header::add_death;
+    use crate::queues::death_header::{Death, add_death};
 
     #[test]
     fn properties_of_a_message_reach_clients_of_both_protocols() {

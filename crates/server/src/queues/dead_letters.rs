@@ -8,32 +8,36 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use highwater_broker::{Broker, BrokerError};
+use highwater_consumer_groups::share::Outcome;
 use highwater_routing::Queue;
 
-use super::arguments::header;
 use super::carbon_copies::visible_copy_keys;
 use super::copies::{MessageCopy, copies};
 use super::death_header::{Death, add_death, is_cycle};
-use super::message::{PublishedMessage, write_unattended_deaths};
+use super::expiry::death_before_delivery;
+use super::message::header;
+use super::message::{PublishedMessage, read_stored, write_unattended_deaths};
 use super::publishing::{Outgoing, Publishing};
 use crate::access::Rights;
-use crate::queues::{Held, Messaging, Place, Published};
+use crate::queues::{Confirmation, Held, Message, Messaging, Place, Published};
 
 /// Delay before a message is redelivered if its dead letter could not be stored.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// The message that a dead letter was copied from. It is removed from its queue once all copies are stored. If a copy
 /// cannot be stored, the message is redelivered.
-pub(super) struct Original {
+pub(crate) struct Original {
     /// `None` if the queue never contained the message.
     held: Option<Held>,
+    /// `Some` if the client that rejected the message wants to know the result.
+    confirmation: Option<Confirmation>,
     /// Number of copies that are not stored yet.
     missing: AtomicUsize,
 }
 
 impl Original {
     /// Records that a copy is stored.
-    pub(super) fn note_copy(&self) {
+    pub(crate) fn note_copy(&self) {
         self.missing.fetch_sub(1, Ordering::Relaxed);
     }
 }
@@ -41,9 +45,13 @@ impl Original {
 impl Drop for Original {
     fn drop(&mut self) {
         let Some(held) = self.held.take() else { return };
-        match self.missing.load(Ordering::Relaxed) {
-            0 => held.finish(),
-            _ => held.give_back(RETRY_AFTER),
+        match (self.missing.load(Ordering::Relaxed), self.confirmation.take()) {
+            (0, None) => held.finish(),
+            (0, Some(confirmation)) => held.settle_confirmed(Outcome::Finished, confirmation),
+            (_, confirmation) => {
+                held.give_back(RETRY_AFTER);
+                confirmation.into_iter().for_each(|confirmation| confirmation.send(false));
+            }
         }
     }
 }
@@ -51,7 +59,7 @@ impl Drop for Original {
 /// Returns the dead letters for a message: the copies that the dead-letter exchange routes, with the reason for the
 /// message's removal in their headers. There are none if the exchange does not exist: the message is then dropped, as in
 /// RabbitMQ.
-pub(super) fn dead_letters(
+fn dead_letters(
     broker: &Broker,
     queue: &Queue,
     exchange: &str,
@@ -77,34 +85,71 @@ pub(super) fn dead_letters(
 
 /// Publishes dead letters. Uses the node's rights, because a client may have no access to the queues that receive its
 /// dead letters.
-pub(super) struct DeadLetters {
+pub(crate) struct DeadLetters {
     broker: Arc<Broker>,
     publishing: Publishing,
 }
 
 impl DeadLetters {
-    pub(super) fn new(broker: Arc<Broker>, messaging: Messaging) -> Self {
+    pub(crate) fn new(broker: Arc<Broker>, messaging: Messaging) -> Self {
         Self { broker, publishing: Publishing::new(messaging, Rights::default(), None) }
+    }
+
+    /// Decides whether a consumer may receive a message, and returns it with its content if so. Removes it as a dead
+    /// letter if it has expired or exceeds the delivery limit. `has_waited` states whether no consumer was waiting for
+    /// the message.
+    ///
+    /// # Errors
+    /// Returns an error if the node is stopping. The same applies to all functions below.
+    pub(crate) async fn deliverable(
+        &mut self,
+        queue: &Queue,
+        message: Message,
+        has_waited: bool,
+    ) -> Result<Option<(Message, PublishedMessage)>, BrokerError> {
+        let (published, now) = (read_stored(&message.record, &queue.name), self.broker.clock().now());
+        match death_before_delivery(queue, &message, &published.content.properties, has_waited, now) {
+            None => Ok(Some((message, published))),
+            Some(death) => self.add(queue, published, Some(message.held), death).await.map(|()| None),
+        }
     }
 
     /// Removes a message from its queue. If the queue has a dead-letter exchange, publishes the message there first.
     /// `held` is `None` if the queue never contained the message.
-    ///
-    /// # Errors
-    /// Returns an error if the node is stopping.
-    pub(super) async fn add(
+    pub(crate) async fn add(
         &mut self,
         queue: &Queue,
         message: PublishedMessage,
         held: Option<Held>,
         death: Death,
     ) -> Result<(), BrokerError> {
-        let Some(exchange) = &queue.properties.options.dead_letter_exchange else {
-            held.into_iter().for_each(Held::finish);
-            return Ok(());
+        self.publish(queue, message, held, death, None).await
+    }
+
+    /// Like [`DeadLetters::add`], for a rejected message. `confirmation` tells the client whether it has left the queue.
+    pub(crate) async fn add_rejected(
+        &mut self,
+        queue: &Queue,
+        message: PublishedMessage,
+        held: Held,
+        confirmation: Confirmation,
+    ) -> Result<(), BrokerError> {
+        self.publish(queue, message, Some(held), Death::Rejected, Some(confirmation)).await
+    }
+
+    async fn publish(
+        &mut self,
+        queue: &Queue,
+        message: PublishedMessage,
+        held: Option<Held>,
+        death: Death,
+        confirmation: Option<Confirmation>,
+    ) -> Result<(), BrokerError> {
+        let letters = match &queue.properties.options.dead_letter_exchange {
+            Some(exchange) => dead_letters(&self.broker, queue, exchange, message, death),
+            None => Vec::new(),
         };
-        let letters = dead_letters(&self.broker, queue, exchange, message, death);
-        let original = Arc::new(Original { held, missing: AtomicUsize::new(letters.len()) });
+        let original = Arc::new(Original { held, confirmation, missing: AtomicUsize::new(letters.len()) });
         for MessageCopy { topic, record, needs_upkeep } in letters {
             let copy = Outgoing {
                 tag: None,
@@ -120,17 +165,17 @@ impl DeadLetters {
     }
 
     /// Sends dead letters, and waits for the next event; see [`Publishing::next`]. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Result<Option<Published>, BrokerError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Published>, BrokerError> {
         self.publishing.next().await
     }
 
     /// Handles what [`DeadLetters::next`] has returned.
-    pub(super) fn on_published(&mut self, published: Option<Published>) -> Result<(), BrokerError> {
+    pub(crate) fn on_published(&mut self, published: Option<Published>) -> Result<(), BrokerError> {
         self.publishing.on_published(published)
     }
 
     /// Waits until every dead letter is stored or has failed.
-    pub(super) async fn flush(&mut self) -> Result<(), BrokerError> {
+    pub(crate) async fn flush(&mut self) -> Result<(), BrokerError> {
         self.publishing.flush().await
     }
 }

@@ -8,26 +8,27 @@ use bytes::{Bytes, BytesMut};
 use highwater_amqp::{Content, Properties, Table, Value, name_of_text, text_of_name};
 use highwater_proto::v1;
 use highwater_records::Record;
+use highwater_routing::Argument;
 
 use crate::grpc::record_format::structured;
 
 const EXCHANGE: &str = "amqp.exchange";
 const ROUTING_KEY: &str = "amqp.routing-key";
-pub(super) const PROPERTIES: &str = "amqp.properties";
+pub(crate) const PROPERTIES: &str = "amqp.properties";
 const UNATTENDED_DEATHS: &str = "amqp.unattended-deaths";
 
 /// A message as delivered to consumers.
-pub(super) struct PublishedMessage {
-    pub(super) exchange: String,
-    pub(super) routing_key: String,
-    pub(super) content: Content,
+pub(crate) struct PublishedMessage {
+    pub(crate) exchange: String,
+    pub(crate) routing_key: String,
+    pub(crate) content: Content,
     /// Number of entries at the start of the `x-death` header that the cluster has written since a client last
     /// published or rejected the message. Only these can show a cycle.
-    pub(super) unattended_deaths: usize,
+    pub(crate) unattended_deaths: usize,
 }
 
 /// Converts a message to a record.
-pub(super) fn write_record(exchange: &str, routing_key: &str, content: &Content) -> v1::Record {
+pub(crate) fn write_record(exchange: &str, routing_key: &str, content: &Content) -> v1::Record {
     let header = |key: &str, value: Bytes| v1::Header { key: key.to_owned(), value: Some(value) };
     let mut properties = BytesMut::new();
     content.properties.encode(&mut properties);
@@ -44,7 +45,7 @@ pub(super) fn write_record(exchange: &str, routing_key: &str, content: &Content)
 }
 
 /// Stores [`PublishedMessage::unattended_deaths`] in a record. RabbitMQ's clients can neither see nor set the value.
-pub(super) fn write_unattended_deaths(record: &mut v1::Record, count: usize) {
+pub(crate) fn write_unattended_deaths(record: &mut v1::Record, count: usize) {
     if count > 0 {
         record
             .headers
@@ -54,7 +55,7 @@ pub(super) fn write_unattended_deaths(record: &mut v1::Record, count: usize) {
 
 /// Converts a record to a message. If the record was not published by an AMQP client, the routing key is the
 /// queue's name.
-pub(super) fn read_record(record: v1::Record, queue: &str) -> PublishedMessage {
+pub(crate) fn read_record(record: v1::Record, queue: &str) -> PublishedMessage {
     let find = |name: &str| record.headers.iter().find(|header| header.key == name)?.value.as_ref();
     let text = |name: &str| find(name).map(|text| text_of_name(text));
     let properties = find(PROPERTIES).and_then(|encoded| Properties::decode(encoded).ok());
@@ -71,27 +72,27 @@ pub(super) fn read_record(record: v1::Record, queue: &str) -> PublishedMessage {
 }
 
 /// Like [`read_record`], for a record as it is stored. Avoids the conversion of records that AMQP clients have published.
-pub(super) fn read_stored(record: Record, queue: &str) -> PublishedMessage {
+pub(crate) fn read_stored(record: &Record, queue: &str) -> PublishedMessage {
     let find = |name: &str| record.headers.iter().find(|header| header.key == name.as_bytes())?.value.as_ref();
     let text = |name: &str| find(name).map(|text| text_of_name(text));
     let properties = find(PROPERTIES).and_then(|encoded| Properties::decode(encoded).ok());
     let (Some(properties), Some(exchange), Some(routing_key)) = (properties, text(EXCHANGE), text(ROUTING_KEY))
     else {
-        return read_record(structured(record), queue);
+        return read_record(structured(record.clone()), queue);
     };
     let unattended_deaths = text(UNATTENDED_DEATHS).and_then(|count| count.parse().ok()).unwrap_or_default();
-    let body = record.value.filter(|value| !value.is_empty()).into_iter().collect();
+    let body = record.value.iter().filter(|value| !value.is_empty()).cloned().collect();
     PublishedMessage { exchange, routing_key, content: Content { properties, body }, unattended_deaths }
 }
 
 /// Returns the size of a message, with which it counts towards quotas: the body and the headers.
-pub(super) fn content_bytes(content: &Content) -> usize {
+pub(crate) fn content_bytes(content: &Content) -> usize {
     let headers = content.properties.headers.as_ref().map_or(0, |headers| headers.encoded().len());
     content.body.iter().map(|part| part.len()).sum::<usize>() + headers
 }
 
 /// Sets the header that contains the number of times a message was returned to its queue.
-pub(super) fn set_delivery_count(properties: &mut Properties, returns: u32) {
+pub(crate) fn set_delivery_count(properties: &mut Properties, returns: u32) {
     const DELIVERY_COUNT: &str = "x-delivery-count";
     if returns == 0 {
         return;
@@ -114,7 +115,7 @@ pub(crate) fn routing_key_of(record: &v1::Record) -> String {
 
 /// Returns the properties for a record that was not published by an AMQP client: the record's headers, and its
 /// timestamp in seconds.
-pub(super) fn properties_of(record: &v1::Record) -> Properties {
+pub(crate) fn properties_of(record: &v1::Record) -> Properties {
     let fields = record.headers.iter().map(|header| {
         let value = header.value.as_ref().map_or(Value::Void, |value| Value::LongString(value));
         (header.key.as_str(), value)
@@ -125,6 +126,29 @@ pub(super) fn properties_of(record: &v1::Record) -> Properties {
         headers: (!record.headers.is_empty()).then_some(headers),
         timestamp: seconds,
         ..Properties::default()
+    }
+}
+
+/// Returns the value of a message header.
+pub(crate) fn header(properties: &Properties, name: &str) -> Option<Argument> {
+    properties.headers.as_ref()?.get(name).as_ref().map(argument)
+}
+
+/// Converts a value to the form in which bindings compare it.
+pub(crate) fn argument(value: &Value<'_>) -> Argument {
+    match *value {
+        Value::Void => Argument::Void,
+        Value::Bool(value) => Argument::Boolean(value),
+        Value::F32(number) => Argument::Float(f64::from(number).to_bits()),
+        Value::F64(number) => Argument::Float(number.to_bits()),
+        Value::LongString(bytes) | Value::ByteString(bytes) => Argument::Bytes(bytes.to_vec()),
+        Value::Timestamp(seconds) => Argument::Timestamp(seconds),
+        Value::Decimal { .. } | Value::Array(_) | Value::Table(_) => {
+            let encoded: Table = [("", *value)].into_iter().collect();
+            Argument::Encoded(encoded.encoded().to_vec())
+        }
+        // All others are integers.
+        _ => value.as_integer().map_or(Argument::Void, Argument::Integer),
     }
 }
 
