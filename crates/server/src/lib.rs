@@ -50,12 +50,16 @@ pub use embedded::EmbeddedNode;
 pub use error::{NodeFailure, ShutdownError, StartError};
 /// Functions and types for making a stopped node the sole voter of its Raft groups.
 pub use highwater_consensus::{ConsensusError, LogSummary, Member, make_sole_voter, summarize_log};
+/// Earlier names of [`LogSummary`] and [`summarize_log`], which released programs use.
+pub use highwater_consensus::{LogSummary as Standing, summarize_log as standing};
 /// Certificates of a node.
 pub use highwater_tls::{Authority, CredentialsError, Issued, PemSource, Reloaded};
 /// Permissions of files with private keys.
 pub use highwater_tls::{ExposedSecret, check_secret_file, contains_private_key};
 pub use listener::Listener;
 pub use listener::connection::ClientStream;
+/// Earlier name of [`NodeEnvironment`], which released programs use.
+pub use node::NodeEnvironment as NodeParts;
 pub use node::{Node, NodeData, NodeEnvironment, load_certificates};
 
 /// Serves the gRPC API of a broker on the given connections until `stopping` is cancelled. To start a
