@@ -59,7 +59,7 @@ pub fn inline_code(document: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// Returns the lines outside fenced blocks with their line numbers, starting at 1.
-fn prose(document: &str) -> impl Iterator<Item = (usize, &str)> {
+pub fn prose(document: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut is_fenced = false;
     document.lines().enumerate().filter_map(move |(number, line)| {
         let is_fence = line.trim_start().starts_with("```");

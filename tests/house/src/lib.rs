@@ -12,7 +12,7 @@ mod source_text;
 mod workspace;
 
 pub use arrows::{Arrows, ArrowsError};
-pub use documents::{Link, anchors, code_below, inline_code, links};
+pub use documents::{Link, anchors, code_below, inline_code, links, prose};
 pub use files::{files_with_extension, root};
 pub use source_text::code_only;
 pub use workspace::{Dependency, DependencyKind, Member, Workspace, WorkspaceError};

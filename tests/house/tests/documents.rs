@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use highwater_house::{anchors, code_below, files_with_extension, inline_code, links, root};
+use highwater_house::{anchors, code_below, files_with_extension, inline_code, links, prose, root};
 
 #[test]
 fn every_link_between_documents_has_a_target() {
@@ -86,4 +86,18 @@ fn camel_case(name: &str) -> String {
     let capitalized =
         |word: &str| word.chars().next().map(|first| first.to_uppercase().to_string() + &word[1..]);
     name.split('-').filter_map(capitalized).collect()
+}
+
+#[test]
+fn prose_is_wrapped_so_that_a_diff_can_show_it() {
+    const WIDTH_MAX: usize = 120;
+    let mut too_long = Vec::new();
+    for path in files_with_extension(&root(), "md") {
+        let text = fs::read_to_string(&path).expect("a document");
+        // Markdown cannot wrap the rows of a table.
+        let long = prose(&text)
+            .filter(|(_, line)| line.chars().count() > WIDTH_MAX && !line.trim_start().starts_with('|'));
+        too_long.extend(long.map(|(number, _)| format!("{}:{number}", path.display())));
+    }
+    assert!(too_long.is_empty(), "lines with more than {WIDTH_MAX} characters:\n  {}", too_long.join("\n  "));
 }
