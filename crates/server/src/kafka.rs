@@ -87,7 +87,7 @@ use crate::access::Access;
 use crate::config::NodeConfig;
 use crate::listener::connection::{ClientStream, Connection};
 use crate::listener::inbound_budget::InboundBudget;
-use crate::queues::CoordinatorCalls;
+use crate::queues::Messaging;
 use broker_ids::BrokerIds;
 use config_entry::ConfigEntry;
 use handler::Handler;
@@ -129,8 +129,7 @@ impl KafkaOptions {
 pub(crate) struct Services {
     pub(crate) broker: Arc<Broker>,
     pub(crate) access: Access,
-    /// Calls to the coordinators of share groups.
-    pub(crate) share_calls: CoordinatorCalls,
+    pub(crate) messaging: Messaging,
 }
 
 /// Budgets shared with the node's other listeners.

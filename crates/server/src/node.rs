@@ -52,7 +52,7 @@ use crate::listener::peer_port::PeerPort;
 use crate::listener::removed_nodes::closing_removed_nodes;
 use crate::listener::strangers::closing_strangers;
 use crate::metrics::{self, ListenerStats};
-use crate::queues::{self, CoordinatorCalls, Messaging, OldestMessages};
+use crate::queues::{self, Messaging, OldestMessages};
 use bootstrap_or_join::ClusterJoin;
 use peer_server::PeerServer;
 use start::{Addresses, NodeStart, StartedNode};
@@ -227,13 +227,13 @@ impl Node {
         let (stopped, delays) =
             (stopping.clone(), queues::deliver_delayed(Arc::clone(&broker), messaging.clone()));
         tokio::spawn(async move { stopped.run_until_cancelled(delays).await });
-        let share_calls = CoordinatorCalls::new(Arc::clone(&broker), forwarding.clone());
+
         let oldest_messages = messaging.oldest_messages().clone();
         let amqp_task = environment.amqp.map(|listener| {
             let services = amqp::Services {
                 broker: Arc::clone(&broker),
                 access: access.clone(),
-                messaging,
+                messaging: messaging.clone(),
                 inbound: stats.inbound.clone(),
                 transactions: ByteBudget::new(NODE_TRANSACTIONS_BYTES_MAX),
             };
@@ -254,7 +254,7 @@ impl Node {
             report.clone(),
             stopping.clone(),
         ));
-        let services = kafka::Services { broker: Arc::clone(&broker), access, share_calls };
+        let services = kafka::Services { broker: Arc::clone(&broker), access, messaging };
         let kafka_listeners =
             [(KafkaListener::Usual, environment.kafka), (KafkaListener::External, external_listener)];
         let kafka_tasks = kafka_listeners.into_iter().filter_map(|(kind, listener)| {

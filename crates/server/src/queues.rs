@@ -37,6 +37,7 @@ mod release_delayed;
 mod replies;
 mod retry;
 mod room;
+mod rules_by_offset;
 mod settler;
 mod stragglers;
 mod unsent;
@@ -76,6 +77,7 @@ pub(crate) use self::replies::accept_reply;
 pub(crate) use self::retry::retry;
 pub(crate) use self::room::Place;
 use self::room::{Room, rejects_messages};
+pub(crate) use self::rules_by_offset::RulesByOffset;
 pub(crate) use self::settler::{Confirmation, Held};
 pub(crate) use self::stragglers::read_straggler;
 pub(crate) use self::upkeep::maintain_queues;
@@ -182,6 +184,11 @@ impl Messaging {
             None => client.to_owned(),
         };
         Self(Arc::clone(&self.0), name.into(), self.2.clone())
+    }
+
+    /// Returns the way to the coordinators of share groups.
+    pub(crate) fn coordinator_calls(&self) -> &CoordinatorCalls {
+        &self.0.calls
     }
 
     /// Returns the timestamps of the oldest messages in the queues that this node coordinates.

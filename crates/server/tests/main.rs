@@ -53,6 +53,7 @@ mod peer_port;
 mod producer_order;
 mod quarantine;
 mod queue_log_loss;
+mod queue_rules;
 mod queue_service;
 mod queue_stragglers;
 mod quotas;

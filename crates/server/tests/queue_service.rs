@@ -1,150 +1,17 @@
 //! Work queues over gRPC: who gets which message, what happens to failed ones, and what the descriptions show.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_amqp::methods::{BasicPublish, QueueDeclare};
 use highwater_amqp::{Properties, Table, Value};
 use highwater_proto::v1;
-use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::v1::take_messages_request::Message as Wanted;
-use highwater_proto::v1::take_messages_response::Message as Answer;
-use tokio::sync::mpsc;
 use tokio::time::sleep;
-use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::transport::Channel;
-use tonic::{Status, Streaming};
 
 use crate::support::amqp_client::{AmqpClient, with_amqp};
+use crate::support::work_queues::{Taker, body, create, describe, put, queues, until_length};
 use crate::support::{TestNode, code, soon, three_nodes, until_healthy};
-
-type Queues = QueueServiceClient<Channel>;
-
-async fn queues(node: &TestNode) -> Queues {
-    QueueServiceClient::new(node.connect().await)
-}
-
-async fn create(queues: &mut Queues, name: &str, dead_letter_queue: &str) -> v1::CreateQueueResponse {
-    let (name, dead_letter_queue) = (name.to_owned(), dead_letter_queue.to_owned());
-    let request = v1::CreateQueueRequest { name, dead_letter_queue, ..Default::default() };
-    soon("the queue exists", queues.create_queue(request)).await.expect("created").into_inner()
-}
-
-async fn put(queues: &mut Queues, queue: &str, bodies: &[&str]) {
-    let message = |body: &&str| v1::NewQueueMessage { body: (*body).to_owned().into(), ..Default::default() };
-    let messages = bodies.iter().map(message).collect();
-    let request = v1::PutMessagesRequest { queue: queue.to_owned(), messages, delay_ms: 0 };
-    soon("the messages are durable", async {
-        while let Err(status) = queues.put_messages(request.clone()).await {
-            assert_eq!(code(&status), "LEADER_NOT_AVAILABLE", "{status}");
-            sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
-}
-
-async fn describe(queues: &mut Queues, name: &str) -> v1::DescribeQueueResponse {
-    let request = v1::DescribeQueueRequest { name: name.to_owned(), include_messages: true };
-    soon("the queue is described", queues.describe_queue(request)).await.expect("described").into_inner()
-}
-
-/// Waits until a queue has this many waiting and held messages. Returns its description.
-async fn until_length(queues: &mut Queues, name: &str, waiting: u64, held: u64) -> v1::DescribeQueueResponse {
-    soon("the queue has the expected length", async {
-        loop {
-            let described = describe(queues, name).await;
-            let queue = described.queue.as_ref().expect("always set");
-            if queue.error.is_none() && (queue.waiting, queue.held) == (waiting, held) {
-                return described;
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await
-}
-
-/// A consumer.
-struct Taker {
-    requests: mpsc::UnboundedSender<v1::TakeMessagesRequest>,
-    responses: Streaming<v1::TakeMessagesResponse>,
-    taken: VecDeque<v1::TakenMessage>,
-    stored: BTreeSet<u64>,
-    has_dead_letters: bool,
-}
-
-impl Taker {
-    async fn start(queues: &mut Queues, queue: &str, capacity: u32) -> Self {
-        let client_id = "worker".to_owned();
-        let start = v1::TakeMessagesStart { queue: queue.to_owned(), capacity, client_id, takes_one: false };
-        Self::start_with(queues, start).await.expect("a consumer")
-    }
-
-    async fn start_with(queues: &mut Queues, start: v1::TakeMessagesStart) -> Result<Self, Status> {
-        let (requests, incoming) = mpsc::unbounded_channel();
-        let start = v1::TakeMessagesRequest { message: Some(Wanted::Start(start)) };
-        requests.send(start).expect("the receiver exists");
-        let responses = queues.take_messages(UnboundedReceiverStream::new(incoming)).await?.into_inner();
-        let (taken, stored) = (VecDeque::new(), BTreeSet::new());
-        let mut taker = Self { requests, responses, taken, stored, has_dead_letters: false };
-        let started = soon("the node answers", taker.responses.message()).await?;
-        let Some(Answer::Started(started)) = started.and_then(|answer| answer.message) else {
-            panic!("the first answer must be 'started'")
-        };
-        taker.has_dead_letters = started.has_dead_letters;
-        Ok(taker)
-    }
-
-    fn send(&self, wanted: Wanted) {
-        self.requests.send(v1::TakeMessagesRequest { message: Some(wanted) }).expect("the stream is open");
-    }
-
-    /// Reads the next response. Returns whether there was one.
-    async fn read(&mut self) -> bool {
-        let answer = soon("the node answers", self.responses.message()).await.expect("no error");
-        match answer.and_then(|answer| answer.message) {
-            Some(Answer::Taken(taken)) => self.taken.push_back(taken),
-            Some(Answer::Stored(stored)) => {
-                assert!(stored.failed_ids.is_empty(), "{stored:?}");
-                self.stored.extend(stored.delivery_ids);
-            }
-            Some(Answer::Started(started)) => {
-                assert_ne!(started.has_dead_letters, self.has_dead_letters, "started twice");
-                self.has_dead_letters = started.has_dead_letters;
-            }
-            None => return false,
-        }
-        true
-    }
-
-    async fn next(&mut self) -> v1::TakenMessage {
-        while self.taken.is_empty() {
-            assert!(self.read().await, "the stream ended");
-        }
-        self.taken.pop_front().expect("one was received")
-    }
-
-    async fn until_stored(&mut self, message: &v1::TakenMessage) {
-        while !self.stored.contains(&message.delivery_id) {
-            assert!(self.read().await, "the stream ended");
-        }
-    }
-
-    async fn finish(&mut self, message: &v1::TakenMessage) {
-        self.send(Wanted::Finish(v1::FinishMessages { delivery_ids: vec![message.delivery_id] }));
-        self.until_stored(message).await;
-    }
-
-    /// Half-closes the stream, and waits until the node ends it.
-    async fn close(self) {
-        let Self { requests, mut responses, .. } = self;
-        drop(requests);
-        while soon("the node ends the stream", responses.message()).await.expect("it ends with OK").is_some() {}
-    }
-}
-
-fn body(message: &v1::TakenMessage) -> &str {
-    std::str::from_utf8(&message.body).expect("text")
-}
 
 #[tokio::test]
 async fn a_message_is_finished_or_comes_again_or_becomes_a_dead_letter_that_can_be_moved_back() {

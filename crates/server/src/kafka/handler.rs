@@ -17,7 +17,7 @@ use super::share_session::{ReportedLogs, ShareSession};
 use super::{KafkaOptions, Services};
 use crate::access::{Access, Rights};
 use crate::caller::Caller;
-use crate::queues::CoordinatorCalls;
+use crate::queues::Messaging;
 
 /// Executes requests. Shared by all connections.
 pub(super) struct Handler {
@@ -26,8 +26,7 @@ pub(super) struct Handler {
     pub(super) options: KafkaOptions,
     pub(super) sessions: SessionBudget,
     pub(super) stats: Arc<RequestStats>,
-    /// Calls to the coordinators of share groups.
-    pub(super) share_calls: CoordinatorCalls,
+    pub(super) messaging: Messaging,
     pub(super) share_members: ShareMembers,
     pub(super) reported_logs: Arc<ReportedLogs>,
     pub(super) rejected_producers: parking_lot::Mutex<RejectedProducers>,
@@ -67,14 +66,14 @@ impl Call {
 
 impl Handler {
     pub(super) fn new(services: Services, options: KafkaOptions, stats: Arc<RequestStats>) -> Self {
-        let Services { broker, access, share_calls } = services;
+        let Services { broker, access, messaging } = services;
         Self {
             broker,
             access,
             options,
             sessions: SessionBudget::new(),
             stats,
-            share_calls,
+            messaging,
             share_members: ShareMembers::default(),
             reported_logs: Arc::default(),
             rejected_producers: parking_lot::Mutex::default(),

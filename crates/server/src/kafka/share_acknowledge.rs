@@ -101,9 +101,10 @@ pub(super) fn read_acknowledgements(
 
 fn read_type(kind: i8, may_renew: bool) -> Option<Acknowledgement> {
     match kind {
-        // 0: there is no record at this offset, 1: accept, 3: reject.
-        0 | 1 | 3 => Some(Acknowledgement::Finish),
+        // 0: there is no record at this offset, 1: accept.
+        0 | 1 => Some(Acknowledgement::Finish),
         2 => Some(Acknowledgement::Release),
+        3 => Some(Acknowledgement::Reject),
         4 if may_renew => Some(Acknowledgement::Renew),
         _ => None,
     }
@@ -124,7 +125,7 @@ mod tests {
         let expected = [
             (range(3, 10), Acknowledgement::Finish),
             (range(10, 11), Acknowledgement::Release),
-            (range(11, 12), Acknowledgement::Finish),
+            (range(11, 12), Acknowledgement::Reject),
         ];
         assert_eq!(read.as_deref(), Ok(expected.as_slice()));
     }

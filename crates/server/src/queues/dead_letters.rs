@@ -22,14 +22,14 @@ use crate::access::Rights;
 use crate::queues::{Confirmation, Held, Message, Messaging, Place, Published};
 
 /// Delay before a message is redelivered if its dead letter could not be stored.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
+pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// The message that a dead letter was copied from. It is removed from its queue once all copies are stored. If a copy
 /// cannot be stored, the message is redelivered.
 pub(crate) struct Original {
-    /// `None` if the queue never contained the message.
+    /// `None` if the queue never contained the message, or if its consumer reports the outcome itself.
     held: Option<Held>,
-    /// `Some` if the client that rejected the message wants to know the result.
+    /// `Some` if the consumer wants to know the result.
     confirmation: Option<Confirmation>,
     /// Number of copies that are not stored yet.
     missing: AtomicUsize,
@@ -44,13 +44,15 @@ impl Original {
 
 impl Drop for Original {
     fn drop(&mut self) {
-        let Some(held) = self.held.take() else { return };
-        match (self.missing.load(Ordering::Relaxed), self.confirmation.take()) {
-            (0, None) => held.finish(),
-            (0, Some(confirmation)) => held.settle_confirmed(Outcome::Finished, confirmation),
-            (_, confirmation) => {
-                held.give_back(RETRY_AFTER);
-                confirmation.into_iter().for_each(|confirmation| confirmation.send(false));
+        let is_stored = self.missing.load(Ordering::Relaxed) == 0;
+        match (self.held.take(), self.confirmation.take()) {
+            (Some(held), None) if is_stored => held.finish(),
+            (Some(held), Some(confirmation)) if is_stored => {
+                held.settle_confirmed(Outcome::Finished, confirmation)
+            }
+            (held, confirmation) => {
+                held.into_iter().for_each(|held| held.give_back(RETRY_AFTER));
+                confirmation.into_iter().for_each(|confirmation| confirmation.send(is_stored));
             }
         }
     }
@@ -108,7 +110,8 @@ impl DeadLetters {
         has_waited: bool,
     ) -> Result<Option<(Message, PublishedMessage)>, BrokerError> {
         let (published, now) = (read_stored(&message.record, &queue.name), self.broker.clock().now());
-        match death_before_delivery(queue, &message, &published.content.properties, has_waited, now) {
+        let properties = &published.content.properties;
+        match death_before_delivery(queue, &message.record, properties, message.returns, has_waited, now) {
             None => Ok(Some((message, published))),
             Some(death) => self.add(queue, published, Some(message.held), death).await.map(|()| None),
         }
@@ -137,7 +140,7 @@ impl DeadLetters {
         self.publish(queue, message, Some(held), Death::Rejected, Some(confirmation)).await
     }
 
-    async fn publish(
+    pub(super) async fn publish(
         &mut self,
         queue: &Queue,
         message: PublishedMessage,

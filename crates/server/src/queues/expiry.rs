@@ -1,10 +1,10 @@
 //! When messages expire or exceed their delivery limit, and which ones the upkeep of their queue must know about.
 
 use highwater_amqp::Properties;
+use highwater_records::Record;
 use highwater_routing::{Overflow, Queue};
 use highwater_types::TimestampMs;
 
-use super::consumer::Message;
 use super::death_header::Death;
 use crate::grpc::record_format::timestamp_ms;
 
@@ -28,21 +28,22 @@ pub(crate) fn expires_at(
 /// waiting for the message.
 pub(super) fn death_before_delivery(
     queue: &Queue,
-    message: &Message,
+    record: &Record,
     properties: &Properties,
+    returns: u32,
     has_waited: bool,
     now: TimestampMs,
 ) -> Option<Death> {
     let has_expired = match time_to_live_ms(queue, properties) {
         // As in RabbitMQ, such a message is valid only for a consumer that receives it at once.
-        Some(0) => has_waited || message.returns > 0,
-        _ => expires_at(queue, properties, timestamp_ms(&message.record)).is_some_and(|at| at <= now),
+        Some(0) => has_waited || returns > 0,
+        _ => expires_at(queue, properties, timestamp_ms(record)).is_some_and(|at| at <= now),
     };
     if has_expired {
         return Some(Death::Expired);
     }
     let limit = queue.properties.options.delivery_limit?;
-    (message.returns > limit).then_some(Death::DeliveryLimit)
+    (returns > limit).then_some(Death::DeliveryLimit)
 }
 
 /// Returns whether the queue's upkeep must know about a message: because the message or another one can leave the queue

@@ -12,8 +12,10 @@ pub(crate) mod own_process;
 pub(crate) mod peer_link;
 pub(crate) mod promql;
 pub(crate) mod secure_node;
+pub(crate) mod share_member;
 pub(crate) mod simulated;
 pub(crate) mod stragglers;
+pub(crate) mod work_queues;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -28,7 +28,8 @@ use super::ShareContext;
 use super::offset_runs::runs;
 use crate::access::Rights;
 use crate::kafka::rejection::Rejection;
-use crate::queues::{read_straggler, stored};
+use crate::queues::death_header::Death;
+use crate::queues::{RulesByOffset, read_straggler, stored};
 
 /// Time after a request to the coordinator in which the session's upkeep, which runs every second, sends no heartbeat. A
 /// new coordinator waits only two seconds until the consumers report which records they hold.
@@ -46,8 +47,10 @@ const DELAY_MAX: Duration = Duration::from_secs(30);
 /// What a client reports about a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::kafka) enum Acknowledgement {
-    /// The record was processed or rejected, and must not be delivered again.
+    /// The record was processed.
     Finish,
+    /// The record cannot be processed. If it is a message of a queue, it becomes a dead letter.
+    Reject,
     /// The record must be delivered again.
     Release,
     /// The client needs more time.
@@ -181,14 +184,67 @@ impl SharedPartition {
                 self.waiting.range(self.log.start..).map(|(offset, _)| *offset).take(records_max).collect();
             (batches, read) = self.read(context, &wanted, bytes_max).await?;
         }
+        wanted.truncate(read);
+        self.remove_undeliverable(context, &batches, &mut wanted).await;
         let locked_until = Instant::now() + context.lock_duration();
         let mut acquired = Vec::with_capacity(read);
-        for offset in wanted.into_iter().take(read) {
+        for offset in wanted {
             let WaitingRecord { returns, epoch } = self.waiting.remove(&offset).unwrap_or_default();
             self.held.insert(offset, HeldRecord { returns, epoch, locked_until });
             acquired.push((offset, returns));
         }
         Ok(Acquired { batches, records: runs(acquired) })
+    }
+
+    /// Returns the rules of the queue whose messages these records are, if there is one.
+    fn queue(&self, context: &ShareContext) -> Option<RulesByOffset> {
+        context.messaging.rules_by_offset(&context.group, self.log.partition)
+    }
+
+    /// Returns the number of deliveries after which a returned record is deleted. If a queue keeps dead letters, the record
+    /// returns once more instead, and [`SharedPartition::remove_undeliverable`] applies the group's limit.
+    fn deleted_after(&self, context: &ShareContext) -> Option<u32> {
+        context
+            .delivery_limit()
+            .filter(|_| !self.queue(context).is_some_and(|queue| queue.keeps_dead_letters()))
+    }
+
+    /// Removes the messages of a queue that have expired or exceed a delivery limit, from `wanted` and from their queue.
+    /// `batches` contains the wanted records.
+    async fn remove_undeliverable(
+        &mut self,
+        context: &ShareContext,
+        batches: &[Bytes],
+        wanted: &mut Vec<Offset>,
+    ) {
+        let Some(queue) = self.queue(context) else { return };
+        let limit = context.delivery_limit();
+        // If a batch cannot be decoded, the client gets it, and reports the damage.
+        let batches = batches.iter().cloned().flat_map(split_batches).map_while(Result::ok);
+        let records = batches.flat_map(|batch| batch.records().map_while(Result::ok));
+        let death = |record: Record| {
+            let returns = self.waiting.get(&record.offset)?.returns;
+            let is_given_up = limit.is_some_and(|limit| returns >= limit);
+            let death =
+                queue.death_before_delivery(&record, returns).or(is_given_up.then_some(Death::DeliveryLimit));
+            Some((record.offset, death?))
+        };
+        let deaths: Vec<_> =
+            records.filter(|record| wanted.binary_search(&record.offset).is_ok()).filter_map(death).collect();
+        if deaths.is_empty() {
+            return;
+        }
+        wanted.retain(|offset| deaths.binary_search_by_key(offset, |(dead, _)| *dead).is_err());
+        let outcomes = deaths.iter().zip(queue.store_dead_letters(&deaths).await);
+        let outcomes = outcomes.map(|((offset, _), outcome)| (*offset, (self.waiting[offset].epoch, outcome)));
+        match self.settle(context, runs(outcomes)).await {
+            Ok(()) => {
+                self.waiting.retain(|offset, _| deaths.binary_search_by_key(offset, |(dead, _)| *dead).is_err())
+            }
+            Err(error) => {
+                tracing::debug!(group = %context.group, %error, "dead letters are still in their queue")
+            }
+        }
     }
 
     /// Checks that the client may read the topic, and updates the start and the end of the partition's log.
@@ -376,19 +432,27 @@ impl SharedPartition {
             let message = "the member does not hold all of these records: their locks may have expired";
             return Err(Rejection::new(Kafka::InvalidRecordState, message));
         }
-        let limit = context.delivery_limit();
+        let (limit, queue, mut rejected) = (self.deleted_after(context), self.queue(context), Vec::new());
         let (mut outcomes, locked_until) = (Vec::new(), Instant::now() + context.lock_duration());
         for (range, acknowledgement) in acknowledged {
             for (offset, record) in self.held.range_mut(range.clone()) {
                 let epoch = record.epoch;
                 match acknowledgement {
-                    Acknowledgement::Finish => outcomes.push((*offset, (epoch, Outcome::Finished))),
+                    Acknowledgement::Reject if queue.is_some() => rejected.push((*offset, Death::Rejected)),
+                    Acknowledgement::Finish | Acknowledgement::Reject => {
+                        outcomes.push((*offset, (epoch, Outcome::Finished)))
+                    }
                     Acknowledgement::Release => {
                         outcomes.push((*offset, (epoch, returned(record.returns, limit))))
                     }
                     Acknowledgement::Renew => record.locked_until = locked_until,
                 }
             }
+        }
+        if let Some(queue) = queue.filter(|_| !rejected.is_empty()) {
+            let stored = rejected.iter().zip(queue.store_dead_letters(&rejected).await);
+            outcomes.extend(stored.map(|((offset, _), outcome)| (*offset, (self.held[offset].epoch, outcome))));
+            outcomes.sort_unstable_by_key(|(offset, _)| *offset);
         }
         let deadline = Instant::now() + SETTLE_TIMEOUT;
         while let Err(error) = self.settle(context, runs(outcomes.iter().copied())).await {
@@ -434,7 +498,7 @@ impl SharedPartition {
 
     /// Returns the records whose locks have expired, and keeps the consumer in its group.
     pub(super) async fn look_after(&mut self, context: &ShareContext) -> Result<(), BrokerError> {
-        let (now, limit) = (Instant::now(), context.delivery_limit());
+        let (now, limit) = (Instant::now(), self.deleted_after(context));
         let expired = self.held.iter().filter(|(_, record)| record.locked_until <= now);
         let expired =
             expired.map(|(offset, record)| (*offset, (record.epoch, returned(record.returns, limit))));
@@ -456,7 +520,7 @@ impl SharedPartition {
     /// Returns all records to the group, and leaves it. Gives up at the deadline. The coordinator then ends the
     /// consumer's session after a timeout.
     pub(super) async fn close(self, context: &ShareContext, deadline: Instant) {
-        let limit = context.delivery_limit();
+        let limit = self.deleted_after(context);
         let held =
             self.held.iter().map(|(offset, record)| (*offset, (record.epoch, returned(record.returns, limit))));
         let held = runs(held);
