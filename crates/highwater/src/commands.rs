@@ -16,7 +16,6 @@ pub(crate) mod queue;
 pub(crate) mod quota;
 pub(crate) mod reassign;
 pub(crate) mod recover;
-mod renew_certificates;
 mod run_node;
 mod runtime;
 pub(crate) mod serve;

@@ -26,13 +26,13 @@ use tokio_util::task::TaskTracker;
 use crate::access::Access;
 use crate::listener::connection::{ClientStream, Connection};
 use crate::listener::inbound_budget::InboundBudget;
-use crate::queues::Messaging;
+use crate::queues::QueueEngine;
 
 /// Resources shared by all connections.
 pub(crate) struct Services {
     pub(crate) broker: Arc<Broker>,
     pub(crate) access: Access,
-    pub(crate) messaging: Messaging,
+    pub(crate) engine: QueueEngine,
     /// Memory budget for messages that are being received.
     pub(crate) inbound: InboundBudget,
     /// Memory budget for messages in open transactions.

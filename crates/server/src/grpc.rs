@@ -55,7 +55,7 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tower_layer::{Identity, Stack};
 
-use self::access_service::Accesses;
+use self::access_service::AccessCalls;
 use self::admin_service::Admin;
 use self::call_layer::CallLayer;
 pub(crate) use self::call_layer::CallStats;
@@ -75,7 +75,7 @@ use crate::error::StartError;
 use crate::listener::connection::{ClientStream, Connection};
 use crate::listener::inbound_budget::InboundBudget;
 use crate::listener::slow_readers::BudgetExhausted;
-use crate::queues::Messaging;
+use crate::queues::QueueEngine;
 
 /// Idle time before a keep-alive ping is sent. If a client vanishes without closing its connection, its messages return to
 /// their queues after this time and the timeout: 15 seconds, like those of a node that vanishes.
@@ -118,7 +118,7 @@ impl Grpc {
         broker: Arc<Broker>,
         bootstrap: Arc<Bootstrap>,
         forwarding: Forwarding,
-        messaging: Messaging,
+        engine: QueueEngine,
         calls: Arc<CallStats>,
         access: Access,
         stopping: CancellationToken,
@@ -163,7 +163,7 @@ impl Grpc {
             broker: Arc::clone(&broker),
             access: access.clone(),
             forwarding: forwarding.clone(),
-            messaging,
+            engine,
             outbound: outbound.clone(),
             stopping: stopping.clone(),
         };
@@ -195,7 +195,7 @@ impl Grpc {
                 ShareGroupServiceServer::new(ShareGroups(Arc::clone(&broker)))
                     .max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX),
             )
-            .add_service(AccessServiceServer::new(Accesses {
+            .add_service(AccessServiceServer::new(AccessCalls {
                 broker: Arc::clone(&broker),
                 access: access.clone(),
             }))
@@ -221,7 +221,7 @@ impl Grpc {
 /// Services with a health status. The empty name represents the whole node.
 const SERVICES: [&str; 6] = [
     "",
-    AccessServiceServer::<Accesses>::NAME,
+    AccessServiceServer::<AccessCalls>::NAME,
     LogServiceServer::<Log>::NAME,
     AdminServiceServer::<Admin>::NAME,
     GroupServiceServer::<GroupCalls>::NAME,

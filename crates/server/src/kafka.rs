@@ -87,7 +87,7 @@ use crate::access::Access;
 use crate::config::NodeConfig;
 use crate::listener::connection::{ClientStream, Connection};
 use crate::listener::inbound_budget::InboundBudget;
-use crate::queues::Messaging;
+use crate::queues::QueueEngine;
 use broker_ids::BrokerIds;
 use config_entry::ConfigEntry;
 use handler::Handler;
@@ -129,7 +129,7 @@ impl KafkaOptions {
 pub(crate) struct Services {
     pub(crate) broker: Arc<Broker>,
     pub(crate) access: Access,
-    pub(crate) messaging: Messaging,
+    pub(crate) engine: QueueEngine,
 }
 
 /// Budgets shared with the node's other listeners.

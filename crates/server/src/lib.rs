@@ -84,8 +84,8 @@ pub async fn serve_grpc<IO: ClientStream>(
         grpc::CallStats::new(&config),
         access::Access::new(Arc::clone(&broker), access::Login::NotRequired, &config, stopping.clone()),
     );
-    let messaging = queues::Messaging::new(Arc::clone(&broker), forwarding.clone(), stopping.clone());
-    let grpc = grpc::Grpc::build(broker, bootstrap, forwarding, messaging, stats, access, stopping).await?;
+    let engine = queues::QueueEngine::new(Arc::clone(&broker), forwarding.clone(), stopping.clone());
+    let grpc = grpc::Grpc::build(broker, bootstrap, forwarding, engine, stats, access, stopping).await?;
     let incoming = limited(incoming, Slots::new(connections_max), CancellationToken::new());
     if let Err(error) = grpc.serve(incoming).await {
         tracing::warn!(%error, "the gRPC listener ended with an error");

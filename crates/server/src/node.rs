@@ -52,7 +52,7 @@ use crate::listener::peer_port::PeerPort;
 use crate::listener::removed_nodes::closing_removed_nodes;
 use crate::listener::strangers::closing_strangers;
 use crate::metrics::{self, ListenerStats};
-use crate::queues::{self, Messaging, OldestMessages};
+use crate::queues::{self, OldestMessages, QueueEngine};
 use bootstrap_or_join::ClusterJoin;
 use peer_server::PeerServer;
 use start::{Addresses, NodeStart, StartedNode};
@@ -199,12 +199,12 @@ impl Node {
         let access = Access::new(Arc::clone(&broker), login, &config, stopping.clone());
         readiness.set_access(access.clone());
         let (calls, passed_on) = (CallStats::new(&config), forwarding.clone());
-        let messaging = Messaging::new(Arc::clone(&broker), forwarding.clone(), stopping.clone());
+        let engine = QueueEngine::new(Arc::clone(&broker), forwarding.clone(), stopping.clone());
         let server = Grpc::build(
             Arc::clone(&broker),
             bootstrap,
             passed_on,
-            messaging.clone(),
+            engine.clone(),
             Arc::clone(&calls),
             access.clone(),
             stopping.clone(),
@@ -222,18 +222,18 @@ impl Node {
         };
         let budgets = kafka::Budgets { inbound: stats.inbound.clone(), outbound: stats.outbound.clone() };
         let (stopped, upkeep) =
-            (stopping.clone(), queues::maintain_queues(Arc::clone(&broker), messaging.clone()));
+            (stopping.clone(), queues::maintain_queues(Arc::clone(&broker), engine.clone()));
         tokio::spawn(async move { stopped.run_until_cancelled(upkeep).await });
         let (stopped, delays) =
-            (stopping.clone(), queues::deliver_delayed(Arc::clone(&broker), messaging.clone()));
+            (stopping.clone(), queues::deliver_delayed(Arc::clone(&broker), engine.clone()));
         tokio::spawn(async move { stopped.run_until_cancelled(delays).await });
 
-        let oldest_messages = messaging.oldest_messages().clone();
+        let oldest_messages = engine.oldest_messages().clone();
         let amqp_task = environment.amqp.map(|listener| {
             let services = amqp::Services {
                 broker: Arc::clone(&broker),
                 access: access.clone(),
-                messaging: messaging.clone(),
+                engine: engine.clone(),
                 inbound: stats.inbound.clone(),
                 transactions: ByteBudget::new(NODE_TRANSACTIONS_BYTES_MAX),
             };
@@ -254,7 +254,7 @@ impl Node {
             report.clone(),
             stopping.clone(),
         ));
-        let services = kafka::Services { broker: Arc::clone(&broker), access, messaging };
+        let services = kafka::Services { broker: Arc::clone(&broker), access, engine };
         let kafka_listeners =
             [(KafkaListener::Usual, environment.kafka), (KafkaListener::External, external_listener)];
         let kafka_tasks = kafka_listeners.into_iter().filter_map(|(kind, listener)| {

@@ -24,6 +24,7 @@ mod delayed;
 pub(crate) mod expiry;
 mod growth_reports;
 mod inspect;
+mod length_limit;
 pub(crate) mod message;
 mod message_sizes;
 mod oldest_messages;
@@ -36,7 +37,6 @@ mod recent_records;
 mod release_delayed;
 mod replies;
 mod retry;
-mod room;
 mod rules_by_offset;
 mod settler;
 mod stragglers;
@@ -65,6 +65,8 @@ pub(crate) use self::coordinator_calls::CoordinatorCalls;
 pub(crate) use self::delayed::{Delay, may_wait_until};
 use self::growth_reports::GrowthReports;
 pub(crate) use self::inspect::Inspected;
+pub(crate) use self::length_limit::Reservation;
+use self::length_limit::{LengthLimit, rejects_messages};
 pub(crate) use self::message_sizes::MessageSizes;
 pub(crate) use self::oldest_messages::{OldestMessage, OldestMessages};
 pub(crate) use self::places::SharedPlaces;
@@ -75,8 +77,6 @@ pub(crate) use self::queue_log::{read_records, stored};
 pub(crate) use self::release_delayed::deliver_delayed;
 pub(crate) use self::replies::accept_reply;
 pub(crate) use self::retry::retry;
-pub(crate) use self::room::Place;
-use self::room::{Room, rejects_messages};
 pub(crate) use self::rules_by_offset::RulesByOffset;
 pub(crate) use self::settler::{Confirmation, Held};
 pub(crate) use self::stragglers::read_straggler;
@@ -128,7 +128,7 @@ impl QueueTopic {
 
 /// Publishes and delivers messages for the clients of this node. Clones share the state.
 #[derive(Clone)]
-pub(crate) struct Messaging(
+pub(crate) struct QueueEngine(
     Arc<Shared>,
     /// Name and address of the client that consumes. Empty if unknown.
     Arc<str>,
@@ -143,13 +143,13 @@ struct Shared {
     /// Queue logs that consumers on this node read.
     logs: Mutex<BTreeMap<TopicId, Weak<QueueLog>>>,
     /// Queues that reject messages above their maximum length, if this node has recently published to them.
-    rooms: Mutex<BTreeMap<TopicId, Arc<Room>>>,
+    length_limits: Mutex<BTreeMap<TopicId, Arc<LengthLimit>>>,
     growth: GrowthReports,
     oldest: OldestMessages,
     stopping: CancellationToken,
 }
 
-impl Messaging {
+impl QueueEngine {
     /// Creates an instance, and starts the maintenance of this node's queues. Cancelling `stopping` ends all
     /// consumers and publishers.
     pub(crate) fn new(broker: Arc<Broker>, forwarding: Forwarding, stopping: CancellationToken) -> Self {
@@ -162,7 +162,7 @@ impl Messaging {
             forwarding,
             calls,
             logs: Mutex::default(),
-            rooms: Mutex::default(),
+            length_limits: Mutex::default(),
             growth: GrowthReports::default(),
             oldest: OldestMessages::default(),
             stopping,
@@ -251,7 +251,7 @@ impl Messaging {
     /// moment until it knows those of all messages.
     ///
     /// # Errors
-    /// Returns the same errors as [`Messaging::consume`].
+    /// Returns the same errors as [`QueueEngine::consume`].
     pub(crate) async fn take_one(
         &self,
         queue: &QueueTopic,
@@ -307,7 +307,7 @@ impl Messaging {
     /// Notes that a client uses a queue without consuming it, so that the queue does not expire yet (`x-expires`).
     ///
     /// # Errors
-    /// Returns the same errors as [`Messaging::consume`].
+    /// Returns the same errors as [`QueueEngine::consume`].
     pub(crate) async fn note_use(&self, queue: &QueueTopic) -> Result<(), BrokerError> {
         let request = ShareJoin {
             group: GroupName::new(queue.name.as_str())?,
@@ -332,11 +332,11 @@ impl Messaging {
         self.measure(queue, None).await.map(|(_, backlog)| backlog)
     }
 
-    /// Like [`Messaging::count`], but the result includes every consumer. If the queue's coordinator is new, this waits
+    /// Like [`QueueEngine::count`], but the result includes every consumer. If the queue's coordinator is new, this waits
     /// until the consumers have had time to join it.
     ///
     /// # Errors
-    /// Returns the same errors as [`Messaging::count`].
+    /// Returns the same errors as [`QueueEngine::count`].
     pub(crate) async fn count_with_all_consumers(
         &self,
         queue: &QueueTopic,
@@ -356,7 +356,7 @@ impl Messaging {
     /// Removes all messages that no consumer holds, and returns their number.
     ///
     /// # Errors
-    /// Returns the same errors as [`Messaging::count`].
+    /// Returns the same errors as [`QueueEngine::count`].
     pub(crate) async fn purge(&self, queue: &QueueTopic) -> Result<u64, BrokerError> {
         let shared = &*self.0;
         let purge = move || async move {
@@ -370,22 +370,22 @@ impl Messaging {
     /// Returns `None` if the queue is full and rejects further messages.
     ///
     /// # Errors
-    /// Returns the same errors as [`Messaging::count`].
+    /// Returns the same errors as [`QueueEngine::count`].
     pub(crate) async fn reserve(
         &self,
         queue: &QueueTopic,
         options: &QueueOptions,
         bytes: u64,
-    ) -> Result<Option<Place>, BrokerError> {
+    ) -> Result<Option<Reservation>, BrokerError> {
         if !rejects_messages(options) {
-            return Ok(Some(Place::default()));
+            return Ok(Some(Reservation::default()));
         }
         let room = {
-            let mut rooms = self.0.rooms.lock();
-            if !rooms.contains_key(&queue.id) {
-                rooms.retain(|_, room| room.is_used());
+            let mut length_limits = self.0.length_limits.lock();
+            if !length_limits.contains_key(&queue.id) {
+                length_limits.retain(|_, room| room.is_used());
             }
-            Arc::clone(rooms.entry(queue.id).or_default())
+            Arc::clone(length_limits.entry(queue.id).or_default())
         };
         room.reserve(self, queue, options, bytes).await
     }
@@ -464,7 +464,7 @@ impl Messaging {
         self.read_at_most(queue, offset, READ_BYTES).await
     }
 
-    /// Like [`Messaging::read_from`]. Returns at most `bytes_max` bytes, but at least one message.
+    /// Like [`QueueEngine::read_from`]. Returns at most `bytes_max` bytes, but at least one message.
     async fn read_at_most(
         &self,
         queue: &QueueTopic,

@@ -251,7 +251,7 @@ impl Subscription {
         if let Some(fallback) = fallback {
             tracing::debug!(%error, "the offset to read does not exist; continuing as configured");
             cursor.restart(fallback);
-        } else if self.is_the_end(&error) {
+        } else if self.is_permanent(&error) {
             return self.end(vec![cursor_id], error).await;
         }
         if error.is_unknown_topic() {
@@ -275,7 +275,7 @@ impl Subscription {
         } else if error.is_unknown_topic() {
             self.cluster.connections.switch_from(address);
         }
-        if self.is_the_end(&error) {
+        if self.is_permanent(&error) {
             return if theirs.is_empty() { Ok(()) } else { self.end(theirs, error).await };
         }
         if !theirs.is_empty() {
@@ -298,7 +298,7 @@ impl Subscription {
     }
 
     /// Returns whether the error is permanent. If not, the affected partitions are retried.
-    fn is_the_end(&self, error: &ClientError) -> bool {
+    fn is_permanent(&self, error: &ClientError) -> bool {
         let is_behind = self.config.retry_unknown_partitions && error.is_unknown_topic();
         !is_behind && !error.is_retriable()
     }

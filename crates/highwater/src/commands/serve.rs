@@ -1,5 +1,7 @@
 //! `highwater serve`: runs a node as a service, configured by a file, environment variables and flags.
 
+mod renew_certificates;
+
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
@@ -8,7 +10,7 @@ use highwater_server::{GRPC_PORT, Node, NodeConfig};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::renew_certificates::renew_certificates;
+use self::renew_certificates::renew_certificates;
 use super::run_node::{self, Notices, StopOn};
 use crate::cli::{OutputFormat, examples};
 use crate::error::CliError;

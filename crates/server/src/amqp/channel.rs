@@ -79,10 +79,10 @@ pub(super) struct Channel {
 
 impl Channel {
     pub(super) fn new(context: ChannelContext) -> Self {
-        let messaging = &context.services.messaging;
+        let engine = &context.services.engine;
         let publishing =
-            Publishing::new(messaging.clone(), context.rights.clone(), Some(Arc::clone(&context.blocking)));
-        let dead_letters = DeadLetters::new(Arc::clone(&context.services.broker), messaging.clone());
+            Publishing::new(engine.clone(), context.rights.clone(), Some(Arc::clone(&context.blocking)));
+        let dead_letters = DeadLetters::new(Arc::clone(&context.services.broker), engine.clone());
         let meter = Meter::of_client(&context.services.access, context.rights.clone(), Transfer::Consume);
         let queue_changes = context.services.broker.queues().watch();
         Self {

@@ -23,13 +23,13 @@ const ALL: &str = "*";
 const NEW_CERTIFICATE_MS: i64 = 60 * 60 * 1000;
 
 /// Implements the `AccessService`.
-pub(crate) struct Accesses {
+pub(crate) struct AccessCalls {
     pub(crate) broker: Arc<Broker>,
     pub(crate) access: Access,
 }
 
 #[tonic::async_trait]
-impl AccessService for Accesses {
+impl AccessService for AccessCalls {
     async fn set_user(
         &self,
         request: Request<v1::SetUserRequest>,

@@ -1,6 +1,6 @@
 //! The `QueueService`: the API for work queues. RabbitMQ's clients use the same queues through [`crate::amqp`].
 //!
-//! Calls are not forwarded as a whole: [`Messaging`] reaches every queue from every node.
+//! Calls are not forwarded as a whole: [`QueueEngine`] reaches every queue from every node.
 
 mod describe;
 mod policies;
@@ -36,7 +36,7 @@ use crate::grpc::convert::broker_error::status;
 use crate::listener::connection::ConnectionInfo;
 use crate::queues::api_messages::{has_upkeep, new_record};
 use crate::queues::dead_letters::DeadLetters;
-use crate::queues::{Delay, Messaging, QueueTopic};
+use crate::queues::{Delay, QueueEngine, QueueTopic};
 use crate::quotas::Meter;
 
 /// Maximum number of responses that wait to be sent to a consumer.
@@ -49,7 +49,7 @@ pub(crate) struct QueueCalls {
     pub(crate) access: Access,
     /// Forwards calls to partition leaders on other nodes.
     pub(crate) forwarding: Forwarding,
-    pub(crate) messaging: Messaging,
+    pub(crate) engine: QueueEngine,
     /// Memory budget for responses that clients have not received yet.
     pub(crate) outbound: ByteBudget,
     pub(crate) stopping: CancellationToken,
@@ -154,7 +154,7 @@ impl QueueCalls {
         };
         produce(&self.broker, forwarding, Origin::Client, request).await?;
         if needs_upkeep {
-            self.messaging.note_growth(&topic);
+            self.engine.note_growth(&topic);
         }
         Ok(())
     }
@@ -174,7 +174,7 @@ impl QueueCalls {
         // The places stay reserved until the queue contains the messages.
         let mut places = Vec::with_capacity(request.messages.len());
         for message in &request.messages {
-            let place = self.messaging.reserve(&topic, options, message.body.len() as u64).await?;
+            let place = self.engine.reserve(&topic, options, message.body.len() as u64).await?;
             places.push(place.ok_or_else(|| full_queue(&request.queue))?);
         }
         let expires = request.messages.iter().any(|message| message.ttl_ms.is_some());
@@ -210,7 +210,7 @@ impl QueueCalls {
             Ok(v1::Record { key: Some(key.clone()), ..record })
         };
         let records = request.messages.into_iter().map(record).collect::<Result<_, BrokerError>>()?;
-        self.messaging.append(&level, records, Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT)).await
+        self.engine.append(&level, records, Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT)).await
     }
 }
 
@@ -303,7 +303,7 @@ impl QueueService for QueueCalls {
             calls: self.clone(),
             rights: self.access.sender(&request),
             meter: Meter::of(&self.access, &request, Transfer::Consume),
-            dead_letters: DeadLetters::new(Arc::clone(&self.broker), self.messaging.clone()),
+            dead_letters: DeadLetters::new(Arc::clone(&self.broker), self.engine.clone()),
             client,
             requests: request.into_inner(),
             responses,
@@ -320,7 +320,7 @@ impl QueueService for QueueCalls {
         let name = request.into_inner().name;
         record_topic(&name);
         let found = self.find_shared(&rights, Operation::Delete, &name).await.map_err(status)?;
-        let purged = self.messaging.purge(&found.into()).await.map_err(status)?;
+        let purged = self.engine.purge(&found.into()).await.map_err(status)?;
         Ok(Response::new(v1::PurgeQueueResponse { purged }))
     }
 

@@ -17,7 +17,7 @@ use super::share_session::{ReportedLogs, ShareSession};
 use super::{KafkaOptions, Services};
 use crate::access::{Access, Rights};
 use crate::caller::Caller;
-use crate::queues::Messaging;
+use crate::queues::QueueEngine;
 
 /// Executes requests. Shared by all connections.
 pub(super) struct Handler {
@@ -26,7 +26,7 @@ pub(super) struct Handler {
     pub(super) options: KafkaOptions,
     pub(super) sessions: SessionBudget,
     pub(super) stats: Arc<RequestStats>,
-    pub(super) messaging: Messaging,
+    pub(super) engine: QueueEngine,
     pub(super) share_members: ShareMembers,
     pub(super) reported_logs: Arc<ReportedLogs>,
     pub(super) rejected_producers: parking_lot::Mutex<RejectedProducers>,
@@ -66,14 +66,14 @@ impl Call {
 
 impl Handler {
     pub(super) fn new(services: Services, options: KafkaOptions, stats: Arc<RequestStats>) -> Self {
-        let Services { broker, access, messaging } = services;
+        let Services { broker, access, engine } = services;
         Self {
             broker,
             access,
             options,
             sessions: SessionBudget::new(),
             stats,
-            messaging,
+            engine,
             share_members: ShareMembers::default(),
             reported_logs: Arc::default(),
             rejected_producers: parking_lot::Mutex::default(),

@@ -101,14 +101,8 @@ impl Handler {
     }
 
     fn share_context(&self, group: GroupName) -> ShareContext {
-        let (calls, reported) = (self.messaging.coordinator_calls().clone(), Arc::clone(&self.reported_logs));
-        ShareContext {
-            broker: Arc::clone(&self.broker),
-            messaging: self.messaging.clone(),
-            calls,
-            reported,
-            group,
-        }
+        let (calls, reported) = (self.engine.coordinator_calls().clone(), Arc::clone(&self.reported_logs));
+        ShareContext { broker: Arc::clone(&self.broker), engine: self.engine.clone(), calls, reported, group }
     }
 
     /// Adds the records of a partition to the response, or the reason why it cannot be read.

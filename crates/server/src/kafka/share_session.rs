@@ -30,7 +30,7 @@ use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::rejection::Rejection;
-use crate::queues::{CoordinatorCalls, Messaging};
+use crate::queues::{CoordinatorCalls, QueueEngine};
 
 pub(super) use reported_logs::ReportedLogs;
 pub(super) use shared_partition::{Acknowledgement, Acquired};
@@ -46,7 +46,7 @@ const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// What the sessions of a share group need from the node.
 pub(super) struct ShareContext {
     pub(super) broker: Arc<Broker>,
-    pub(super) messaging: Messaging,
+    pub(super) engine: QueueEngine,
     pub(super) calls: CoordinatorCalls,
     pub(super) reported: Arc<ReportedLogs>,
     pub(super) group: GroupName,

@@ -69,7 +69,7 @@ impl PeerPort {
             (mpsc::channel(ARRIVALS_MAX), mpsc::channel(ARRIVALS_MAX));
         let closed = CancellationToken::new();
         let open = closed.clone().drop_guard();
-        let accepting = accept(listener, Arc::new(Sorter { members, replication, calls }), closed);
+        let accepting = accept(listener, Arc::new(ProtocolDispatcher { members, replication, calls }), closed);
         if own_thread {
             let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
             thread::Builder::new().name("peer-port".to_owned()).spawn(move || runtime.block_on(accepting))?;
@@ -91,7 +91,7 @@ fn calling(address: SocketAddr, arrivals: mpsc::Receiver<Sniffed<Box<dyn ClientS
 }
 
 /// Accepts connections until the port is closed.
-async fn accept(listener: Listener, sorter: Arc<Sorter>, closed: CancellationToken) {
+async fn accept(listener: Listener, dispatcher: Arc<ProtocolDispatcher>, closed: CancellationToken) {
     // The incoming stream of a simulated network can end. Keep running, because some connections might still be in
     // their handshake.
     let mut incoming = listener.incoming().chain(stream::pending());
@@ -105,7 +105,7 @@ async fn accept(listener: Listener, sorter: Arc<Sorter>, closed: CancellationTok
                 // The listener has already logged the error.
                 let Ok(io) = accepted else { continue };
                 make_room(&mut by_age);
-                by_age.push_back(opening.spawn(Arc::clone(&sorter).sort(io)));
+                by_age.push_back(opening.spawn(Arc::clone(&dispatcher).sort(io)));
             }
         }
     }
@@ -127,13 +127,13 @@ fn make_room(by_age: &mut VecDeque<AbortHandle>) {
 }
 
 /// Passes each connection on to the runtime that serves its protocol.
-struct Sorter {
+struct ProtocolDispatcher {
     members: Arc<Members>,
     replication: mpsc::Sender<NodeStream>,
     calls: mpsc::Sender<Sniffed<Box<dyn ClientStream>>>,
 }
 
-impl Sorter {
+impl ProtocolDispatcher {
     async fn sort(self: Arc<Self>, mut io: Box<dyn ClientStream>) {
         // The TLS stream has already logged the reason for the failure.
         if poll_fn(|context| io.poll_open(context)).await.is_err() {

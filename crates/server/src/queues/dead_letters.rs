@@ -19,7 +19,7 @@ use super::message::header;
 use super::message::{PublishedMessage, read_stored, write_unattended_deaths};
 use super::publishing::{Outgoing, Publishing};
 use crate::access::Rights;
-use crate::queues::{Confirmation, Held, Message, Messaging, Place, Published};
+use crate::queues::{Confirmation, Held, Message, Published, QueueEngine, Reservation};
 
 /// Delay before a message is redelivered if its dead letter could not be stored.
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -93,8 +93,8 @@ pub(crate) struct DeadLetters {
 }
 
 impl DeadLetters {
-    pub(crate) fn new(broker: Arc<Broker>, messaging: Messaging) -> Self {
-        Self { broker, publishing: Publishing::new(messaging, Rights::default(), None) }
+    pub(crate) fn new(broker: Arc<Broker>, engine: QueueEngine) -> Self {
+        Self { broker, publishing: Publishing::new(engine, Rights::default(), None) }
     }
 
     /// Decides whether a consumer may receive a message, and returns it with its content if so. Removes it as a dead
@@ -160,7 +160,7 @@ impl DeadLetters {
                 original: Some(Arc::clone(&original)),
                 needs_upkeep,
                 // Dead letters are stored even if their queue is full. Rejecting them would lose them.
-                _place: Place::default(),
+                _reservation: Reservation::default(),
             };
             self.publishing.add(topic, copy).await?;
         }

@@ -23,7 +23,7 @@ use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs, TopicId, T
 use prost::Message as _;
 
 use super::queue_log::{append_records, fetch_records};
-use super::{Messaging, QueueTopic, READ_BYTES};
+use super::{QueueEngine, QueueTopic, READ_BYTES};
 
 /// In level n, a message waits for this time multiplied by 2^n. In level 0, it waits for the rest of its delay instead. When
 /// a message enters level 0, at least this time is left, so that it can be sorted.
@@ -130,7 +130,7 @@ impl QueueTopic {
     }
 }
 
-impl Messaging {
+impl QueueEngine {
     /// Appends records with one request, either all of them or none. On return, they are durable. Uses the node's rights.
     ///
     /// # Errors

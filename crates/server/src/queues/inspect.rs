@@ -4,7 +4,7 @@ use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::{PartitionLog, ShareBacklog, ShareDescription};
 use highwater_types::{ErrorCode, TimestampMs};
 
-use super::{Messaging, QueueTopic};
+use super::{QueueEngine, QueueTopic};
 
 /// State of a queue.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub(crate) struct Inspected {
     log: PartitionLog,
 }
 
-impl Messaging {
+impl QueueEngine {
     /// Counts the messages of a queue, and finds the oldest one.
     ///
     /// # Errors
@@ -41,7 +41,7 @@ impl Messaging {
     /// Describes the consumers of a queue, and the messages that they hold or have returned.
     ///
     /// # Errors
-    /// Returns the same errors as [`Messaging::inspect`].
+    /// Returns the same errors as [`QueueEngine::inspect`].
     pub(crate) async fn describe(
         &self,
         queue: &QueueTopic,

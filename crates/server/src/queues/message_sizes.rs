@@ -11,7 +11,7 @@ use highwater_proto::v1;
 use highwater_types::{LeaderEpoch, Offset};
 
 use super::queue_log::end_of_epoch;
-use super::{Messaging, QueueTopic};
+use super::{QueueEngine, QueueTopic};
 
 /// Sizes of the messages that are not finished.
 #[derive(Debug, Default)]
@@ -36,14 +36,14 @@ impl MessageSizes {
     /// Returns an error if the queue does not exist or has no leader at the moment.
     pub(crate) async fn update(
         &mut self,
-        messaging: &Messaging,
+        engine: &QueueEngine,
         queue: &QueueTopic,
         asker: Option<MemberId>,
     ) -> Result<ShareBacklog, BrokerError> {
-        let (log, backlog) = messaging.measure(queue, asker).await?;
+        let (log, backlog) = engine.measure(queue, asker).await?;
         if let Some(epoch) = self.epoch.filter(|_| self.epoch != log.epoch) {
             // The log may have lost its end.
-            let end = end_of_epoch(&messaging.0.broker, &messaging.0.forwarding, log.partition, epoch).await?;
+            let end = end_of_epoch(&engine.0.broker, &engine.0.forwarding, log.partition, epoch).await?;
             self.sizes.truncate(usize::try_from(end.0 - self.first.0).unwrap_or_default());
         }
         self.epoch = log.epoch;
@@ -56,7 +56,7 @@ impl MessageSizes {
             self.first = self.first.next();
         }
         while self.end() < log.end {
-            let records = messaging.read_from(queue, self.end()).await?;
+            let records = engine.read_from(queue, self.end()).await?;
             if records.is_empty() {
                 break;
             }
@@ -64,19 +64,19 @@ impl MessageSizes {
                 self.sizes.push_back(size_of(&record));
             }
         }
-        self.find_unfinished(messaging, queue, log, &backlog).await?;
+        self.find_unfinished(engine, queue, log, &backlog).await?;
         Ok(backlog)
     }
 
     /// Determines which of the messages are not finished, and measures new stragglers.
     async fn find_unfinished(
         &mut self,
-        messaging: &Messaging,
+        engine: &QueueEngine,
         queue: &QueueTopic,
         log: PartitionLog,
         backlog: &ShareBacklog,
     ) -> Result<(), BrokerError> {
-        let (floor, calls) = (backlog.floor.unwrap_or(log.start), &messaging.0.calls);
+        let (floor, calls) = (backlog.floor.unwrap_or(log.start), &engine.0.calls);
         // Usually, messages are finished in order, and the coordinator need not be asked.
         if floor >= log.start && log.end.0.abs_diff(floor.0) <= backlog.waiting + backlog.held {
             self.unfinished = Vec::from_iter(Some(self.first..self.end()));

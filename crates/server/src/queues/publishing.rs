@@ -20,7 +20,7 @@ use super::confirms::Confirms;
 use super::dead_letters::Original;
 use super::unsent::{Batch, UnsentBatches};
 use crate::access::Rights;
-use crate::queues::{Messaging, Place, PublishResults, Published, Publisher, QueueTopic};
+use crate::queues::{PublishResults, Published, Publisher, QueueEngine, QueueTopic, Reservation};
 
 /// Maximum number of messages per channel that are not stored yet.
 const OPEN_MAX: usize = 2048;
@@ -29,7 +29,7 @@ const UNSENT_BYTES_MAX: usize = 1 << 20;
 
 /// Publishes the messages of one client or of a queue's upkeep.
 pub(crate) struct Publishing {
-    messaging: Messaging,
+    engine: QueueEngine,
     rights: Rights,
     /// `None` if the messages are not those of a client.
     blocking: Option<Arc<Blocking>>,
@@ -54,14 +54,14 @@ pub(crate) struct Outgoing {
     /// Whether the queue's upkeep must know about the message.
     pub(crate) needs_upkeep: bool,
     /// The message's place in the queue, reserved until the queue contains the message.
-    pub(crate) _place: Place,
+    pub(crate) _reservation: Reservation,
 }
 
 impl Publishing {
     /// Creates a publisher that acts with the given rights.
-    pub(crate) fn new(messaging: Messaging, rights: Rights, blocking: Option<Arc<Blocking>>) -> Self {
+    pub(crate) fn new(engine: QueueEngine, rights: Rights, blocking: Option<Arc<Blocking>>) -> Self {
         Self {
-            messaging,
+            engine,
             rights,
             blocking,
             stream: None,
@@ -89,14 +89,14 @@ impl Publishing {
             self.on_published(published)?;
         }
         self.open += 1;
-        self.unsent.add(queue, message, |queue| self.messaging.batch_bytes_max(queue));
+        self.unsent.add(queue, message, |queue| self.engine.batch_bytes_max(queue));
         Ok(())
     }
 
     /// Sends as many batches as possible without waiting.
     pub(crate) fn send(&mut self) {
         while let Some(id) = self.unsent.next_id(&self.in_flight) {
-            let (publisher, _) = self.stream.get_or_insert_with(|| self.messaging.publisher(&self.rights));
+            let (publisher, _) = self.stream.get_or_insert_with(|| self.engine.publisher(&self.rights));
             let Some(slot) = publisher.try_reserve() else { return };
             let Some(batch) = self.unsent.take(id) else { return };
             slot.publish(id, &batch.queue, batch.records());
@@ -111,7 +111,7 @@ impl Publishing {
         if self.stream.is_none() && next.is_none() {
             return std::future::pending().await;
         }
-        let (publisher, results) = self.stream.get_or_insert_with(|| self.messaging.publisher(&self.rights));
+        let (publisher, results) = self.stream.get_or_insert_with(|| self.engine.publisher(&self.rights));
         tokio::select! {
             biased;
             published = results.next() => return published.map(Some),
@@ -188,7 +188,7 @@ impl Publishing {
                 untold = Some(BrokerError::new(error.code, message));
             }
         } else if batch.messages.iter().any(|message| message.needs_upkeep) {
-            self.messaging.note_growth(&batch.queue);
+            self.engine.note_growth(&batch.queue);
         }
         self.open -= batch.messages.len();
         for Outgoing { tag, original, .. } in batch.messages {

@@ -24,7 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::expiry::needs_upkeep;
 use super::message::header;
 use super::message::{read_record, write_record, write_unattended_deaths};
-use crate::queues::{Delay, Messaging, QueueTopic, may_wait_until};
+use crate::queues::{Delay, QueueEngine, QueueTopic, may_wait_until};
 
 /// Interval between checks for levels that this node leads now. The creation of the levels is noticed immediately.
 const LEVELS_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,7 +47,7 @@ const DOUBLINGS_MAX: u32 = 6;
 const MESSAGE_OVERHEAD_BYTES: usize = 256;
 
 /// Delivers delayed messages, until the future is dropped.
-pub(crate) async fn deliver_delayed(broker: Arc<Broker>, messaging: Messaging) {
+pub(crate) async fn deliver_delayed(broker: Arc<Broker>, engine: QueueEngine) {
     let mut tasks: BTreeMap<u32, AbortOnDropHandle<()>> = BTreeMap::new();
     let mut changes = broker.queues().watch();
     loop {
@@ -60,7 +60,7 @@ pub(crate) async fn deliver_delayed(broker: Arc<Broker>, messaging: Messaging) {
                 Some(_) => drop(tasks.remove(&level)),
                 None => {
                     tasks.entry(level).or_insert_with(|| {
-                        let task = Level::new(Arc::clone(&broker), messaging.clone(), level).run();
+                        let task = Level::new(Arc::clone(&broker), engine.clone(), level).run();
                         AbortOnDropHandle::new(tokio::spawn(task))
                     });
                 }
@@ -74,7 +74,7 @@ pub(crate) async fn deliver_delayed(broker: Arc<Broker>, messaging: Messaging) {
 /// A level that this node leads.
 struct Level {
     broker: Arc<Broker>,
-    messaging: Messaging,
+    engine: QueueEngine,
     level: u32,
     topic: QueueTopic,
 }
@@ -90,9 +90,9 @@ struct Batch {
 }
 
 impl Level {
-    fn new(broker: Arc<Broker>, messaging: Messaging, level: u32) -> Self {
+    fn new(broker: Arc<Broker>, engine: QueueEngine, level: u32) -> Self {
         let topic = QueueTopic::of_level(&broker, level);
-        Self { broker, messaging, level, topic }
+        Self { broker, engine, level, topic }
     }
 
     async fn run(self) {
@@ -106,7 +106,7 @@ impl Level {
 
     /// Moves the messages of the level on, until an error occurs.
     async fn follow(&self) -> Result<(), BrokerError> {
-        let mut start = self.messaging.start_of_level(&self.topic)?;
+        let mut start = self.engine.start_of_level(&self.topic)?;
         let (mut next, mut waiting) = (start, Waiting::default());
         loop {
             let is_last = self.level == 0;
@@ -114,7 +114,7 @@ impl Level {
             let pause = waiting.leaves_at().map_or(Duration::ZERO, |at| self.time_until(at));
             tokio::select! {
                 biased;
-                records = self.messaging.read_level(&self.topic, next), if has_room => {
+                records = self.engine.read_level(&self.topic, next), if has_room => {
                     let now = self.broker.clock().now();
                     for record in records? {
                         next = Offset(record.offset.unwrap_or_default()).next();
@@ -149,7 +149,7 @@ impl Level {
     /// otherwise.
     async fn clear(&self, before: Offset) -> Result<(), BrokerError> {
         loop {
-            match self.messaging.clear_level(&self.topic, before).await {
+            match self.engine.clear_level(&self.topic, before).await {
                 Err(error) if error.code.is_retriable() && error.code != ErrorCode::NotLeader => {
                     sleep(RETRY_INTERVAL).await;
                 }
@@ -228,7 +228,7 @@ impl Level {
         let Some(queue) = queue else { return self.keep(&topic, records).await };
         let failed = self.deliver(&topic, records).await;
         if needs_upkeep {
-            self.messaging.note_growth(&topic);
+            self.engine.note_growth(&topic);
         }
         let now = self.broker.clock().now();
         let mut levels: BTreeMap<QueueTopic, Vec<v1::Record>> = BTreeMap::new();
@@ -251,7 +251,7 @@ impl Level {
         let (mut batches, mut failed) = (vec![records], Vec::new());
         while let Some(records) = batches.pop() {
             let messages = records.iter().map(|record| v1::Record { key: None, ..record.clone() }).collect();
-            match self.messaging.append(queue, messages, STORE_TIMEOUT).await {
+            match self.engine.append(queue, messages, STORE_TIMEOUT).await {
                 Ok(()) => {}
                 // One of the messages may be too large for the queue. The others must not wait for it.
                 Err(error) if error.code == ErrorCode::MessageTooLarge && records.len() > 1 => {
@@ -268,7 +268,7 @@ impl Level {
 
     /// Stores messages in a level. Repeats this until it succeeds.
     async fn keep(&self, level: &QueueTopic, records: Vec<v1::Record>) {
-        while let Err(error) = self.messaging.append(level, records.clone(), STORE_TIMEOUT).await {
+        while let Err(error) = self.engine.append(level, records.clone(), STORE_TIMEOUT).await {
             match error.code.is_retriable() {
                 true => tracing::debug!(%error, "delayed messages wait until their next level has a leader"),
                 false => tracing::error!(%error, "delayed messages cannot be stored"),

@@ -8,13 +8,13 @@ use highwater_proto::v1;
 use highwater_types::ErrorCode;
 use prost::Message as _;
 
-use super::Messaging;
+use super::QueueEngine;
 use crate::grpc::forward::{CallKind, PooledClient, await_response, deadline_after};
 
 /// Maximum time in which another node has to answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Messaging {
+impl QueueEngine {
     /// Sends a direct reply. Without a record, only checks whether there is a client with this address. Returns false
     /// if the client is gone or does not receive its replies.
     pub(crate) async fn reply(&self, address: &str, record: Option<v1::Record>) -> bool {

@@ -19,7 +19,7 @@ use super::dead_letters::{DeadLetters, RETRY_AFTER};
 use super::death_header::Death;
 use super::expiry::death_before_delivery;
 use super::message::{read_record, read_stored};
-use super::{Confirmation, Messaging, QueueTopic};
+use super::{Confirmation, QueueEngine, QueueTopic};
 
 /// Maximum time to store dead letters. The consumer sends no heartbeats in the meantime, so this is well below its
 /// session timeout.
@@ -27,19 +27,19 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The current rules of one queue.
 pub(crate) struct RulesByOffset {
-    messaging: Messaging,
+    engine: QueueEngine,
     queue: Arc<Queue>,
     topic: QueueTopic,
 }
 
-impl Messaging {
+impl QueueEngine {
     /// Returns `None` if a share group that reads this partition is not that of a queue. Another group can read a
     /// queue's topic too, but it removes nothing from the queue.
     pub(crate) fn rules_by_offset(&self, group: &GroupName, partition: PartitionId) -> Option<RulesByOffset> {
         let found = self.0.broker.queues().queue_of_topic(partition.topic)?;
         let (queue, topic) = (Arc::clone(&found.queue), QueueTopic::from(found));
         let is_of_queue = topic.name.as_str() == group.as_str() && topic.partition_id() == partition;
-        is_of_queue.then(|| RulesByOffset { messaging: self.clone(), queue, topic })
+        is_of_queue.then(|| RulesByOffset { engine: self.clone(), queue, topic })
     }
 }
 
@@ -58,7 +58,7 @@ impl RulesByOffset {
             &properties,
             returns,
             false,
-            self.messaging.0.broker.clock().now(),
+            self.engine.0.broker.clock().now(),
         )
     }
 
@@ -87,13 +87,13 @@ impl RulesByOffset {
         deaths: &[(Offset, Death)],
         results: &mpsc::UnboundedSender<(u64, bool)>,
     ) -> Result<(), BrokerError> {
-        let mut dead_letters = DeadLetters::new(Arc::clone(&self.messaging.0.broker), self.messaging.clone());
+        let mut dead_letters = DeadLetters::new(Arc::clone(&self.engine.0.broker), self.engine.clone());
         let mut records: VecDeque<v1::Record> = VecDeque::new();
         for (id, (offset, death)) in (0..).zip(deaths.iter().copied()) {
             let confirmation = Confirmation { id, results: results.clone() };
             while records.pop_front_if(|record| record.offset < Some(offset.0)).is_some() {}
             if records.is_empty() {
-                match self.messaging.read_from(&self.topic, offset).await {
+                match self.engine.read_from(&self.topic, offset).await {
                     // Retention has deleted the message, so there is nothing to keep.
                     Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
                         confirmation.send(true);

@@ -195,7 +195,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::queues::Place;
+    use crate::queues::Reservation;
 
     fn queue(name: &str) -> QueueTopic {
         let (topic, properties) = (TopicId(Uuid::nil()), QueueProperties::default());
@@ -205,7 +205,13 @@ mod tests {
 
     fn message(body: &str) -> Outgoing {
         let record = v1::Record { value: Some(body.to_owned().into()), ..v1::Record::default() };
-        Outgoing { tag: None, record, original: None, needs_upkeep: false, _place: Place::default() }
+        Outgoing {
+            tag: None,
+            record,
+            original: None,
+            needs_upkeep: false,
+            _reservation: Reservation::default(),
+        }
     }
 
     /// Adds a message. The log of its queue has a maximum batch size of 1000 bytes.

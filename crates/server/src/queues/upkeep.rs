@@ -26,7 +26,7 @@ use super::death_header::Death;
 use super::expiry::expires_at;
 use super::message::{read_record, read_stored};
 use crate::grpc::record_format::timestamp_ms;
-use crate::queues::{Message, MessageSizes, Messaging, OldestMessage, QueueTopic, Withdrawal};
+use crate::queues::{Message, MessageSizes, OldestMessage, QueueEngine, QueueTopic, Withdrawal};
 
 /// Interval between checks for queues that this node coordinates now. New queues are noticed immediately.
 const QUEUES_INTERVAL: Duration = Duration::from_secs(1);
@@ -50,7 +50,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
 /// Maintains the queues that this node coordinates, until the future is dropped.
-pub(crate) async fn maintain_queues(broker: Arc<Broker>, messaging: Messaging) {
+pub(crate) async fn maintain_queues(broker: Arc<Broker>, engine: QueueEngine) {
     let mut tasks: BTreeMap<TopicId, (Arc<Queue>, AbortOnDropHandle<()>)> = BTreeMap::new();
     let (mut changes, mut shards) = (broker.queues().watch(), None);
     loop {
@@ -77,7 +77,7 @@ pub(crate) async fn maintain_queues(broker: Arc<Broker>, messaging: Messaging) {
             for (topic, (group, found)) in coordinated {
                 tasks.entry(topic).or_insert_with(|| {
                     let queue = Arc::clone(&found.queue);
-                    let upkeep = QueueUpkeep::new(Arc::clone(&broker), messaging.clone(), group, found);
+                    let upkeep = QueueUpkeep::new(Arc::clone(&broker), engine.clone(), group, found);
                     (queue, AbortOnDropHandle::new(tokio::spawn(upkeep.run())))
                 });
             }
@@ -93,7 +93,7 @@ pub(crate) async fn maintain_queues(broker: Arc<Broker>, messaging: Messaging) {
 /// Upkeep of one queue.
 struct QueueUpkeep {
     broker: Arc<Broker>,
-    messaging: Messaging,
+    engine: QueueEngine,
     group: GroupName,
     queue: Arc<Queue>,
     topic: QueueTopic,
@@ -120,22 +120,11 @@ enum NextLook {
 }
 
 impl QueueUpkeep {
-    fn new(broker: Arc<Broker>, messaging: Messaging, group: GroupName, found: QueueOnTopic) -> Self {
+    fn new(broker: Arc<Broker>, engine: QueueEngine, group: GroupName, found: QueueOnTopic) -> Self {
         let (queue, topic) = (Arc::clone(&found.queue), QueueTopic::from(found));
-        let timestamp = messaging.oldest_messages().entry(topic.id);
+        let timestamp = engine.oldest_messages().entry(topic.id);
         let sizes = MessageSizes::default();
-        Self {
-            broker,
-            messaging,
-            group,
-            queue,
-            topic,
-            sizes,
-            oldest: None,
-            timestamp,
-            expired: None,
-            epoch: None,
-        }
+        Self { broker, engine, group, queue, topic, sizes, oldest: None, timestamp, expired: None, epoch: None }
     }
 
     /// Maintains the queue until it is deleted or another node coordinates it.
@@ -146,7 +135,7 @@ impl QueueUpkeep {
     }
 
     async fn watch(&mut self) -> Result<(), BrokerError> {
-        let mut dead_letters = DeadLetters::new(Arc::clone(&self.broker), self.messaging.clone());
+        let mut dead_letters = DeadLetters::new(Arc::clone(&self.broker), self.engine.clone());
         loop {
             // Both futures are boxed, so that the task of an idle queue does not reserve memory for them.
             let woken = Box::pin(self.broker.groups().wait_for_upkeep(&self.group)).await?;
@@ -175,14 +164,14 @@ impl QueueUpkeep {
     /// Removes the messages that have to leave the queue, or else finds out when the oldest one expires.
     async fn look(&mut self, dead_letters: &mut DeadLetters) -> Result<NextLook, BrokerError> {
         self.rank().await?;
-        let log = self.messaging.find_ends(&self.topic).await?;
+        let log = self.engine.find_ends(&self.topic).await?;
         if log.epoch != self.epoch {
             // The log may have lost its end, and contain other messages there.
             (self.epoch, self.expired, self.oldest) = (log.epoch, None, None);
         }
         let waiting_max = self.waiting_max().await?;
         let (withdrawal, oldest) =
-            self.messaging.withdraw(&self.topic, log, self.expired.take(), waiting_max).await?;
+            self.engine.withdraw(&self.topic, log, self.expired.take(), waiting_max).await?;
         if !withdrawal.is_empty() {
             tokio::select! {
                 stored = self.dead_letter(dead_letters, withdrawal) => stored?,
@@ -229,7 +218,7 @@ impl QueueUpkeep {
             let properties = read_record(record, &self.queue.name).content.properties;
             properties.priority.unwrap_or_default().min(max)
         };
-        self.messaging.rank(&self.topic, priority).await
+        self.engine.rank(&self.topic, priority).await
     }
 
     /// Like [`QueueUpkeep::rank`], but continues until the future is dropped. Retries after an error.
@@ -252,7 +241,7 @@ impl QueueUpkeep {
         };
         // Otherwise, this would wake the upkeep again and again.
         let asker = Some(upkeep_member());
-        self.sizes.update(&self.messaging, &self.topic, asker).await?;
+        self.sizes.update(&self.engine, &self.topic, asker).await?;
         Ok(Some((self.sizes.count_within(bytes_max), self.sizes.end())))
     }
 
@@ -266,7 +255,7 @@ impl QueueUpkeep {
             return Ok(None);
         }
         self.oldest = None;
-        let records = match self.messaging.read_from(&self.topic, offset).await {
+        let records = match self.engine.read_from(&self.topic, offset).await {
             // Retention has deleted the message. The coordinator will notice.
             Err(error) if error.code == ErrorCode::OffsetOutOfRange => return Ok(None),
             records => records?,

@@ -13,12 +13,12 @@ use tokio::sync::mpsc;
 
 use super::queue_log::stored;
 use super::settler::{Held, HeldMessages, Outcomes, Settler};
-use super::{Message, Messaging, QueueTopic};
+use super::{Message, QueueEngine, QueueTopic};
 
 /// Withdrawn messages of one queue. If this value is dropped before they have an outcome, the next withdrawal contains
 /// them again.
 pub(crate) struct Withdrawal {
-    messaging: Messaging,
+    engine: QueueEngine,
     queue: QueueTopic,
     /// Leader epoch in which the messages were withdrawn.
     epoch: Option<LeaderEpoch>,
@@ -32,7 +32,7 @@ pub(crate) struct Withdrawal {
 
 impl Withdrawal {
     pub(super) fn new(
-        messaging: Messaging,
+        engine: QueueEngine,
         queue: QueueTopic,
         group: GroupName,
         log: PartitionLog,
@@ -45,7 +45,7 @@ impl Withdrawal {
             withdrawn.dead_letters.iter().filter(|(id, _)| *id == partition).map(|(_, records)| records);
         let left = records.flat_map(|records| (records.start.0..records.end.0).map(Offset)).collect();
         let settler = Settler {
-            calls: messaging.0.calls.clone(),
+            calls: engine.0.calls.clone(),
             group,
             consumer: upkeep_member(),
             partition,
@@ -60,7 +60,7 @@ impl Withdrawal {
             outcomes: settled,
         };
         let outcomes = Outcomes::new(outcomes, Arc::default());
-        Self { messaging, queue, epoch, left, records: VecDeque::new(), outcomes, settler }
+        Self { engine, queue, epoch, left, records: VecDeque::new(), outcomes, settler }
     }
 
     /// Returns whether there are no messages.
@@ -76,7 +76,7 @@ impl Withdrawal {
         while let Some(offset) = self.left.front().copied() {
             while self.records.pop_front_if(|record| record.offset < offset).is_some() {}
             if self.records.is_empty() {
-                match self.messaging.read_from(&self.queue, offset).await {
+                match self.engine.read_from(&self.queue, offset).await {
                     // The log no longer contains the message.
                     Err(error) if error.code == ErrorCode::OffsetOutOfRange => {}
                     Ok(records) if records.is_empty() => {

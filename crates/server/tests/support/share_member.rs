@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use highwater_kafka::Api;
 use highwater_kafka::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
 };
@@ -13,7 +14,6 @@ use highwater_kafka::messages::share_fetch::{
 use highwater_kafka::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
-use highwater_kafka::Api;
 use highwater_records::split_batches;
 use uuid::Uuid;
 

@@ -17,7 +17,7 @@ use crate::views::{PartitionName, Plan};
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("goal").required(true))]
 #[command(after_help = examples!(
-    "highwater reassign plan --balance --file plan.json       # after adding a node",
+    "highwater reassign plan --balance --file plan.json       # if the balancer is off",
     "highwater reassign plan --replication-factor orders=3 --file plan.json",
     "highwater reassign apply plan.json                       # makes the moves",
 ))]

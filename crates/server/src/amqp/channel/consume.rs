@@ -26,7 +26,7 @@ use crate::amqp::arguments::consumer_priority;
 use crate::amqp::exception::Exception;
 use crate::amqp::outbox::Outbox;
 use crate::queues::message::{PublishedMessage, content_bytes, set_delivery_count};
-use crate::queues::{Consumer, ConsumerOptions, Held, Message, Messaging, QueueTopic, SharedPlaces};
+use crate::queues::{Consumer, ConsumerOptions, Held, Message, QueueEngine, QueueTopic, SharedPlaces};
 
 /// Maximum number of messages in flight to a consumer that uses no acknowledgements.
 const UNACKNOWLEDGED_CAPACITY: u32 = 1000;
@@ -152,9 +152,9 @@ impl Channel {
             reads_ahead: queue.queue.properties.options.priority_max.is_none(),
         };
         let (definition, topic) = (Arc::clone(&queue.queue), queue.topic_name.clone());
-        let messaging = self.context.services.messaging.on_behalf_of(&tag, self.context.peer);
-        let messaging = messaging.tracked_by(&self.members);
-        let consumer = self.join_queue(&messaging, &QueueTopic::from(queue), options).await?;
+        let engine = self.context.services.engine.on_behalf_of(&tag, self.context.peer);
+        let engine = engine.tracked_by(&self.members);
+        let consumer = self.join_queue(&engine, &QueueTopic::from(queue), options).await?;
         self.reply(consume.nowait, BasicConsumeOk { consumer_tag: tag.clone() });
         let consumer = ChannelConsumer {
             consumer,
@@ -172,14 +172,14 @@ impl Channel {
     /// consumer's session would have expired: it may be this client's own, on the failed node.
     async fn join_queue(
         &self,
-        messaging: &Messaging,
+        engine: &QueueEngine,
         queue: &QueueTopic,
         options: ConsumerOptions,
     ) -> Result<Consumer, BrokerError> {
         let cluster = self.context.services.broker.cluster();
         let give_up_at = Instant::now() + LOST_CONSUMER_TIMEOUT;
         loop {
-            let joined = messaging.consume(queue, options.clone()).await;
+            let joined = engine.consume(queue, options.clone()).await;
             let is_in_use = joined.as_ref().is_err_and(|error| error.code == ErrorCode::InstanceInUse);
             if !is_in_use || Instant::now() >= give_up_at || !cluster.has_lost_node(LOST_CONSUMER_TIMEOUT).await
             {
@@ -212,7 +212,7 @@ impl Channel {
                 self.leave_queue(consumer).await;
             }
         }
-        self.context.services.messaging.wait_until_left(&self.members).await;
+        self.context.services.engine.wait_until_left(&self.members).await;
     }
 
     /// Ends a consumer. If it was the last one of an auto-delete queue, deletes the queue. If the coordinator responds late,
@@ -225,7 +225,7 @@ impl Channel {
         }
         let services = &self.context.services;
         let topic = QueueTopic::from(QueueOnTopic { queue: Arc::clone(&queue), topic_name });
-        let counted = services.messaging.count(&topic).await;
+        let counted = services.engine.count(&topic).await;
         if counted.is_ok_and(|backlog| backlog.has_lost_consumers())
             && let Err(error) = services.broker.queues().delete_queue(&queue).await
         {
@@ -338,11 +338,11 @@ impl Channel {
         let name = self.queue_name(&get.queue)?.to_owned();
         let found = self.find_queue(&name, Operation::Read).await?;
         let (queue, topic) = (Arc::clone(&found.queue), QueueTopic::from(found));
-        let messaging = self.context.services.messaging.on_behalf_of("basic.get", self.context.peer);
-        let messaging = messaging.tracked_by(&self.members);
+        let engine = self.context.services.engine.on_behalf_of("basic.get", self.context.peer);
+        let engine = engine.tracked_by(&self.members);
         self.meter.ready().await;
         let (message, held, is_redelivered) = loop {
-            let Some(message) = messaging.take_one(&topic, &queue.properties.options).await? else {
+            let Some(message) = engine.take_one(&topic, &queue.properties.options).await? else {
                 self.reply(false, BasicGetEmpty::default());
                 return Ok(());
             };
@@ -351,7 +351,7 @@ impl Channel {
                 break (message, held, is_redelivered);
             }
         };
-        let waiting = messaging.count(&topic).await?.waiting;
+        let waiting = engine.count(&topic).await?.waiting;
         let delivery_tag = self.unacknowledged.next_tag();
         let found = BasicGetOk {
             delivery_tag,

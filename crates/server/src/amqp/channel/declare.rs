@@ -57,7 +57,7 @@ impl Channel {
             Method::QueuePurge(purge) => {
                 let name = self.queue_name(&purge.queue)?;
                 let queue = QueueTopic::from(self.find_queue(name, Operation::Delete).await?);
-                let purged = self.context.services.messaging.purge(&queue).await?;
+                let purged = self.context.services.engine.purge(&queue).await?;
                 self.reply(purge.nowait, QueuePurgeOk { message_count: clamp(purged) });
             }
             Method::QueueDelete(delete) => self.delete_queue(&delete).await?,
@@ -149,12 +149,12 @@ impl Channel {
         let is_awaited = properties.is_auto_delete && !declare.passive;
         if !is_new && (is_awaited || properties.options.expires_ms.is_some()) {
             // Ignore the error: if a consumer has exclusive access, the queue is in use anyway.
-            let _ = services.messaging.note_use(&QueueTopic::from(queue.clone())).await;
+            let _ = services.engine.note_use(&QueueTopic::from(queue.clone())).await;
         }
         // A new queue has neither messages nor consumers.
         let backlog = match is_new && queue.queue.owns_topic {
             true => highwater_consumer_groups::share::ShareBacklog::default(),
-            false => services.messaging.count(&QueueTopic::from(queue)).await?,
+            false => services.engine.count(&QueueTopic::from(queue)).await?,
         };
         let declared = QueueDeclareOk {
             queue: name.clone(),
@@ -215,8 +215,8 @@ impl Channel {
         };
         let (topic, is_conditional) = (QueueTopic::from(queue.clone()), delete.if_unused || delete.if_empty);
         let backlog = match is_conditional {
-            true => services.messaging.count_with_all_consumers(&topic).await?,
-            false => services.messaging.count(&topic).await?,
+            true => services.engine.count_with_all_consumers(&topic).await?,
+            false => services.engine.count(&topic).await?,
         };
         let obstacle = match (delete.if_unused && backlog.consumers > 0, delete.if_empty && backlog.waiting > 0)
         {

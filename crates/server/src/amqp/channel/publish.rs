@@ -18,7 +18,7 @@ use crate::queues::death_header::Death;
 use crate::queues::expiry::needs_upkeep;
 use crate::queues::message::{PublishedMessage, header, write_record};
 use crate::queues::publishing::Outgoing;
-use crate::queues::{Place, Published, QueueTopic, check_routes};
+use crate::queues::{Published, QueueTopic, Reservation, check_routes};
 
 /// A message, and where it is routed to.
 #[derive(Default)]
@@ -101,8 +101,8 @@ impl Channel {
         let copies = queues.len() + delayed.len();
         let tag = self.publishing.confirms.as_mut().map(|confirms| confirms.add(copies));
         let record = is_reply(&exchange, &routing_key).then(|| write_record(&exchange, &routing_key, &content));
-        let messaging = &self.context.services.messaging;
-        let is_delivered = record.is_some() && messaging.reply(&routing_key, record).await;
+        let engine = &self.context.services.engine;
+        let is_delivered = record.is_some() && engine.reply(&routing_key, record).await;
         if copies == 0 {
             if is_mandatory && !is_delivered {
                 let reply_text = ReplyCode::NoRoute.name().to_owned();
@@ -119,8 +119,8 @@ impl Channel {
             for MessageCopy { topic: queue, record, needs_upkeep } in
                 delayed_copies(broker, &delayed, delay, &keys, &record)
             {
-                let _place = Place::default();
-                let message = Outgoing { tag, record, original: None, needs_upkeep, _place };
+                let _reservation = Reservation::default();
+                let message = Outgoing { tag, record, original: None, needs_upkeep, _reservation };
                 self.publishing.add(queue, message).await?;
             }
         }
@@ -132,7 +132,7 @@ impl Channel {
                 continue;
             };
             let needs_upkeep = needs_upkeep(&queue, &content.properties);
-            let message = Outgoing { tag, record, original: None, needs_upkeep, _place: place };
+            let message = Outgoing { tag, record, original: None, needs_upkeep, _reservation: place };
             self.publishing.add(topic, message).await?;
         }
         Ok(())
@@ -144,16 +144,16 @@ impl Channel {
         topic: &QueueTopic,
         queue: &Queue,
         content: &Content,
-    ) -> Result<Option<Place>, Exception> {
+    ) -> Result<Option<Reservation>, Exception> {
         let options = &queue.properties.options;
         let bytes = content.body.iter().map(|part| part.len() as u64).sum();
-        let place = self.context.services.messaging.reserve(topic, options, bytes).await?;
+        let place = self.context.services.engine.reserve(topic, options, bytes).await?;
         if place.is_some() {
             return Ok(place);
         }
         // Messages in flight count twice if the queue contains them already. Wait for them to get an exact result.
         self.finish_publishing().await?;
-        Ok(self.context.services.messaging.reserve(topic, options, bytes).await?)
+        Ok(self.context.services.engine.reserve(topic, options, bytes).await?)
     }
 
     /// Rejects a message because its queue is full. With publisher confirms, the client gets a negative one.

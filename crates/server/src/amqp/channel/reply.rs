@@ -86,7 +86,7 @@ impl Channel {
 
     /// Returns whether direct replies can be sent to this queue name. Responders declare it to find out.
     pub(super) async fn is_reply_address(&self, queue: &str) -> bool {
-        let messaging = &self.context.services.messaging;
-        queue == REPLY_TO || (queue.starts_with(REPLY_ADDRESS_PREFIX) && messaging.reply(queue, None).await)
+        let engine = &self.context.services.engine;
+        queue == REPLY_TO || (queue.starts_with(REPLY_ADDRESS_PREFIX) && engine.reply(queue, None).await)
     }
 }

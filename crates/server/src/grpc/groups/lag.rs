@@ -21,7 +21,7 @@ use crate::grpc::convert::broker_error::detail;
 pub(super) type Bounds = Result<(i64, i64), Box<v1::ErrorDetail>>;
 
 /// A partition, identified by its topic id and its number.
-pub(super) type Place = (String, u32);
+pub(super) type TopicPartition = (String, u32);
 
 /// Offsets requested from the leaders: the log start offset and the high watermark.
 const PLACES: [v1::OffsetPlace; 2] = [v1::OffsetPlace::Earliest, v1::OffsetPlace::Latest];
@@ -71,7 +71,7 @@ impl Groups {
     pub(super) async fn bounds<'a>(
         &self,
         partitions: impl IntoIterator<Item = &'a v1::GroupPartition>,
-    ) -> BTreeMap<Place, Bounds> {
+    ) -> BTreeMap<TopicPartition, Bounds> {
         let mut topics: BTreeMap<(&str, &str), BTreeSet<u32>> = BTreeMap::new();
         for partition in partitions.into_iter().filter(|partition| !partition.topic.is_empty()) {
             let topic = (partition.topic.as_str(), partition.topic_id.as_str());
@@ -122,7 +122,7 @@ impl Groups {
 }
 
 /// Sets the offsets and the lag of a partition, or the reason why they are unknown.
-pub(super) fn add_lag(partition: &mut v1::GroupPartition, bounds: &BTreeMap<Place, Bounds>) {
+pub(super) fn add_lag(partition: &mut v1::GroupPartition, bounds: &BTreeMap<TopicPartition, Bounds>) {
     match bounds.get(&(partition.topic_id.clone(), partition.partition)) {
         Some(Ok((start, end))) => {
             partition.log_start_offset = Some(*start);

@@ -58,7 +58,7 @@ impl QueueCalls {
         let (queue, inspected) = self.summarize(&found).await;
         let mut answer = v1::DescribeQueueResponse { queue: Some(queue), ..Default::default() };
         let Some(inspected) = inspected.filter(|_| request.include_messages) else { return Ok(answer) };
-        let described = self.messaging.describe(&QueueTopic::from(found.clone()), &inspected).await?;
+        let described = self.engine.describe(&QueueTopic::from(found.clone()), &inspected).await?;
         answer.dead_letters = self.dead_letters(rights, &found, &described).await?;
         let ShareDescription { consumers, held, returned, .. } = described;
         let consumers = consumers.into_iter().map(|found| v1::QueueConsumer {
@@ -119,7 +119,7 @@ impl QueueCalls {
     async fn inspect(&self, topic: &QueueTopic) -> Result<Inspected, BrokerError> {
         let deadline = Instant::now() + INSPECT_TIMEOUT;
         loop {
-            let inspected = timeout_at(deadline, self.messaging.inspect(topic)).await.unwrap_or_else(|_| {
+            let inspected = timeout_at(deadline, self.engine.inspect(topic)).await.unwrap_or_else(|_| {
                 let message = "the queue's leader or coordinator did not answer in time; try again";
                 Err(BrokerError::new(ErrorCode::LeaderNotAvailable, message))
             });
@@ -155,7 +155,7 @@ impl QueueCalls {
             }
             let topic = QueueTopic::from(target.clone());
             let inspected = self.inspect(&topic).await?;
-            let newest = self.messaging.describe(&topic, &inspected).await?.newest;
+            let newest = self.engine.describe(&topic, &inspected).await?.newest;
             let there = self.dead_letters_in(&target, &newest).await?;
             letters.extend(there.into_iter().filter(|letter| letter.from_queue == *found.queue.name));
         }

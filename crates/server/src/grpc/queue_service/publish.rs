@@ -16,7 +16,7 @@ use crate::access::permissions::may_create_topic;
 use crate::queues::api_messages::new_content;
 use crate::queues::copies::{MessageCopy, copies};
 use crate::queues::message::header;
-use crate::queues::{Place, QueueTopic, check_routes, retry};
+use crate::queues::{QueueTopic, Reservation, check_routes, retry};
 
 /// Time after which a message is no longer retried. Shorter than the timeouts of clients, which would publish it again.
 const STORE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -27,7 +27,7 @@ struct Batch {
     records: Vec<v1::Record>,
     needs_upkeep: bool,
     /// Reserved until the queue contains the messages.
-    places: Vec<Place>,
+    places: Vec<Reservation>,
 }
 
 impl QueueCalls {
@@ -81,7 +81,7 @@ impl QueueCalls {
         let bytes = content.body.iter().map(|part| part.len() as u64).sum();
         for target in &routes.queues {
             let (topic, options) = (QueueTopic::from(target.clone()), &target.queue.properties.options);
-            let place = self.messaging.reserve(&topic, options, bytes).await?;
+            let place = self.engine.reserve(&topic, options, bytes).await?;
             let place = place.ok_or_else(|| full_queue(&target.queue.name))?;
             batches.entry(topic).or_default().places.push(place);
         }
@@ -97,7 +97,7 @@ impl QueueCalls {
     /// Stores the messages for one queue. Retries while the queue has no leader. Otherwise, the client would also publish
     /// them to the other queues again.
     async fn store_batch(&self, topic: &QueueTopic, batch: &Batch) -> Result<(), BrokerError> {
-        let append = move || self.messaging.append(topic, batch.records.clone(), STORE_TIMEOUT);
+        let append = move || self.engine.append(topic, batch.records.clone(), STORE_TIMEOUT);
         if let Err(error) = retry(STORE_TIMEOUT, append).await {
             // The queue may have been deleted in the meantime, for example because a program no longer handles events. The others
             // must get the messages nevertheless.
@@ -106,7 +106,7 @@ impl QueueCalls {
             return if is_deleted { Ok(()) } else { Err(error) };
         }
         if batch.needs_upkeep {
-            self.messaging.note_growth(topic);
+            self.engine.note_growth(topic);
         }
         Ok(())
     }

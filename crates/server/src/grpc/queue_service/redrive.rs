@@ -38,7 +38,7 @@ impl QueueCalls {
         name: &str,
     ) -> Result<v1::RedriveQueueResponse, BrokerError> {
         let queue = QueueTopic::from(self.find_shared(rights, Operation::Read, name).await?);
-        let mut left = self.messaging.count(&queue).await?.waiting;
+        let mut left = self.engine.count(&queue).await?.waiting;
         let mut answer = v1::RedriveQueueResponse { moved: 0, kept: 0, is_done: true };
         if left == 0 {
             return Ok(answer);
@@ -53,7 +53,7 @@ impl QueueCalls {
             keeps_queue: true,
             reads_ahead: false,
         };
-        let mut consumer = self.messaging.on_behalf_of("redrive", client).consume(&queue, options).await?;
+        let mut consumer = self.engine.on_behalf_of("redrive", client).consume(&queue, options).await?;
         let deadline = Instant::now() + WORK_TIME;
         // Messages that stay in the queue. They are held until the end, so that they are not delivered again.
         let mut kept: Vec<Held> = Vec::new();
@@ -106,9 +106,9 @@ impl QueueCalls {
         };
         let (record, has_upkeep) = (&restored(record, &removal), has_upkeep(&origin.queue));
         let topic = &QueueTopic::from(origin);
-        retry(STORE_TIMEOUT, move || self.messaging.append(topic, vec![record.clone()], STORE_TIMEOUT)).await?;
+        retry(STORE_TIMEOUT, move || self.engine.append(topic, vec![record.clone()], STORE_TIMEOUT)).await?;
         if has_upkeep {
-            self.messaging.note_growth(topic);
+            self.engine.note_growth(topic);
         }
         Ok((held, true))
     }

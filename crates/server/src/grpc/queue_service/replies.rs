@@ -22,7 +22,7 @@ impl QueueCalls {
         }
         for message in request.messages {
             let record = new_record(&request.queue, message)?;
-            if !self.messaging.reply(&request.queue, Some(record)).await {
+            if !self.engine.reply(&request.queue, Some(record)).await {
                 let message = "the client that waited for this reply is gone, or does not receive its replies";
                 return Err(BrokerError::new(ErrorCode::UnknownQueue, message));
             }

@@ -149,7 +149,7 @@ where
         let queue =
             self.calls.find_shared(&self.rights, Operation::Read, &start.queue).await.map_err(failed)?;
         let topic = QueueTopic::from(queue.clone());
-        let messaging = self.calls.messaging.on_behalf_of(&start.client_id, self.client);
+        let engine = self.calls.engine.on_behalf_of(&start.client_id, self.client);
         let consumer = match start.takes_one {
             true => None,
             false => {
@@ -163,7 +163,7 @@ where
                     keeps_queue: false,
                     reads_ahead: queue.queue.properties.options.priority_max.is_none(),
                 };
-                Some(messaging.consume(&topic, options).await.map_err(failed)?)
+                Some(engine.consume(&topic, options).await.map_err(failed)?)
             }
         };
         let definition = Arc::clone(&queue.queue);
@@ -181,7 +181,7 @@ where
             unconfirmed: 0,
         };
         while start.takes_one && deliveries.held.is_empty() {
-            let taken = messaging.take_one(&topic, options).await.map_err(failed)?;
+            let taken = engine.take_one(&topic, options).await.map_err(failed)?;
             let Some(message) = taken else { return Ok(None) };
             self.deliver(&mut deliveries, message).await?;
         }

@@ -198,7 +198,7 @@ impl SharedPartition {
 
     /// Returns the rules of the queue whose messages these records are, if there is one.
     fn queue(&self, context: &ShareContext) -> Option<RulesByOffset> {
-        context.messaging.rules_by_offset(&context.group, self.log.partition)
+        context.engine.rules_by_offset(&context.group, self.log.partition)
     }
 
     /// Returns the number of deliveries after which a returned record is deleted. If a queue keeps dead letters, the record

@@ -34,7 +34,7 @@ const END_HEADERS: u8 = 4;
 
 /// Position within the bytes sent by the client.
 #[derive(Debug)]
-enum Place {
+enum FramePosition {
     /// In the preface. Contains the number of preface bytes received.
     Preface(usize),
     /// In a frame header that spans several reads. Contains the header bytes received, and their number.
@@ -48,7 +48,7 @@ enum Place {
 /// Joins the small frames of one connection.
 #[derive(Debug)]
 pub(super) struct DataFrameJoiner {
-    place: Place,
+    place: FramePosition,
 }
 
 /// A complete frame.
@@ -84,7 +84,7 @@ fn payload_bytes(header: &[u8; HEADER_BYTES]) -> usize {
 
 impl DataFrameJoiner {
     pub(super) fn new() -> Self {
-        Self { place: Place::Preface(0) }
+        Self { place: FramePosition::Preface(0) }
     }
 
     /// Joins the small frames in newly read bytes, in place. Returns the resulting number of bytes.
@@ -118,32 +118,32 @@ impl DataFrameJoiner {
         while passed < bytes.len() {
             let rest = &bytes[passed..];
             match &mut self.place {
-                Place::Other => return bytes.len(),
-                Place::Preface(seen) => {
+                FramePosition::Other => return bytes.len(),
+                FramePosition::Preface(seen) => {
                     let taken = rest.len().min(PREFACE.len() - *seen);
                     let is_http2 = rest[..taken] == PREFACE[*seen..*seen + taken];
                     *seen += taken;
                     passed += taken;
                     if !is_http2 {
-                        self.place = Place::Other;
+                        self.place = FramePosition::Other;
                     } else if *seen == PREFACE.len() {
-                        self.place = Place::Payload(0);
+                        self.place = FramePosition::Payload(0);
                     }
                 }
-                Place::Payload(0) if Frame::first_of(rest).is_some() => return passed,
-                Place::Payload(0) => self.place = Place::Header([0; HEADER_BYTES], 0),
-                Place::Payload(left) => {
+                FramePosition::Payload(0) if Frame::first_of(rest).is_some() => return passed,
+                FramePosition::Payload(0) => self.place = FramePosition::Header([0; HEADER_BYTES], 0),
+                FramePosition::Payload(left) => {
                     let taken = rest.len().min(*left);
                     *left -= taken;
                     passed += taken;
                 }
-                Place::Header(header, seen) => {
+                FramePosition::Header(header, seen) => {
                     let taken = rest.len().min(HEADER_BYTES - *seen);
                     header[*seen..*seen + taken].copy_from_slice(&rest[..taken]);
                     *seen += taken;
                     passed += taken;
                     if *seen == HEADER_BYTES {
-                        self.place = Place::Payload(payload_bytes(header));
+                        self.place = FramePosition::Payload(payload_bytes(header));
                     }
                 }
             }

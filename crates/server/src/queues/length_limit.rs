@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::message_sizes::MessageSizes;
-use super::{Messaging, QueueTopic};
+use super::{QueueEngine, QueueTopic};
 
 /// Time after which the length of the queue must be asked for again, because other nodes publish too.
 const VALID_FOR: Duration = Duration::from_millis(100);
@@ -22,7 +22,7 @@ const KEPT_FOR: Duration = Duration::from_secs(10 * 60);
 
 /// Room in one queue, shared by all publishers on this node.
 #[derive(Default)]
-pub(super) struct Room {
+pub(super) struct LengthLimit {
     left: Mutex<Left>,
     /// Locked while the length of the queue is being determined.
     sizes: tokio::sync::Mutex<MessageSizes>,
@@ -41,9 +41,9 @@ struct Left {
 
 /// A place in a queue, reserved until the message is stored or has failed.
 #[derive(Default)]
-pub(crate) struct Place(Option<(Arc<Room>, u64)>);
+pub(crate) struct Reservation(Option<(Arc<LengthLimit>, u64)>);
 
-impl Drop for Place {
+impl Drop for Reservation {
     fn drop(&mut self) {
         if let Some((room, bytes)) = self.0.take() {
             let mut left = room.left.lock();
@@ -58,7 +58,7 @@ pub(super) fn rejects_messages(options: &QueueOptions) -> bool {
     options.overflow != Overflow::DropHead && (options.messages_max.is_some() || options.bytes_max.is_some())
 }
 
-impl Room {
+impl LengthLimit {
     /// Returns whether a message is being published, or was published in the last minutes.
     pub(super) fn is_used(self: &Arc<Self>) -> bool {
         // Each publisher and each reserved place has a reference.
@@ -68,11 +68,11 @@ impl Room {
     /// Reserves a place for a message. Returns `None` if the queue is full.
     pub(super) async fn reserve(
         self: &Arc<Self>,
-        messaging: &Messaging,
+        engine: &QueueEngine,
         queue: &QueueTopic,
         options: &QueueOptions,
         bytes: u64,
-    ) -> Result<Option<Place>, BrokerError> {
+    ) -> Result<Option<Reservation>, BrokerError> {
         if let Some(place) = self.take(bytes) {
             return Ok(Some(place));
         }
@@ -83,10 +83,10 @@ impl Room {
         }
         let (waiting, waiting_bytes) = match options.bytes_max {
             Some(_) => {
-                let waiting = sizes.update(messaging, queue, None).await?.waiting;
+                let waiting = sizes.update(engine, queue, None).await?.waiting;
                 (waiting, sizes.total_of(waiting))
             }
-            None => (messaging.count(queue).await?.waiting, 0),
+            None => (engine.count(queue).await?.waiting, 0),
         };
         {
             let mut left = self.left.lock();
@@ -101,7 +101,7 @@ impl Room {
 
     /// Takes a place from what is left. As in RabbitMQ, a message is accepted as long as the queue is below its
     /// limits, even if the message itself exceeds them.
-    fn take(self: &Arc<Self>, bytes: u64) -> Option<Place> {
+    fn take(self: &Arc<Self>, bytes: u64) -> Option<Reservation> {
         let mut left = self.left.lock();
         let is_valid = left.measured_at.is_some_and(|at| at.elapsed() < VALID_FOR);
         if !is_valid || left.messages == 0 || left.bytes == 0 {
@@ -111,7 +111,7 @@ impl Room {
         left.bytes = left.bytes.saturating_sub(bytes);
         left.in_flight += 1;
         left.in_flight_bytes += bytes;
-        Some(Place(Some((Arc::clone(self), bytes))))
+        Some(Reservation(Some((Arc::clone(self), bytes))))
     }
 }
 
@@ -123,7 +123,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_sizes_of_a_queue_are_kept_while_other_queues_get_messages() {
-        let room = Arc::new(Room::default());
+        let room = Arc::new(LengthLimit::default());
         room.left.lock().measured_at = Some(Instant::now());
         advance(10 * VALID_FOR).await;
         assert!(room.is_used());

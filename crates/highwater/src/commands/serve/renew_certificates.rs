@@ -8,7 +8,7 @@ use highwater_types::{Clock as _, SystemClock};
 use tokio::signal::unix::Signal;
 use tokio::time::{Instant, interval};
 
-use super::serve::ServeArgs;
+use super::ServeArgs;
 
 /// Interval at which the configuration is reread. SIGHUP makes the node reread it immediately.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
