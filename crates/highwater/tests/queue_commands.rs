@@ -99,7 +99,7 @@ fn a_description_shows_who_holds_a_message_and_why_another_failed() {
     let held = &described()["held_messages"][0];
     assert_eq!(held["offset"], 0);
     let holder = held["client"].as_str().expect("a name");
-    assert!(holder.starts_with("queue_commands-") && holder.contains("@127.0.0.1:"), "{holder}");
+    assert!(holder.starts_with(env!("CARGO_CRATE_NAME")) && holder.contains("@127.0.0.1:"), "{holder}");
     let shown = node.run(&["queue", "describe", "emails"]);
     let text = String::from_utf8_lossy(&shown.stdout);
     assert!(text.contains(holder) && text.contains("no such address"), "{text}");
