@@ -20,6 +20,8 @@ pub struct MemberStatus {
     /// Whether the member votes. False for learners, and for replicas that lost their data and are waiting to
     /// be added again.
     pub is_voter: bool,
+    /// Whether the member is one of the [`RaftGroup::pending_voters`].
+    pub is_pending: bool,
     /// Whether the member's node is alive and can exchange messages with the leader's node.
     pub is_reachable: bool,
     /// Whether the member has acknowledged this leader's requests since the member's node last became
@@ -33,9 +35,9 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
-    /// Returns whether the member is in sync: it votes, is reachable, follows this leader, and keeps up with it.
+    /// Returns whether the member is in sync: its vote counts, and it is reachable, follows this leader, and keeps up with it.
     pub fn is_in_sync(&self) -> bool {
-        self.is_voter && self.is_reachable && self.is_following && self.keeps_up
+        self.is_voter && !self.is_pending && self.is_reachable && self.is_following && self.keeps_up
     }
 }
 
@@ -56,6 +58,7 @@ impl RaftGroup {
         };
         let (rejoining, keeping_up) = (self.rejoining(), self.keeping_up(raft));
         let voters: BTreeSet<NodeId> = status.all_voters().difference(&rejoining).copied().collect();
+        let pending = self.pending_voters();
         let statuses = membership.into_iter().map(|id| {
             let node = NodeId(id);
             let is_own = node == self.shared.node;
@@ -63,9 +66,21 @@ impl RaftGroup {
             let is_following = is_own || !never_heard.contains(&id) && self.is_followed_by(node);
             let lag_entries = lag.get(&id).copied().unwrap_or(u64::MAX).min(held);
             let (is_voter, keeps_up) = (voters.contains(&node), is_own || keeping_up.contains(&id));
-            (node, MemberStatus { is_voter, is_reachable, is_following, lag_entries, keeps_up })
+            let is_pending = pending.contains(&node);
+            (node, MemberStatus { is_voter, is_pending, is_reachable, is_following, lag_entries, keeps_up })
         });
         Some(statuses.collect())
+    }
+
+    /// Returns the new voters of a membership change whose last step is not known to be committed. Until then, an election
+    /// can need a majority of the old voters, so a new one cannot stand in for any of them.
+    pub fn pending_voters(&self) -> BTreeSet<NodeId> {
+        let Some(raft) = self.raft() else { return BTreeSet::new() };
+        let metrics = raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let old = metrics.committed_membership_config.membership().get_joint_config().first();
+        let voters = metrics.membership_config.membership().voter_ids();
+        voters.filter(|voter| old.is_some_and(|old| !old.contains(voter))).map(NodeId).collect()
     }
 
     /// Samples the lag of the other members, and returns those that keep up.

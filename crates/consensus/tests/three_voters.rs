@@ -10,7 +10,7 @@ use highwater_consensus::{
 use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
 
 use crate::support::cluster::{Cluster, group_id};
-use crate::support::{NODES, batch, expected, other_than, wait_until};
+use crate::support::{NODES, batch, expected, other_than, until, wait_until};
 
 #[tokio::test]
 async fn acked_records_are_on_every_replica_in_the_same_order() {
@@ -312,6 +312,26 @@ async fn a_stopped_replica_on_a_reachable_node_is_not_in_sync() {
     cluster.kill(absent);
     cluster.start(absent).await;
     wait_until(|| standing() == Some((true, true))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_may_fail_as_soon_as_it_calls_a_new_voter_in_sync() {
+    let cluster = Cluster::new(26);
+    cluster.start_all(&NODES).await;
+    let leader = cluster.leader().await;
+    cluster.produce(leader, 0).await.unwrap();
+    let new = other_than(leader);
+    cluster.change_voters(&NODES.into_iter().filter(|node| *node != new).collect::<Vec<_>>()).await;
+    cluster.renew(new).await;
+    NODES.into_iter().for_each(|node| cluster.slow(leader, node, Duration::from_millis(50)));
+    let is_in_sync = || cluster.group(leader).member_statuses()?.get(&new).map(|member| member.is_in_sync());
+    tokio::select! {
+        () = cluster.supervise() => {}
+        () = until(|| is_in_sync() == Some(true)) => {}
+    }
+    cluster.kill(leader);
+    let successor = cluster.leader_among(|node| node != leader).await;
+    assert_eq!(cluster.produce(successor, 1).await.unwrap(), Offset(1));
 }
 
 #[tokio::test]

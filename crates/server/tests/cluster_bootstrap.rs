@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::support::{batch, produce, soon};
+use crate::support::{batch, produce, soon, until_healthy_at};
 
 /// Interval between checks of a condition.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -134,6 +134,13 @@ async fn takes_records(nodes: &[Node], topic: &str) {
     .await;
 }
 
+/// Waits until the cluster can do without its founder. At first, that node is the only voter of the metadata, and a record
+/// can be acknowledged before its third replica has a vote.
+async fn until_dispensable(founder: &Node) {
+    let channel = channel(founder.grpc_address()).await.expect("it listens");
+    until_healthy_at(v1::admin_service_client::AdminServiceClient::new(channel), 3).await;
+}
+
 async fn stop(nodes: Vec<Node>) {
     for node in nodes {
         soon("it stops", node.shutdown()).await.expect("a clean shutdown");
@@ -160,6 +167,7 @@ async fn a_founder_with_an_erased_disk_joins_its_old_cluster() {
     let mut nodes = running((1..=3).map(|id| voters.start(id)).collect()).await;
     let founded = one_cluster(&nodes, &[1, 2, 3]).await;
     takes_records(&nodes, "before").await;
+    until_dispensable(&nodes[0]).await;
 
     stop(vec![nodes.remove(0)]).await;
     voters.empty(1);

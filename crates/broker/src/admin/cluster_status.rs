@@ -135,6 +135,7 @@ impl Admin {
         };
         let status = self.cluster.metadata_group().status();
         let metadata_voters: BTreeSet<NodeId> = status.all_voters();
+        let settled_voters = &metadata_voters - &self.cluster.metadata_group().pending_voters();
         let is_moving = |(topic, id): &(&Arc<TopicRecord>, PartitionId)| {
             topic.partition(id.index).is_some_and(|record| record.reassignment.is_some())
         };
@@ -143,7 +144,7 @@ impl Admin {
             feature_level: cluster.feature_level.0,
             controller: self.cluster.metadata_group().live_leader(),
             awaited: self.cluster.missing_first_voters(image),
-            joining: joining_voters(image, &metadata_voters),
+            joining: joining_voters(image, &settled_voters),
             balancing: self.balancing(&reports),
             metadata_voters,
             metadata_version: image.version().0,

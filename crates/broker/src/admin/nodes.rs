@@ -90,7 +90,7 @@ impl Admin {
         let voters = self.cluster.metadata_group().status().all_voters();
         Ok(NodeDescription {
             status,
-            stop_check: reports.check_stop(node, &voters),
+            stop_check: reports.check_stop(node, &voters, &self.cluster.metadata_group().pending_voters()),
             progress: self.progress(&reports, &record),
             metadata_version: reports.image.version().0,
         })

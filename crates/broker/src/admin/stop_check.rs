@@ -22,14 +22,20 @@ pub struct StopCheck {
 }
 
 impl ClusterReports {
-    /// Checks whether a node may stop.
-    pub(super) fn check_stop(&self, node: NodeId, metadata_voters: &BTreeSet<NodeId>) -> StopCheck {
+    /// Checks whether a node may stop. `pending` contains the metadata voters whose votes do not count yet.
+    pub(super) fn check_stop(
+        &self,
+        node: NodeId,
+        metadata_voters: &BTreeSet<NodeId>,
+        pending: &BTreeSet<NodeId>,
+    ) -> StopCheck {
         let partitions = self.partitions().filter_map(|(topic, id)| {
             let record = topic.partition(id.index).filter(|record| record.is_held_by(node))?;
             let reason = self.partition_danger(node, id, record)?;
             Some(StuckPartition { topic: topic.name.as_str().to_owned(), id, reason })
         });
-        StopCheck { partitions: partitions.collect(), metadata: self.metadata_danger(node, metadata_voters) }
+        let metadata = self.metadata_danger(node, metadata_voters, pending);
+        StopCheck { partitions: partitions.collect(), metadata }
     }
 
     fn partition_danger(&self, node: NodeId, id: PartitionId, record: &PartitionRecord) -> Option<String> {
@@ -45,11 +51,18 @@ impl ClusterReports {
         danger(voters.max(record.replicas.len()), record.holders().filter(|other| *other != node).map(problem))
     }
 
-    fn metadata_danger(&self, node: NodeId, voters: &BTreeSet<NodeId>) -> Option<String> {
+    fn metadata_danger(
+        &self,
+        node: NodeId,
+        voters: &BTreeSet<NodeId>,
+        pending: &BTreeSet<NodeId>,
+    ) -> Option<String> {
         let problem = |other: &NodeId| {
             let report = self.nodes.get(other).and_then(|report| report.as_ref().ok());
             let lags = report.is_some_and(|report| report.metadata_version < self.image.version().0);
-            self.absence(*other).or_else(|| lags.then(|| format!("node {other} lacks the newest changes")))
+            self.absence(*other)
+                .or_else(|| pending.contains(other).then(|| format!("node {other} is not a voter yet")))
+                .or_else(|| lags.then(|| format!("node {other} lacks the newest changes")))
         };
         danger(voters.len(), voters.iter().filter(|other| **other != node).map(problem))
             .filter(|_| voters.contains(&node))
@@ -103,7 +116,17 @@ mod tests {
     }
 
     fn check(reports: &ClusterReports, node: u64) -> StopCheck {
-        reports.check_stop(NodeId(node), &(1..=3).map(NodeId).collect())
+        reports.check_stop(NodeId(node), &(1..=3).map(NodeId).collect(), &BTreeSet::new())
+    }
+
+    #[test]
+    fn the_founder_may_not_stop_while_the_others_are_becoming_voters() {
+        let checked =
+            healthy().check_stop(NodeId(1), &[1, 2, 3].map(NodeId).into(), &[2, 3].map(NodeId).into());
+        assert_eq!(
+            checked.metadata.as_deref(),
+            Some("node 2 is not a voter yet, and node 3 is not a voter yet")
+        );
     }
 
     #[test]

@@ -54,7 +54,8 @@ fn log_if_asked() {
     }
 }
 
-/// Starts three nodes. The first one bootstraps the cluster, and the others join it.
+/// Starts three nodes. The first one bootstraps the cluster, and the others join it. On return, any one of them
+/// may fail.
 pub(crate) async fn three_nodes() -> Vec<TestNode> {
     let first = TestNode::start().await;
     let seed = first.node.grpc_address().to_string();
@@ -62,6 +63,7 @@ pub(crate) async fn three_nodes() -> Vec<TestNode> {
     for id in 2..=3 {
         nodes.push(TestNode::join(id, &seed).await);
     }
+    until_healthy(&nodes[0], 3).await;
     nodes
 }
 
@@ -441,7 +443,11 @@ pub(crate) async fn until_led(node: &TestNode, topic: &str) {
 
 /// Waits until a node reports a healthy cluster with the given number of metadata voters.
 pub(crate) async fn until_healthy(node: &TestNode, metadata_voters: usize) {
-    let mut admin = node.admin().await;
+    until_healthy_at(node.admin().await, metadata_voters).await;
+}
+
+/// Like [`until_healthy`], for the node at the other end of a client.
+pub(crate) async fn until_healthy_at(mut admin: AdminServiceClient<Channel>, metadata_voters: usize) {
     soon("the cluster is healthy", async {
         loop {
             let status = admin.get_cluster_status(v1::GetClusterStatusRequest::default()).await;
