@@ -16,6 +16,7 @@ mod settings;
 mod shard_of_group;
 mod share;
 mod share_admin;
+mod share_offsets;
 mod topic_catalog;
 
 use std::sync::Arc;

@@ -27,13 +27,15 @@ mod static_members;
 mod timers;
 mod topic_changes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use classic::Rebalance;
-use decision_builder::DecisionBuilder;
+use highwater_types::limits::SHARE_TAKE_RECORDS_MAX;
+use highwater_types::{LeaderEpoch, Offset, PartitionId, TopicId, mutant};
 
+use self::classic::Rebalance;
+use self::decision_builder::DecisionBuilder;
 use crate::classic::{ClassicHeartbeat, ClassicJoin, ClassicJoinAnswer, ClassicLeave, ClassicSync, SyncAnswer};
 use crate::config::GroupsConfig;
 use crate::deadlines::{Deadlines, Due};
@@ -49,8 +51,6 @@ use crate::share::{
 use crate::state::GroupsState;
 use crate::time::{Now, Uptime};
 use crate::topics::{TopicCatalog, TopicsChange};
-use highwater_types::limits::SHARE_TAKE_RECORDS_MAX;
-use highwater_types::{LeaderEpoch, Offset, PartitionId, mutant};
 
 /// Coordinator of all groups in one [`GroupsState`].
 #[derive(Debug, Clone)]
@@ -306,6 +306,32 @@ impl Coordinator {
         let mut builder = DecisionBuilder::new(self, now, topics);
         builder.remove_share_consumer(group, consumer, received);
         builder.finish(Ok(()))
+    }
+
+    /// Lets a share group without consumers begin again at these offsets. They must not be beyond the ends of their logs.
+    pub fn reset_share(
+        &mut self,
+        now: Now,
+        topics: &dyn TopicCatalog,
+        group: &GroupName,
+        starts: &[(PartitionId, Offset)],
+    ) -> Decision<()> {
+        let mut builder = DecisionBuilder::new(self, now, topics);
+        let answer = builder.reset_share(group, starts);
+        builder.finish(answer)
+    }
+
+    /// Forgets the progress of a share group without consumers in some topics.
+    pub fn forget_share(
+        &mut self,
+        now: Now,
+        topics: &dyn TopicCatalog,
+        group: &GroupName,
+        forgotten: &BTreeSet<TopicId>,
+    ) -> Decision<()> {
+        let mut builder = DecisionBuilder::new(self, now, topics);
+        let answer = builder.forget_share(group, Some(forgotten));
+        builder.finish(answer)
     }
 
     /// Marks all records of a share group as finished, except those held by a consumer. Returns the number of

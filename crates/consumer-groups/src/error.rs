@@ -246,6 +246,22 @@ pub enum GroupsError {
         /// Group name.
         group: GroupName,
     },
+    /// The progress of a queue's share group was to be reset or deleted.
+    #[error(
+        "share group '{group}' belongs to a queue, whose messages depend on it; purge or delete the queue instead"
+    )]
+    QueueNeedsGroup {
+        /// Group name.
+        group: GroupName,
+    },
+    /// A reset would have to log too much of the progress that it keeps.
+    #[error(
+        "share group '{group}' has too much progress in the other partitions of these topics; reset one topic at a time, with all of its partitions"
+    )]
+    ResetTooLarge {
+        /// Group name.
+        group: GroupName,
+    },
     /// The member's pattern matches no topic, and some nodes run a version that cannot store an empty
     /// subscription.
     #[error(
@@ -440,6 +456,8 @@ impl GroupsError {
             | Self::NotStatic { .. }
             | Self::OtherInstance { .. }
             | Self::GroupOfQueue { .. }
+            | Self::ResetTooLarge { .. }
+            | Self::QueueNeedsGroup { .. }
             | Self::OffsetMetadataTooLong { .. } => ErrorCode::InvalidRequest,
             Self::UnsupportedAssignor { .. }
             | Self::UnknownVersion { .. }

@@ -1,5 +1,6 @@
 //! Interface through which the rest of the node uses a shard of the cluster's consumer groups.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use highwater_consumer_groups::{
     CommitRequest, Coordinator, Decision, GroupName, GroupsConfig, GroupsError, GroupsState, HeartbeatRequest,
     JoinRequest, LeaveRequest, MemberAnswer, MemberId, Now, TopicCatalog, Wake,
 };
-use highwater_types::{Clock, LeaderEpoch, Offset, PartitionId};
+use highwater_types::{Clock, LeaderEpoch, Offset, PartitionId, TopicId};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -233,6 +234,31 @@ impl<R: Replica> Shard<R> {
             coordinator.leave_share(now, topics, &group, &consumer, received)
         })
         .await
+    }
+
+    /// Lets a share group without consumers begin again at these offsets.
+    ///
+    /// # Errors
+    /// See [`CoordinatorError`].
+    pub async fn reset_share(
+        &self,
+        group: GroupName,
+        starts: Vec<(PartitionId, Offset)>,
+    ) -> Result<(), CoordinatorError> {
+        self.submit(move |coordinator, now, topics| coordinator.reset_share(now, topics, &group, &starts)).await
+    }
+
+    /// Forgets the progress of a share group without consumers in some topics.
+    ///
+    /// # Errors
+    /// See [`CoordinatorError`].
+    pub async fn forget_share(
+        &self,
+        group: GroupName,
+        forgotten: BTreeSet<TopicId>,
+    ) -> Result<(), CoordinatorError> {
+        self.submit(move |coordinator, now, topics| coordinator.forget_share(now, topics, &group, &forgotten))
+            .await
     }
 
     /// Marks all records of a share group as finished, except those held by a consumer. Returns the number of

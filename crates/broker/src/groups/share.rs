@@ -223,7 +223,7 @@ impl ConsumerGroups {
         }
     }
 
-    async fn share_shard(&self, group: &GroupName) -> Result<Shard<RaftGroup>, BrokerError> {
+    pub(super) async fn share_shard(&self, group: &GroupName) -> Result<Shard<RaftGroup>, BrokerError> {
         self.shard(group).await?.ok_or_else(|| no_coordinator(group))
     }
 }

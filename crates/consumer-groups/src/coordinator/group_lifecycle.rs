@@ -28,9 +28,10 @@ impl DecisionBuilder<'_> {
         self.log(name, GroupChange::Group(head));
     }
 
+    /// Deletes the consumer group with this name or, if there is none, the share group.
     pub(super) fn delete_group(&mut self, name: &GroupName) -> Result<(), GroupsError> {
         if self.group(name).is_none() {
-            return Err(GroupsError::UnknownGroup { group: name.clone() });
+            return self.forget_share(name, None);
         }
         self.check_is_empty(name)?;
         self.log(name, GroupChange::Deleted);

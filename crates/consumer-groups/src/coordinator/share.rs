@@ -2,6 +2,7 @@
 
 mod copies;
 mod lost_records;
+mod reset;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

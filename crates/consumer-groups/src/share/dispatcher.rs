@@ -152,6 +152,10 @@ impl Dispatcher {
         self.consumers.len()
     }
 
+    pub(crate) fn any_member(&self) -> Option<&MemberId> {
+        self.consumers.keys().next()
+    }
+
     /// Returns the number of consumers. Does not count clients that only take single records, or cancelled consumers
     /// that still hold records.
     pub(crate) fn consumers(&self) -> usize {

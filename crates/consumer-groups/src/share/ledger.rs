@@ -80,7 +80,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    fn new(start: Offset) -> Self {
+    pub(crate) fn new(start: Offset) -> Self {
         Self {
             floor: start,
             reach: start,

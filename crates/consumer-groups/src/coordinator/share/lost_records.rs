@@ -12,13 +12,14 @@
 //! If a log has a newer leader epoch than its ledger, the coordinator therefore refuses its new start and end until
 //! it knows where the ledger's epoch ends in this log: here, at offset 4.
 
+use std::collections::BTreeMap;
+
 use highwater_types::{LeaderEpoch, Offset, PartitionId};
 
-use super::super::Coordinator;
-use super::super::decision_builder::DecisionBuilder;
+use crate::coordinator::Coordinator;
+use crate::coordinator::decision_builder::DecisionBuilder;
 use crate::error::GroupsError;
 use crate::ids::GroupName;
-use crate::record::GroupChange;
 use crate::share::{EpochStart, Ledger, LedgerChange, PartitionLog};
 
 impl DecisionBuilder<'_> {
@@ -77,18 +78,7 @@ impl DecisionBuilder<'_> {
             dispatcher.forget_from(partition, ledger, start.first);
         }
         if let Some(cut) = ledger.cut_at(start.first) {
-            // Earlier versions know no record that takes back a part of a ledger. They can only forget a topic, and
-            // then get its ledgers again.
-            let ledgers = found.ledgers().filter(|(id, _)| id.topic == partition.topic);
-            let changes = ledgers.flat_map(|(id, ledger)| {
-                let ledger = if id == partition { &cut } else { ledger };
-                ledger.changes().map(move |change| (id, change))
-            });
-            let changes: Vec<_> = changes.collect();
-            self.log(group, GroupChange::SharedTopicForgotten(partition.topic));
-            for (id, change) in changes {
-                self.log_share(group, id, change);
-            }
+            self.replace_ledgers(group, partition.topic, BTreeMap::from([(partition, cut)]));
         }
         self.log_share(group, partition, LedgerChange::Epoch(start));
     }
