@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_partition::{Fetched, FirstSequence, NewRecord, OffsetQuery};
+use highwater_types::limits::NAME_KEPT_BYTES_MAX;
 use highwater_types::{
     ClusterId, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, TopicId,
 };
@@ -20,9 +21,11 @@ pub struct TopicRef {
 }
 
 impl TopicRef {
-    /// Creates a reference to the current topic with this name, regardless of its id.
-    pub fn named(name: impl Into<String>) -> Self {
-        Self { name: name.into(), id: None }
+    /// Refers to a topic by its name. A name that is far too long is cut, and stays invalid: a request names a topic once,
+    /// but the name is copied for each of its partitions.
+    pub fn named(name: impl AsRef<str>) -> Self {
+        let name = name.as_ref();
+        Self { name: name[..name.floor_char_boundary(NAME_KEPT_BYTES_MAX)].to_owned(), id: None }
     }
 }
 

@@ -11,6 +11,9 @@ pub const RECORD_HEADERS_MAX: usize = 10_000;
 
 /// Maximum length of a topic name, in bytes. As in Kafka, this leaves room for a suffix in file names.
 pub const TOPIC_NAME_BYTES_MAX: usize = 249;
+
+/// Length to which an overlong name in a request is cut before it is copied or shown. Longer than every valid name.
+pub const NAME_KEPT_BYTES_MAX: usize = 300;
 /// Maximum number of partitions per topic.
 pub const PARTITIONS_PER_TOPIC_MAX: u32 = 10_000;
 /// Maximum number of partitions per cluster.
