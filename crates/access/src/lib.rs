@@ -19,7 +19,7 @@ mod token;
 pub use access_list::AccessList;
 pub use quota::{Quota, QuotaEntity, QuotaKind, Transfer};
 pub use rule::{AccessRule, Operation, Pattern, Permission, Resource, ResourceKind, RuleUser};
-pub use scram::{Mechanism, ScramCredential, ScramError, ScramExchange};
+pub use scram::{ITERATIONS_ACCEPTED, Mechanism, ScramCredential, ScramError, ScramExchange};
 pub use token::{TokenError, TokenKeys, TokenRules, TokenUser, is_token};
 
 /// User with full access. No rule can restrict this user, so administrators cannot lock themselves out.

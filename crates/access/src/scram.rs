@@ -3,6 +3,7 @@
 
 use std::fmt;
 use std::num::NonZeroU32;
+use std::ops::RangeInclusive;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,6 +13,8 @@ use subtle::ConstantTimeEq as _;
 /// Number of hash iterations for new passwords, the same as the default in Kafka's tools. Every check of a
 /// plain-text password repeats all iterations.
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).expect("not zero");
+/// Numbers of iterations that a client may choose when it hashes a password itself, as in Kafka.
+pub const ITERATIONS_ACCEPTED: RangeInclusive<u32> = 4096..=16384;
 /// Length of a salt in bytes.
 pub(crate) const SALT_BYTES: usize = 16;
 /// Maximum length of a message from the client, in bytes.

@@ -3,6 +3,7 @@
 //! Errors have no offset field, because an offset in a response always means success. An error can mention
 //! offsets only in its message.
 
+use highwater_access::ResourceKind;
 use highwater_consumer_groups::GroupsError;
 use highwater_types::{ConfigError, ErrorCode, NodeId, PartitionIndex, TopicNameError};
 
@@ -25,6 +26,8 @@ pub struct BrokerError {
     /// Indexes (within the batch) of the records that caused the error. Empty if no individual record caused
     /// it.
     pub invalid_records: Box<[u32]>,
+    /// Kind of the resource to which access was denied. Kafka has an error code for each.
+    pub denied: Option<ResourceKind>,
 }
 
 /// Likely leader of a partition or of the metadata group, or likely coordinator of a consumer group.
@@ -47,6 +50,7 @@ impl BrokerError {
             metadata_version: 0,
             leader: None,
             invalid_records: Box::default(),
+            denied: None,
         }
     }
 

@@ -131,6 +131,8 @@ apis! {
     ShareFetch = 78, 1..=2, flexible 0, share_fetch::ShareFetchRequest;
     ShareAcknowledge = 79, 1..=2, flexible 0, share_acknowledge::ShareAcknowledgeRequest;
     DescribeShareGroupOffsets = 90, 0..=1, flexible 0, describe_share_group_offsets::DescribeShareGroupOffsetsRequest;
+    AlterShareGroupOffsets = 91, 0..=0, flexible 0, alter_share_group_offsets::AlterShareGroupOffsetsRequest;
+    DeleteShareGroupOffsets = 92, 0..=0, flexible 0, delete_share_group_offsets::DeleteShareGroupOffsetsRequest;
 }
 
 impl Api {

@@ -152,6 +152,8 @@ compare_all! {
     ShareFetch: share_fetch, ShareFetchRequest, ShareFetchResponse;
     ShareAcknowledge: share_acknowledge, ShareAcknowledgeRequest, ShareAcknowledgeResponse;
     DescribeShareGroupOffsets: describe_share_group_offsets, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse;
+    AlterShareGroupOffsets: alter_share_group_offsets, AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse;
+    DeleteShareGroupOffsets: delete_share_group_offsets, DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse;
 }
 
 #[test]

@@ -11,6 +11,7 @@
 use std::sync::Arc;
 
 use highwater_broker::{BrokerError, FEATURE_LEVEL_NEWEST};
+use highwater_gateway::convert;
 use highwater_peer::PROTOCOL_VERSIONS;
 use highwater_proto::internal::v1;
 use highwater_types::{ClusterId, ErrorCode, NodeId, Random};
@@ -18,7 +19,6 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::config::NodeConfig;
-use crate::grpc::convert;
 
 /// Maximum number of assignments that can be queued while one is in progress.
 const ASSIGNMENTS_WAITING_MAX: usize = 8;
@@ -95,6 +95,11 @@ impl Bootstrap {
             assignments,
         };
         (Arc::new(bootstrap), receiver)
+    }
+
+    /// Returns the error for calls that require a fully started node.
+    pub(crate) fn unavailable(&self) -> BrokerError {
+        BrokerError::new(ErrorCode::Unavailable, self.unavailable_reason())
     }
 
     pub(crate) fn set_stage(&self, stage: Stage) {

@@ -14,26 +14,18 @@ use highwater_broker::{
     BrokerError, KnownNodes, LeadersUpdate, Leadership, MetadataQuorum, NodeLocation, NodeReport, Remote,
     RemoteProposed,
 };
+use highwater_gateway::convert::broker_error::from_status;
+use highwater_gateway::convert::node_report::{node_report, partition_id, read_location, write_location};
+use highwater_gateway::dial::{CONNECT_TIMEOUT, Dial, endpoint};
 use highwater_peer::PeerTransport;
 use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
 use highwater_types::{ClusterId, ErrorCode, Incarnation, NodeId, PartitionId, Term, limits};
 use parking_lot::Mutex;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
-use crate::grpc::convert::broker_error::from_status;
-use crate::grpc::convert::metadata_quorum::read_quorum;
-use crate::grpc::convert::node_report::{node_report, partition_id, read_location, write_location};
+use crate::cluster_service::metadata_quorum::read_quorum;
 
-/// Creates a channel to a gRPC endpoint, over the real network or a simulated one.
-pub type Dial = Arc<dyn Fn(Endpoint) -> Channel + Send + Sync>;
-
-/// Timeout for connecting to a node.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Idle time before a keep-alive ping is sent.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
-/// Timeout for the response to a keep-alive ping.
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for one attempt to change the metadata.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for asking the metadata leader whether a node is allowed to discard its data. It is long because the
@@ -71,19 +63,6 @@ impl Channels {
         open.insert(address.to_owned(), channel.clone());
         Ok(channel)
     }
-}
-
-/// Creates the endpoint for the node at `address`, with this module's timeouts.
-pub(crate) fn endpoint(address: &str) -> Result<Endpoint, BrokerError> {
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| {
-        let message = format!("'{address}' is not a valid node address: {error}. Use host:port");
-        BrokerError::new(ErrorCode::InvalidRequest, message)
-    })?;
-    Ok(endpoint
-        .connect_timeout(CONNECT_TIMEOUT)
-        .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
-        .keep_alive_timeout(KEEPALIVE_TIMEOUT)
-        .keep_alive_while_idle(true))
 }
 
 /// Client for the other nodes in the cluster.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use highwater_consumer_groups::GroupsConfig;
+use highwater_gateway::access::{Login, OidcConfig};
 use highwater_storage::journal::JournalOptions;
 use highwater_tls::{PemSource, TlsFiles};
 use highwater_types::{NodeId, limits};
@@ -130,27 +131,6 @@ impl TlsConfig {
     }
 }
 
-/// An OpenID Connect identity provider. Tokens are accepted only if `issuer` and `audience` are set.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OidcConfig {
-    /// URL of the provider, exactly as in the `iss` claim of its tokens.
-    pub issuer: Option<String>,
-    /// Name of this cluster at the provider, as in the `aud` claim of tokens.
-    pub audience: Option<String>,
-    /// Token claim that contains the user's name.
-    pub user_claim: String,
-    /// HTTPS URL or file path of the provider's public keys. If `None`, the node asks the issuer for the URL.
-    pub keys: Option<String>,
-    /// Certificate authorities to trust for connections to the provider. Defaults to the system's trusted authorities.
-    pub ca: Option<PemSource>,
-}
-
-impl Default for OidcConfig {
-    fn default() -> Self {
-        Self { issuer: None, audience: None, user_claim: "sub".to_owned(), keys: None, ca: None }
-    }
-}
-
 /// An initial voter of a new cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FirstVoter {
@@ -243,5 +223,15 @@ impl NodeConfig {
             address.set_port(0);
         }
         self
+    }
+}
+
+impl NodeConfig {
+    /// Returns whether clients must log in.
+    pub(crate) fn login(&self) -> Login {
+        match self.tls.files().is_some() && !self.insecure {
+            true => Login::Required,
+            false => Login::NotRequired,
+        }
     }
 }

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use highwater_gateway::dial::Dial;
 use highwater_peer::{Dialer, PeerStream};
 use highwater_storage::disk::SimDisk;
 use highwater_types::{Random as _, SystemClock, SystemRandom};
@@ -22,7 +23,6 @@ use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tower_service::Service;
 
-use crate::cluster_client::Dial;
 use crate::config::NodeConfig;
 use crate::error::{NodeFailure, ShutdownError, StartError};
 use crate::listener::Listener;

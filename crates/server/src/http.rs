@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt as _};
-use highwater_access::{Operation, Resource};
+use highwater_gateway::access::{Access, Login};
+use highwater_gateway::to;
+use highwater_listener::connection::{ClientStream, Connection, ConnectionInfo};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
 use http::{Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
@@ -19,10 +21,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tonic::transport::server::Connected as _;
 
-use crate::access::{Access, Login};
-use crate::listener::connection::{ClientStream, Connection, ConnectionInfo};
 use crate::metrics;
 
 /// Timeout for receiving the head of a client's next request.
@@ -127,7 +126,7 @@ async fn serve_connection<IO: ClientStream>(
     login: Login,
     stopping: CancellationToken,
 ) {
-    let client = connection.connect_info();
+    let client = connection.info();
     let answer = service_fn(move |request| {
         let (readiness, client) = (readiness.clone(), client.clone());
         // Health checks need no login, so a client is known from its first request.
@@ -169,12 +168,12 @@ async fn may_see_all(request: &Request<Incoming>, readiness: &Readiness, client:
     let Some(access) = readiness.access.get() else { return false };
     let rights = match header {
         None => access.rights_of(&client.owner, client.peer),
-        Some(header) => match access.log_in(header, client).await {
+        Some(header) => match access.log_in(header, &client.logins, client.peer).await {
             Ok(rights) => rights,
             Err(_) => return false,
         },
     };
-    rights.allows(Operation::Describe, Resource::CLUSTER)
+    rights.may(to::DescribeCluster, "metrics")
 }
 
 /// Responds to a request. If `sees_all` is false, the response contains neither metrics nor the reason why the

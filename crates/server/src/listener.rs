@@ -1,29 +1,26 @@
 //! Accepts connections of any protocol and sets their socket options.
 
 pub(crate) mod admin_socket;
-pub(crate) mod connection;
-pub(crate) mod connection_limit;
-pub(crate) mod inbound_budget;
-mod logins;
 pub(crate) mod peer_port;
 pub(crate) mod removed_nodes;
-pub(crate) mod slow_readers;
-pub(crate) mod strangers;
-pub(crate) mod vectored_write;
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures_util::stream::BoxStream;
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt as _};
+use highwater_listener::connection::{ClientStream, Connection};
+use highwater_listener::connection_limit::{Slots, limited};
+use highwater_storage::disk::{Disk as _, RealDisk};
 use highwater_tls::{Application, NodeTls, PlainClients};
+use highwater_types::limits;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
+use crate::config::NodeConfig;
 use crate::error::StartError;
-use crate::listener::connection::{ClientStream, Connection};
-use crate::listener::connection_limit::{Slots, limited};
+use crate::node::environment::NodeData;
 
 /// Pause after a failed accept. Without it, a persistent error such as too many open files would cause a busy
 /// loop. The loop would take CPU time from connections that are about to close.
@@ -112,6 +109,26 @@ fn accepted(listener: TcpListener) -> impl Stream<Item = io::Result<TcpStream>> 
         };
         Some((accepted, listener))
     })
+}
+
+/// Returns the maximum number of connections per listener. This is the configured number, or less if the
+/// process's open file limit is too low.
+pub(crate) fn connections_max(config: &NodeConfig, data: &NodeData) -> usize {
+    let files_max = match data {
+        NodeData::Directory => RealDisk::new(config.data.clone()).open_files_max(),
+        NodeData::Disk(disk) => disk.open_files_max(),
+    };
+    let possible = (files_max / limits::OPEN_FILES_PER_CONNECTION).max(1);
+    if possible < config.connections_max {
+        tracing::info!(
+            open_files_max = files_max,
+            connections_max = possible,
+            configured = config.connections_max,
+            "the limit of open files allows fewer connections per listener than configured; raise it \
+             (ulimit -n, or LimitNOFILE of the service) if you need more"
+        );
+    }
+    possible.min(config.connections_max)
 }
 
 #[cfg(test)]

@@ -24,16 +24,15 @@ mod topics;
 use std::sync::Arc;
 
 use highwater_broker::{Broker, ByteBudget};
+use highwater_gateway::Session;
+use highwater_gateway::access::LoginStats;
+use highwater_gateway::inbound_budget::InboundBudget;
+use highwater_gateway::quotas::QuotaStats;
+use highwater_grpc_api::CallStats;
+use highwater_kafka_api::RequestStats;
+use highwater_listener::connection_limit::Slots;
+use highwater_queues::OldestMessages;
 use highwater_types::TimestampMs;
-
-use crate::access::LoginStats;
-use crate::grpc::CallStats;
-use crate::grpc::Groups;
-use crate::kafka::RequestStats;
-use crate::listener::connection_limit::Slots;
-use crate::listener::inbound_budget::InboundBudget;
-use crate::queues::OldestMessages;
-use crate::quotas::QuotaStats;
 
 /// Counters and budgets maintained by the listeners.
 #[derive(Clone)]
@@ -58,7 +57,7 @@ pub(crate) fn of_process() -> String {
 /// Returns the metrics of a running node. `expires_at` is the expiry time of its certificate.
 pub(crate) async fn of(
     broker: &Broker,
-    groups: &Groups,
+    session: &Session,
     listeners: &ListenerStats,
     oldest_messages: &OldestMessages,
     expires_at: Option<TimestampMs>,
@@ -78,7 +77,7 @@ pub(crate) async fn of(
     families.extend(quotas::families(&listeners.quotas));
     families.extend(logins::families(&listeners.logins));
     families.extend(damage::families(&broker.admin().damage_metrics(), &broker.admin().damaged_partitions()));
-    families.extend(groups::families(&groups.metrics().await));
+    families.extend(groups::families(&session.group_metrics().await));
     let queues = broker.groups().queue_metrics().await;
     families.extend(queues::families(&queues, &oldest_messages.all(), broker.clock().now()));
     family::text(families)

@@ -6,7 +6,7 @@
 mod become_ready;
 mod bootstrap_or_join;
 mod discard_damaged_data;
-mod environment;
+pub(crate) mod environment;
 mod members;
 mod open_store;
 mod peer_admission;
@@ -24,41 +24,37 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
-use highwater_broker::{Broker, ByteBudget, KafkaListener, KnownNodes, TlsReport};
+use highwater_broker::{Broker, KafkaListener, KnownNodes, TlsReport};
+use highwater_gateway::access::Rights;
+use highwater_gateway::forward::{Forwarding, Origin};
+use highwater_listener::connection::Entrance;
+use highwater_listener::connection_limit::Slots;
+use highwater_listener::strangers::closing_strangers;
 use highwater_storage::directory::{self, DataDirectory, Shutdown};
 use highwater_storage::disk::{Disk, blocking};
 use highwater_tls::{CredentialsError, NodeTls, Reloaded};
-use highwater_types::limits::NODE_TRANSACTIONS_BYTES_MAX;
 use highwater_types::{NodeId, TimestampMs};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::access::{Access, Login, Rights};
-use crate::amqp;
+use self::bootstrap_or_join::ClusterJoin;
+use self::peer_server::PeerServer;
+use self::start::{Addresses, NodeStart, StartedNode};
 use crate::bootstrap::{Bootstrap, Stage};
 use crate::cluster_client::Channels;
 use crate::config::{NodeConfig, TlsConfig};
 use crate::error::{NodeFailure, ShutdownError, StartError};
-use crate::grpc::CallStats;
-use crate::grpc::{Forwarding, Groups, Grpc, Origin};
+use crate::front_ends::FrontEnds;
 use crate::http::{self, Readiness};
-use crate::kafka::{self, KafkaOptions};
-use crate::listener::Listener;
 use crate::listener::admin_socket::{self, AdminSocket};
-use crate::listener::connection::Entrance;
-use crate::listener::connection_limit::{Slots, connections_max};
 use crate::listener::peer_port::PeerPort;
 use crate::listener::removed_nodes::closing_removed_nodes;
-use crate::listener::strangers::closing_strangers;
+use crate::listener::{Listener, connections_max};
 use crate::metrics::{self, ListenerStats};
-use crate::queues::{self, OldestMessages, QueueEngine};
-use bootstrap_or_join::ClusterJoin;
-use peer_server::PeerServer;
-use start::{Addresses, NodeStart, StartedNode};
 
-pub use environment::{NodeData, NodeEnvironment, load_certificates};
-pub(crate) use members::Members;
+pub use self::environment::{NodeData, NodeEnvironment, load_certificates};
+pub(crate) use self::members::Members;
 
 /// Interval at which a starting node retries its requests to other nodes.
 const SEED_RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -136,7 +132,7 @@ impl Node {
         // Start the HTTP listener first, so that the node is reported as alive but not ready during a long
         // recovery.
         let readiness = Readiness::default();
-        let (login, tls) = (Login::of(&config), environment.tls);
+        let (login, tls) = (config.login(), environment.tls);
         let connections_max = connections_max(&config, &environment.data);
         let [grpc_slots, http_slots, kafka_slots, amqp_slots] = [(); 4].map(|()| Slots::new(connections_max));
         let mut connections = vec![("grpc", grpc_slots.clone()), ("http", http_slots.clone())];
@@ -144,7 +140,7 @@ impl Node {
         connections.extend(amqp.map(|_| ("amqp", amqp_slots.clone())));
         let accept = |listener: Listener, slots: Slots| {
             let strangers = slots.strangers();
-            closing_strangers(listener.limited(slots, cut.clone()), login, strangers)
+            closing_strangers(listener.limited(slots, cut.clone()), login, strangers).boxed()
         };
         let incoming = accept(environment.http, http_slots);
         let http_task = tokio::spawn(http::serve(incoming, readiness.clone(), login, stopping.clone()));
@@ -196,50 +192,12 @@ impl Node {
         if directory.shutdown() == Shutdown::PowerLost {
             broker.warn_of_power_loss();
         }
-        let access = Access::new(Arc::clone(&broker), login, &config, stopping.clone());
-        readiness.set_access(access.clone());
-        let (calls, passed_on) = (CallStats::new(&config), forwarding.clone());
-        let engine = QueueEngine::new(Arc::clone(&broker), forwarding.clone(), stopping.clone());
-        let server = Grpc::build(
-            Arc::clone(&broker),
-            bootstrap,
-            passed_on,
-            engine.clone(),
-            Arc::clone(&calls),
-            access.clone(),
-            stopping.clone(),
-        )
-        .await?;
-        let kafka_stats = Arc::new(kafka::RequestStats::new());
-        let stats = ListenerStats {
-            calls,
-            kafka: Arc::clone(&kafka_stats),
-            quotas: access.quotas().stats(),
-            logins: access.stats(),
-            inbound: server.inbound.clone(),
-            outbound: server.outbound.clone(),
-            connections,
-        };
-        let budgets = kafka::Budgets { inbound: stats.inbound.clone(), outbound: stats.outbound.clone() };
-        let (stopped, upkeep) =
-            (stopping.clone(), queues::maintain_queues(Arc::clone(&broker), engine.clone()));
-        tokio::spawn(async move { stopped.run_until_cancelled(upkeep).await });
-        let (stopped, delays) =
-            (stopping.clone(), queues::deliver_delayed(Arc::clone(&broker), engine.clone()));
-        tokio::spawn(async move { stopped.run_until_cancelled(delays).await });
-
-        let oldest_messages = engine.oldest_messages().clone();
-        let amqp_task = environment.amqp.map(|listener| {
-            let services = amqp::Services {
-                broker: Arc::clone(&broker),
-                access: access.clone(),
-                engine: engine.clone(),
-                inbound: stats.inbound.clone(),
-                transactions: ByteBudget::new(NODE_TRANSACTIONS_BYTES_MAX),
-            };
-            tokio::spawn(amqp::serve(services, accept(listener, amqp_slots), stopping.clone()))
-        });
-        publish_metrics(&broker, forwarding, stats, oldest_messages, tls.clone(), &readiness);
+        let front_ends = FrontEnds::new(Arc::clone(&broker), forwarding, &config, stopping.clone());
+        readiness.set_access(front_ends.gateway.access().clone());
+        let server = front_ends.grpc(bootstrap).await?;
+        front_ends.engine.start_upkeep();
+        let amqp_task = environment.amqp.map(|listener| front_ends.serve_amqp(accept(listener, amqp_slots)));
+        publish_metrics(&broker, &front_ends, front_ends.stats(connections), tls.clone(), &readiness);
         if let Some(tls) = &tls {
             report_tls(&broker, tls.clone());
         }
@@ -250,25 +208,14 @@ impl Node {
         let incoming = stream::select(incoming, administrators.unwrap_or_else(|| stream::pending().boxed()));
         let grpc_task = tokio::spawn(watch_listener(
             "gRPC",
-            async move { server.serve(incoming).await.map_err(|error| error.to_string()) },
+            async move { server.serve(incoming.boxed()).await.map_err(|error| error.to_string()) },
             report.clone(),
             stopping.clone(),
         ));
-        let services = kafka::Services { broker: Arc::clone(&broker), access, engine };
         let kafka_listeners =
             [(KafkaListener::Usual, environment.kafka), (KafkaListener::External, external_listener)];
         let kafka_tasks = kafka_listeners.into_iter().filter_map(|(kind, listener)| {
-            let (options, incoming) =
-                (KafkaOptions::of(&config, kind, kafka?), accept(listener?, kafka_slots.clone()));
-            let stats = Arc::clone(&kafka_stats);
-            Some(tokio::spawn(kafka::serve(
-                services.clone(),
-                options,
-                budgets.clone(),
-                stats,
-                incoming,
-                stopping.clone(),
-            )))
+            Some(front_ends.serve_kafka(&config, kind, kafka?, accept(listener?, kafka_slots.clone())))
         });
         let listeners = [grpc_task, http_task].into_iter().chain(kafka_tasks).chain(amqp_task).collect();
         watch(&broker, directory.disk(), &report, &stopping);
@@ -403,21 +350,18 @@ fn watch(
 /// Publishes the metrics of the running node on `/metrics`.
 fn publish_metrics(
     broker: &Arc<Broker>,
-    forwarding: Forwarding,
+    front_ends: &FrontEnds,
     stats: ListenerStats,
-    oldest_messages: OldestMessages,
     tls: Option<NodeTls>,
     readiness: &Readiness,
 ) {
-    let broker = Arc::downgrade(broker);
+    let session = front_ends.gateway.session(Rights::of_node(), Origin::Client);
+    let sources = Arc::new((Arc::clone(broker), session, stats, front_ends.engine.oldest_messages().clone()));
     readiness.set_metrics(move |is_ready| {
-        let (broker, forwarding, stats) = (broker.clone(), forwarding.clone(), stats.clone());
-        let oldest_messages = oldest_messages.clone();
-        let expires_at = tls.as_ref().map(NodeTls::expires_at);
+        let (sources, expires_at) = (Arc::clone(&sources), tls.as_ref().map(NodeTls::expires_at));
         async move {
-            let Some(broker) = broker.upgrade() else { return metrics::of_process() };
-            let groups = Groups::new(Arc::clone(&broker), forwarding, Origin::Client, Rights::default());
-            metrics::of(&broker, &groups, &stats, &oldest_messages, expires_at, is_ready).await
+            let (broker, session, stats, oldest_messages) = &*sources;
+            metrics::of(broker, session, stats, oldest_messages, expires_at, is_ready).await
         }
         .boxed()
     });

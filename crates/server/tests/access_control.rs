@@ -32,11 +32,13 @@ use tokio::net::TcpStream;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
+use tracing_subscriber::filter::LevelFilter;
 
-use crate::support;
+use crate::support::captured_log::CapturedLog;
 use crate::support::kafka_client::KafkaClient;
+use crate::support::own_process::passed_in_own_process;
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
-use crate::support::{append, soon};
+use crate::support::{self, append, soon};
 
 const CLERK: Client = Client::User("clerk");
 
@@ -539,4 +541,24 @@ async fn a_password_is_accepted_without_tls_only_if_the_node_allows_it() {
             KafkaClient::connect(&node).await.call(Api::SaslHandshake, &request).await;
         assert_eq!(answer.error_code == 0, is_allowed, "{answer:?}");
     }
+}
+
+#[tokio::test]
+async fn every_administrative_method_that_changes_something_is_logged() {
+    if passed_in_own_process(every_administrative_method_that_changes_something_is_logged) {
+        return;
+    }
+    let log = CapturedLog::start(LevelFilter::INFO);
+    let node = SecureNode::start(&[]).await;
+    let channel = node.channel(ADMIN).await;
+    let entries = || log.text().matches("administrative request").count();
+    for path in
+        methods().iter().filter(|path| path.contains(".AdminService/") || path.contains(".AccessService/"))
+    {
+        let reads = ["/Describe", "/Get", "/List", "/Plan"].iter().any(|verb| path.contains(verb));
+        let before = entries();
+        refusal(&channel, path).await;
+        assert_eq!(entries() == before, reads, "{path}");
+    }
+    assert!(entries() > 0);
 }

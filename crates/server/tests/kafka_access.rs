@@ -7,14 +7,15 @@ use std::collections::BTreeSet;
 
 use highwater_kafka::messages::{
     alter_client_quotas, alter_configs, alter_partition_reassignments, alter_replica_log_dirs,
-    alter_user_scram_credentials, consumer_group_describe, consumer_group_heartbeat, create_acls,
-    create_partitions, create_topics, delete_acls, delete_groups, delete_records, delete_topics, describe_acls,
-    describe_client_quotas, describe_configs, describe_groups, describe_log_dirs, describe_producers,
-    describe_quorum, describe_share_group_offsets, describe_topic_partitions, describe_user_scram_credentials,
-    elect_leaders, fetch, find_coordinator, heartbeat, incremental_alter_configs, init_producer_id, join_group,
-    leave_group, list_config_resources, list_groups, list_offsets, list_partition_reassignments, metadata,
-    offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce, share_acknowledge,
-    share_fetch, share_group_describe, share_group_heartbeat, sync_group,
+    alter_share_group_offsets, alter_user_scram_credentials, consumer_group_describe, consumer_group_heartbeat,
+    create_acls, create_partitions, create_topics, delete_acls, delete_groups, delete_records,
+    delete_share_group_offsets, delete_topics, describe_acls, describe_client_quotas, describe_configs,
+    describe_groups, describe_log_dirs, describe_producers, describe_quorum, describe_share_group_offsets,
+    describe_topic_partitions, describe_user_scram_credentials, elect_leaders, fetch, find_coordinator,
+    heartbeat, incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources,
+    list_groups, list_offsets, list_partition_reassignments, metadata, offset_commit, offset_delete,
+    offset_fetch, offset_for_leader_epoch, produce, share_acknowledge, share_fetch, share_group_describe,
+    share_group_heartbeat, sync_group,
 };
 use highwater_kafka::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
@@ -75,6 +76,8 @@ fn codes_of_kafka(api: Api, version: i16) -> Vec<Kafka> {
         | Api::ShareGroupDescribe
         | Api::ShareFetch
         | Api::ShareAcknowledge
+        | Api::AlterShareGroupOffsets
+        | Api::DeleteShareGroupOffsets
         | Api::DescribeShareGroupOffsets => vec![Kafka::GroupAuthorizationFailed],
         Api::DescribeConfigs | Api::AlterConfigs | Api::IncrementalAlterConfigs => {
             CONFIGS.map(|(_, code)| code).into()
@@ -357,6 +360,18 @@ impl Asking<'_> {
                     |it| it.groups.iter().map(|group| group.error_code).collect()
                 )
             }
+            Api::AlterShareGroupOffsets => ask!(
+                self,
+                alter_share_group_offsets::AlterShareGroupOffsetsRequest { group_id: group() },
+                AlterShareGroupOffsetsResponse,
+                |it| vec![it.error_code]
+            ),
+            Api::DeleteShareGroupOffsets => ask!(
+                self,
+                delete_share_group_offsets::DeleteShareGroupOffsetsRequest { group_id: group() },
+                DeleteShareGroupOffsetsResponse,
+                |it| vec![it.error_code]
+            ),
             _ => return self.about_offsets().await,
         })
     }

@@ -104,3 +104,18 @@ fn only_the_named_crates_use_an_external_library() {
     }
     assert!(wrong.is_empty(), "the crates and docs/architecture.md differ:\n  {}", wrong.join("\n  "));
 }
+
+#[test]
+fn a_front_end_depends_neither_on_another_one_nor_on_the_broker() {
+    let (_, arrows) = read();
+    let is_front_end = |name: &&String| name.ends_with("-api");
+    assert!(arrows.crates.keys().filter(is_front_end).count() >= 3, "the front ends have other names");
+    for name in arrows.crates.keys().filter(is_front_end) {
+        assert!(!arrows.crates[name].contains("broker"), "{name} must act through the gateway");
+        assert_eq!(
+            arrows.below(name).iter().find(is_front_end),
+            None,
+            "move what {name} needs of it below both"
+        );
+    }
+}

@@ -1,5 +1,6 @@
 //! Rules for all source files and manifests of the workspace.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -156,23 +157,62 @@ fn only_the_simulation_and_the_model_checks_can_switch_on_known_bugs() {
     );
 }
 
+/// A front end cannot name the broker, but it could call its methods if a layer below handed it out.
 #[test]
-fn no_front_end_imports_another() {
-    const FRONT_ENDS: [&str; 3] = ["amqp", "grpc", "kafka"];
-    let (mut wrong, mut files) = (Vec::new(), 0);
+fn no_layer_below_the_front_ends_hands_out_the_broker() {
+    const UNCHECKED: [&str; 8] =
+        ["Admin", "Broker", "Cluster", "ConsumerGroups", "Partitions", "ProducerIds", "Queues", "Topics"];
+    let (mut wrong, mut items) = (Vec::new(), 0);
     for (path, text) in sources() {
-        let Ok(in_server) = path.strip_prefix("crates/server/src") else { continue };
-        let Some(own) = FRONT_ENDS.into_iter().find(|own| in_server.with_extension("").starts_with(own)) else {
+        if !["gateway", "listener", "queues"].iter().any(|name| path.starts_with(format!("crates/{name}/src")))
+        {
             continue;
-        };
-        files += 1;
-        let code = code_only(&text);
-        let imported =
-            FRONT_ENDS.into_iter().filter(|other| *other != own && code.contains(&format!("crate::{other}")));
-        wrong.extend(imported.map(|other| format!("{} imports {other}", path.display())));
+        }
+        for item in code_only(&text).split("pub ").skip(1) {
+            let until = |end| item.split(end).next().unwrap_or_default();
+            let offered = match until(' ') {
+                "fn" | "async" => until('{').rsplit_once("->").map_or("", |(_, output)| output),
+                "use" | "type" => until(';'),
+                _ => until('\n').split("pub(").next().unwrap_or_default(),
+            };
+            items += 1;
+            wrong.extend(
+                UNCHECKED
+                    .iter()
+                    .filter(|name| has_word(offered, name))
+                    .map(|name| format!("{}: {name}", path.display())),
+            );
+        }
     }
-    assert!(files > 0, "the front ends have moved");
-    assert!(wrong.is_empty(), "move what they share below both:\n  {}", wrong.join("\n  "));
+    assert!(items > 0, "these layers have moved");
+    assert!(
+        wrong.is_empty(),
+        "offer a method that checks the client's rights instead:\n  {}",
+        wrong.join("\n  ")
+    );
+}
+
+#[test]
+fn only_the_login_of_a_front_end_can_give_the_rights_of_a_node() {
+    let is_of_front_end = |path: &Path| path.iter().any(|part| part.to_string_lossy().ends_with("-api"));
+    let found = sources().into_iter().filter(|(path, text)| {
+        is_of_front_end(path)
+            && ["Rights::of_node", "Origin::ThisNode", "Origin::Node"].iter().any(|name| text.contains(name))
+    });
+    let found: Vec<PathBuf> = found.map(|(path, _)| path).collect();
+    assert_eq!(found, [Path::new("crates/grpc-api/src/login_layer.rs")]);
+}
+
+/// A crate is compiled on one core, and as a whole after each change.
+#[test]
+fn no_crate_has_much_more_than_twenty_thousand_lines() {
+    const LINES_MAX: usize = 21_000;
+    let mut lines: BTreeMap<PathBuf, usize> = BTreeMap::new();
+    for (path, text) in sources() {
+        *lines.entry(path.iter().take(3).collect()).or_default() += text.lines().count();
+    }
+    lines.retain(|directory, lines| directory.ends_with("src") && *lines > LINES_MAX);
+    assert!(lines.is_empty(), "split these crates: {lines:?}");
 }
 
 /// Cargo finds no files by itself in a package with one test program, so a forgotten file would never run.

@@ -1,20 +1,19 @@
 //! The Unix socket in the data directory. Clients that connect to it have full access without a login. Only root and
 //! the node's own user can connect.
 
-use std::fs::{self, Permissions};
-use std::io;
+use std::fs::Permissions;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use futures_util::stream::BoxStream;
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt as _};
+use highwater_listener::connection::{ClientStream, Connection, Entrance};
+use highwater_listener::connection_limit::{self, Slots};
 use highwater_storage::directory::layout::ADMIN_SOCKET;
 use highwater_types::limits;
 use tokio::net::{UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
-
-use super::connection::{ClientStream, Connection, Entrance};
-use super::connection_limit::{self, Slots};
 
 /// The accepted connections.
 pub(crate) type Incoming = BoxStream<'static, io::Result<Box<dyn ClientStream>>>;

@@ -14,14 +14,14 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
-use futures_util::stream::BoxStream;
-use futures_util::{StreamExt as _, stream};
+use futures_util::StreamExt as _;
+use futures_util::stream::{self, BoxStream};
+use highwater_listener::connection::ClientStream;
 use highwater_peer::CertifiedStream;
 use highwater_tls::{Application, CertificateOwner, Sniffed};
 use highwater_types::limits;
@@ -34,7 +34,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::Listener;
-use super::connection::ClientStream;
 use crate::node::Members;
 
 /// Time limit for receiving the first byte of a connection.

@@ -8,12 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
+use highwater_listener::connection::{ClientStream, Connection, ConnectionInfo};
 use highwater_tls::CertificateOwner;
 use highwater_types::NodeId;
 use tokio::time::sleep;
-use tonic::transport::server::Connected as _;
 
-use super::connection::{ClientStream, Connection, ConnectionInfo};
 use crate::node::Members;
 
 /// Time from the removal of a node until its connections are closed. A node that removes itself still has to receive the
@@ -28,7 +27,7 @@ pub(crate) fn closing_removed_nodes<IO: ClientStream>(
 ) -> impl Stream<Item = io::Result<Connection<IO>>> + Send {
     incoming.inspect(move |accepted| {
         let Ok(connection) = accepted else { return };
-        let connection = connection.connect_info();
+        let connection = connection.info();
         if let Some(&CertificateOwner::Node(node)) = connection.owner.certified() {
             tokio::spawn(close_after_removal(Arc::clone(&members), node, connection));
         }

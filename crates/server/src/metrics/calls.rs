@@ -1,9 +1,10 @@
 //! Metrics for gRPC calls, Kafka requests and client connections.
 
+use highwater_grpc_api::CallStats;
+use highwater_kafka_api::RequestStats;
+use highwater_listener::connection_limit::Slots;
+
 use super::family::{Family, MICROS_PER_SECOND};
-use crate::grpc::CallStats;
-use crate::kafka::RequestStats;
-use crate::listener::connection_limit::Slots;
 
 pub(super) fn families(
     calls: &CallStats,

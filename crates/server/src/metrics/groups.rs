@@ -1,7 +1,8 @@
 //! Metrics for the consumer groups coordinated by this node.
 
+use highwater_gateway::calls::groups::lag::{GroupLag, GroupMetrics};
+
 use super::family::Family;
-use crate::grpc::groups::lag::{GroupLag, GroupMetrics};
 
 /// Maximum number of per-partition lag metrics. Beyond this number, the lag is reported only per topic.
 const LAGS_MAX: usize = 10_000;
@@ -40,8 +41,8 @@ pub(super) fn families(figures: &GroupMetrics) -> Vec<Family> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::family::text;
     use super::*;
+    use crate::metrics::family::text;
 
     fn lag(group: &str, topic: &str, partition: u32, lag: u64) -> GroupLag {
         GroupLag { group: group.to_owned(), topic: topic.to_owned(), partition, lag }

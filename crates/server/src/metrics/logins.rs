@@ -2,8 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
+use highwater_gateway::access::LoginStats;
+
 use super::family::Family;
-use crate::access::LoginStats;
 
 pub(super) fn families(stats: &LoginStats) -> Vec<Family> {
     let family = Family::counter(

@@ -57,8 +57,8 @@ mod tests {
     use highwater_consumer_groups::share::QueueLength;
     use uuid::Uuid;
 
-    use super::super::family::text;
     use super::*;
+    use crate::metrics::family::text;
 
     #[test]
     fn an_empty_queue_has_no_old_message() {

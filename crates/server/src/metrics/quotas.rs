@@ -2,8 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
+use highwater_gateway::quotas::QuotaStats;
+
 use super::family::Family;
-use crate::quotas::QuotaStats;
 
 pub(super) fn families(stats: &QuotaStats) -> Vec<Family> {
     let family = Family::counter(

@@ -3,17 +3,17 @@
 
 use std::sync::Arc;
 
+use highwater_gateway::dial::Dial;
 use highwater_peer::{Dialer, TcpDialer};
 use highwater_storage::disk::{Disk, raise_open_files_max};
 use highwater_tls::{Application, CertificateOwner, NodeTls, PlainClients, TlsConnector};
 use highwater_types::{Clock, Random, SystemClock, SystemRandom};
 use tonic::transport::Endpoint;
 
-use crate::cluster_client::Dial;
+use super::tls_dialer::TlsDialer;
 use crate::config::NodeConfig;
 use crate::error::StartError;
 use crate::listener::Listener;
-use crate::node::tls_dialer::TlsDialer;
 
 /// A node's environment.
 pub struct NodeEnvironment {

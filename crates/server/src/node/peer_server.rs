@@ -5,12 +5,12 @@ use std::{io, thread};
 
 use futures_util::stream::BoxStream;
 use highwater_consensus::RaftHost;
+use highwater_listener::connection::ClientStream as _;
 use highwater_peer::{Admission, AppendRuntime, PeerIdentity, PeerLimits, PeerOptions, serve};
 use tokio::runtime;
 use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::listener::connection::ClientStream as _;
 use crate::listener::peer_port::NodeStream;
 
 /// A running server. Dropping it stops the server without waiting for it to finish.

@@ -2,21 +2,21 @@
 //! is not serving requests yet.
 
 use std::convert::Infallible;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::stream::{Stream, StreamExt as _};
+use futures_util::stream::StreamExt as _;
+use highwater_gateway::access::Login;
+use highwater_grpc_api::starting_node;
+use highwater_listener::Incoming;
 use highwater_types::Clock;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 
-use crate::access::Login;
 use crate::bootstrap::Bootstrap;
-use crate::grpc::starting_node;
-use crate::listener::connection::{ClientStream, Connection};
+use crate::cluster_service::Cluster;
 
 /// Timeout for calls that are still in progress when the node becomes ready. Without it, an open stream would
 /// delay the startup.
@@ -24,8 +24,8 @@ const HANDOVER_DEADLINE: Duration = Duration::from_millis(500);
 
 /// Serves connections from `incoming` until `starting` completes. Then closes these connections, so that their
 /// clients reconnect, and returns the result of `starting`. Later connections remain in `incoming`.
-pub(super) async fn serve_while_starting<IO: ClientStream, T>(
-    incoming: &mut (impl Stream<Item = io::Result<Connection<IO>>> + Send + Unpin),
+pub(super) async fn serve_while_starting<T>(
+    incoming: &mut Incoming,
     bootstrap: Arc<Bootstrap>,
     clock: Arc<dyn Clock>,
     login: Login,
@@ -33,8 +33,11 @@ pub(super) async fn serve_while_starting<IO: ClientStream, T>(
 ) -> T {
     let (connections, receiver) = mpsc::channel(1);
     let stopping = CancellationToken::new();
+    let cluster = Cluster { broker: None, bootstrap: Arc::clone(&bootstrap), stopping: stopping.clone() };
+    let (accepted, not_started) =
+        (ReceiverStream::new(receiver).boxed(), Arc::new(move || bootstrap.unavailable()));
     let serving =
-        starting_node::serve(ReceiverStream::new(receiver), bootstrap, clock, login, stopping.clone());
+        starting_node::serve(accepted, cluster.into_routes(), not_started, clock, login, stopping.clone());
     let mut serving = tokio::spawn(serving);
     let mut starting = std::pin::pin!(starting);
     let pass_on = async {

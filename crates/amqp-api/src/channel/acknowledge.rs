@@ -1,0 +1,129 @@
+//! Messages that were delivered on a channel but not acknowledged yet.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_amqp::ReplyCode;
+use highwater_amqp::methods::BasicRecoverOk;
+use highwater_queues::Held;
+use highwater_queues::message::PublishedMessage;
+use highwater_routing::Queue;
+
+use super::Channel;
+use crate::exception::Exception;
+
+/// Unacknowledged messages by delivery tag.
+#[derive(Default)]
+pub(super) struct Unacknowledged {
+    last_tag: u64,
+    delivered: BTreeMap<u64, Delivered>,
+}
+
+/// A delivered message.
+pub(super) struct Delivered {
+    pub(super) held: Held,
+    /// The queue and the content of the message, if the queue has a dead-letter exchange. Boxed, because the map of all
+    /// delivered messages moves its entries.
+    pub(super) dead_letter: Option<Box<(Arc<Queue>, PublishedMessage)>>,
+}
+
+/// What a client does with a message that it has received.
+#[derive(Clone, Copy)]
+pub(super) enum Settlement {
+    /// Acknowledges it. The message is finished.
+    Finish,
+    /// Rejects it, so that it is delivered again.
+    Requeue,
+    /// Rejects it, so that it becomes a dead letter.
+    Reject,
+}
+
+impl Settlement {
+    /// Returns the settlement for a rejected message.
+    pub(super) fn rejected(requeue: bool) -> Self {
+        if requeue { Self::Requeue } else { Self::Reject }
+    }
+}
+
+impl Unacknowledged {
+    /// Returns the tag for the next delivery.
+    pub(super) fn next_tag(&mut self) -> u64 {
+        self.last_tag += 1;
+        self.last_tag
+    }
+
+    /// Adds a delivered message.
+    pub(super) fn add(&mut self, tag: u64, delivered: Delivered) {
+        self.delivered.insert(tag, delivered);
+    }
+
+    /// Removes the message with the given tag, and returns it with its tag. If `multiple` is set, removes all messages up
+    /// to and including that tag, or all messages if the tag is 0.
+    fn take(&mut self, tag: u64, multiple: bool) -> Result<Vec<(u64, Delivered)>, Exception> {
+        let taken: Vec<(u64, Delivered)> = match (tag, multiple) {
+            (0, true) => std::mem::take(&mut self.delivered).into_iter().collect(),
+            (tag, true) if tag <= self.last_tag => {
+                let rest = self.delivered.split_off(&(tag + 1));
+                std::mem::replace(&mut self.delivered, rest).into_iter().collect()
+            }
+            (tag, false) => self.delivered.remove_entry(&tag).into_iter().collect(),
+            _ => Vec::new(),
+        };
+        match taken.is_empty() && !(tag == 0 && multiple) {
+            true => Err(Exception::new(ReplyCode::PreconditionFailed, format!("unknown delivery tag {tag}"))),
+            false => Ok(taken),
+        }
+    }
+}
+
+impl Channel {
+    /// Handles the client's answer to the message with this tag, immediately or with its next commit. With `multiple`,
+    /// the answer includes all earlier messages.
+    pub(super) async fn acknowledge(
+        &mut self,
+        tag: u64,
+        multiple: bool,
+        settlement: Settlement,
+    ) -> Result<(), Exception> {
+        let taken = self.unacknowledged.take(tag, multiple)?;
+        if let Some(transaction) = &mut self.transaction {
+            transaction.settle(taken, settlement);
+            return Ok(());
+        }
+        for (_, delivered) in taken {
+            self.settle(delivered, settlement).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes a message from its queue, or returns it to the queue.
+    pub(super) async fn settle(
+        &mut self,
+        delivered: Delivered,
+        settlement: Settlement,
+    ) -> Result<(), Exception> {
+        let Delivered { held, dead_letter } = delivered;
+        match (settlement, dead_letter) {
+            (Settlement::Requeue, _) => held.give_back(Duration::ZERO),
+            (Settlement::Reject, Some(dead_letter)) => {
+                let (queue, message) = *dead_letter;
+                self.deliverer.dead_letters.add_rejected(&queue, message, held, None).await?;
+            }
+            (Settlement::Finish, _) | (Settlement::Reject, None) => held.finish(),
+        }
+        Ok(())
+    }
+
+    /// Returns all unacknowledged messages to their queues.
+    pub(super) async fn recover(&mut self, requeue: bool, is_answered: bool) -> Result<(), Exception> {
+        if !requeue {
+            return Err(Exception::not_implemented("basic.recover with requeue=false"));
+        }
+        for (_, delivered) in self.unacknowledged.take(0, true)? {
+            self.settle(delivered, Settlement::Requeue).await?;
+        }
+        self.reply(!is_answered, BasicRecoverOk {});
+        Ok(())
+    }
+}

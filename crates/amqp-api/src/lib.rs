@@ -1,0 +1,51 @@
+//! The front end for RabbitMQ's clients: translates AMQP 0-9-1 to the calls of a queue session, and errors to reply codes.
+//!
+//! ```text
+//! connection: frames in ─▶ one task per channel ─▶ QueueSession
+//!                 Outbox ◀─┘
+//! ```
+//!
+//! [`highwater_amqp`] encodes and decodes the frames. Clients can reach every queue through any node.
+
+mod arguments;
+mod channel;
+mod connection;
+mod exception;
+mod frame_reader;
+mod handshake;
+mod outbox;
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use highwater_gateway::inbound_budget::InboundBudget;
+use highwater_gateway::{ByteBudget, Gateway};
+use highwater_listener::{Incoming, serve_each};
+use highwater_queues::QueueEngine;
+use highwater_types::limits::NODE_TRANSACTIONS_BYTES_MAX;
+use tokio_util::sync::CancellationToken;
+
+/// Resources shared by all connections.
+pub(crate) struct Services {
+    pub(crate) gateway: Gateway,
+    pub(crate) engine: QueueEngine,
+    /// Memory budget for messages that are being received.
+    pub(crate) inbound: InboundBudget,
+    /// Memory budget for messages in open transactions.
+    pub(crate) transactions: ByteBudget,
+}
+
+/// Serves connections until the node shuts down.
+pub fn serve(
+    gateway: Gateway,
+    engine: QueueEngine,
+    inbound: InboundBudget,
+    incoming: Incoming,
+    stopping: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    let transactions = ByteBudget::new(NODE_TRANSACTIONS_BYTES_MAX);
+    let services = Arc::new(Services { gateway, engine, inbound, transactions });
+    Box::pin(serve_each(incoming, stopping.clone(), move |connection| {
+        connection::serve(connection, Arc::clone(&services), stopping.clone())
+    }))
+}

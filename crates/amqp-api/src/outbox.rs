@@ -1,0 +1,144 @@
+//! A connection's outgoing frames. All channels add their frames here, and one task writes them to the client.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_amqp::{ChannelNumber, Content, FrameWriter, Method};
+use highwater_listener::vectored_write::write_slices;
+use parking_lot::Mutex;
+use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+/// Size of the unwritten frames, in bytes, at which the outbox is full. Messages then have to wait.
+const BYTES_MAX: usize = 1 << 20;
+/// Smallest frame size limit that a client can negotiate, in bytes.
+const FRAME_BYTES_MIN: u32 = 4096;
+/// Heartbeat interval before the client has chosen one, and for clients that have disabled heartbeats.
+const HEARTBEAT_DEFAULT: Duration = Duration::from_secs(3600);
+/// Maximum time that a client may take to receive the frames of one write.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Outgoing frames of one connection. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Outbox(Arc<Shared>);
+
+struct Shared {
+    frames: Mutex<Frames>,
+    /// Notified when frames are added, the heartbeat interval is set, or the outbox is closed.
+    added: Notify,
+    /// Notified when frames have been written.
+    written: Notify,
+}
+
+struct Frames {
+    writer: FrameWriter,
+    /// Maximum time without a frame to the client.
+    heartbeat: Duration,
+    is_closed: bool,
+}
+
+impl Outbox {
+    pub(crate) fn new() -> Self {
+        let writer = FrameWriter::new(FRAME_BYTES_MIN);
+        let frames = Mutex::new(Frames { writer, heartbeat: HEARTBEAT_DEFAULT, is_closed: false });
+        Self(Arc::new(Shared { frames, added: Notify::new(), written: Notify::new() }))
+    }
+
+    /// Sets the maximum size of a frame. Must be called before the first message is added.
+    pub(crate) fn set_frame_bytes_max(&self, frame_bytes_max: u32) {
+        let mut frames = self.0.frames.lock();
+        let unwritten = std::mem::replace(&mut frames.writer, FrameWriter::new(frame_bytes_max)).take();
+        debug_assert!(unwritten.is_empty(), "the client has everything that it answered");
+    }
+
+    /// Sets the maximum time without a frame to the client.
+    pub(crate) fn set_heartbeat(&self, interval: Duration) {
+        self.0.frames.lock().heartbeat = interval;
+        self.0.added.notify_one();
+    }
+
+    /// Adds a method without a message.
+    pub(crate) fn method(&self, channel: ChannelNumber, method: impl Into<Method>) {
+        self.0.frames.lock().writer.method(channel, method);
+        self.0.added.notify_one();
+    }
+
+    /// Adds a method with a message.
+    pub(crate) fn message(&self, channel: ChannelNumber, method: impl Into<Method>, content: &Content) {
+        self.0.frames.lock().writer.method_with_content(channel, method, content);
+        self.0.added.notify_one();
+    }
+
+    /// Waits until there is room for another message. Cancel-safe.
+    pub(crate) async fn has_room(&self) {
+        let has_room = || self.0.frames.lock().writer.size() < BYTES_MAX;
+        while !has_room() {
+            let mut written = std::pin::pin!(self.0.written.notified());
+            written.as_mut().enable();
+            // The frames may have been written before this call was registered.
+            if has_room() {
+                return;
+            }
+            written.await;
+        }
+    }
+
+    /// Ends [`Outbox::write_to`] once all frames are written.
+    pub(crate) fn close(&self) {
+        self.0.frames.lock().is_closed = true;
+        self.0.added.notify_one();
+    }
+
+    /// Writes the frames until the outbox is closed. Sends a heartbeat whenever there was nothing to write for a
+    /// heartbeat interval.
+    pub(crate) async fn write_to(&self, mut io: impl AsyncWrite + Unpin) -> io::Result<()> {
+        loop {
+            let (chunks, heartbeat, is_closed) = {
+                let mut frames = self.0.frames.lock();
+                (frames.writer.take(), frames.heartbeat, frames.is_closed)
+            };
+            if !chunks.is_empty() {
+                let written = timeout(WRITE_TIMEOUT, write_slices(&mut io, chunks)).await;
+                written.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+                self.0.written.notify_waiters();
+                continue;
+            }
+            if is_closed {
+                return io.shutdown().await;
+            }
+            if timeout(heartbeat, self.0.added.notified()).await.is_err() {
+                self.0.frames.lock().writer.heartbeat();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, duplex};
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_client_gets_heartbeats_even_if_their_interval_is_set_while_the_writer_waits() {
+        const INTERVAL: Duration = Duration::from_secs(5);
+        const HEARTBEAT: [u8; 8] = [8, 0, 0, 0, 0, 0, 0, 0xce];
+        let outbox = Outbox::new();
+        let (mut client, node) = duplex(64);
+        let writer = outbox.clone();
+        let writer = tokio::spawn(async move { writer.write_to(node).await });
+        tokio::task::yield_now().await;
+        let started = Instant::now();
+        outbox.set_heartbeat(INTERVAL);
+        for beats in 1..=3 {
+            let mut frame = [0; HEARTBEAT.len()];
+            client.read_exact(&mut frame).await.expect("a frame");
+            assert_eq!((frame, started.elapsed().as_secs()), (HEARTBEAT, beats * INTERVAL.as_secs()));
+        }
+        outbox.close();
+        writer.await.expect("no panic").expect("the client is there");
+    }
+}

@@ -1,0 +1,319 @@
+//! Authenticates clients.
+//!
+//! ```text
+//! connection ─▶ certificate, password or token ─▶ Principal ─▶ Rights ─▶ Session
+//! ```
+//!
+//! If the node has certificates, clients must log in. If it has none, every client may do everything that no rule
+//! denies, so the node listens only on loopback addresses. The `insecure` setting lifts both restrictions.
+
+mod https_get;
+mod identity_provider;
+mod login_stats;
+pub mod logins;
+mod principal;
+pub(crate) mod required_rights;
+mod rights;
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use highwater_access::{Mechanism, ScramCredential, ScramError, ScramExchange, TokenError};
+use highwater_broker::{Broker, BrokerError};
+use highwater_tls::{CertificateOwner, PeerOwner};
+use highwater_types::{ErrorCode, NodeId, TimestampMs};
+use http::HeaderValue;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
+
+use self::identity_provider::IdentityProvider;
+use self::logins::Logins;
+use crate::quotas::Quotas;
+
+pub use self::identity_provider::OidcConfig;
+pub use self::login_stats::LoginStats;
+pub use self::principal::{CertificateLogin, PasswordLogin, Principal};
+pub use self::rights::Rights;
+
+/// Log target for failed logins, denied operations and administrative requests.
+const AUDIT: &str = "highwater::audit";
+/// Maximum number of concurrent password checks. Each check deliberately uses several milliseconds of CPU time
+/// to slow down guessing. The limit leaves CPU time for other work.
+const PASSWORD_CHECKS_MAX: usize = 2;
+/// Pause after a failed login.
+const FAILED_LOGIN_PAUSE: Duration = Duration::from_secs(1);
+/// Maximum length of the user name in the log message about a failed login, in characters.
+const USER_SHOWN_MAX: usize = 100;
+/// Length of salts, nonces and `Access::secret`, in bytes.
+pub(crate) const RANDOM_BYTES: usize = 16;
+
+/// Whether clients must log in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Login {
+    /// The node has certificates.
+    Required,
+    /// Every client counts as the anonymous user.
+    NotRequired,
+}
+
+/// Access control of a node. Clones share its state.
+#[derive(Clone)]
+pub struct Access {
+    broker: Arc<Broker>,
+    login: Login,
+    /// Secret for generating fake credentials for unknown users. They make a login as an unknown user
+    /// indistinguishable from a login with a wrong password.
+    secret: [u8; RANDOM_BYTES],
+    password_checks: Arc<Semaphore>,
+    /// `None` if tokens are not accepted.
+    identity_provider: Option<Arc<IdentityProvider>>,
+    quotas: Quotas,
+    stats: Arc<LoginStats>,
+}
+
+impl Access {
+    /// Creates the access control, and starts a task that fetches the identity provider's keys. Cancelling
+    /// `stopping` stops this task and ends the pauses of throttled clients.
+    pub fn new(
+        broker: Arc<Broker>,
+        login: Login,
+        oidc: OidcConfig,
+        audience_claim: String,
+        stopping: CancellationToken,
+    ) -> Self {
+        let mut secret = [0; RANDOM_BYTES];
+        broker.random().fill(&mut secret);
+        let identity_provider =
+            IdentityProvider::start(oidc, audience_claim, Arc::clone(broker.clock()), stopping.clone());
+        let quotas = Quotas::new(Arc::clone(&broker), stopping);
+        let password_checks = Arc::new(Semaphore::new(PASSWORD_CHECKS_MAX));
+        Self { broker, login, secret, password_checks, identity_provider, quotas, stats: Arc::default() }
+    }
+
+    /// Returns whether clients must log in.
+    pub fn login(&self) -> Login {
+        self.login
+    }
+
+    /// Returns whether a node belongs to the cluster, and its certificate is still valid.
+    pub fn is_member(&self, node: NodeId, issued_at: Option<TimestampMs>) -> bool {
+        let cluster = self.broker.cluster();
+        cluster.has_node(node) && cluster.check_node_certificate(node, issued_at).is_ok()
+    }
+
+    /// Returns whether the cluster might contain nodes that run an earlier version.
+    pub fn may_have_released_nodes(&self) -> bool {
+        self.broker.cluster().may_have_released_nodes()
+    }
+
+    /// Returns the client quotas.
+    pub fn quotas(&self) -> &Quotas {
+        &self.quotas
+    }
+
+    /// Returns the numbers of logins.
+    pub fn stats(&self) -> Arc<LoginStats> {
+        Arc::clone(&self.stats)
+    }
+
+    /// Returns the rights that a client gets from its certificate alone.
+    pub fn rights_of(&self, owner: &PeerOwner, host: Option<SocketAddr>) -> Rights {
+        let principal = match owner.certified() {
+            Some(CertificateOwner::User(user)) => {
+                Principal::CertifiedUser(CertificateLogin { user: user.clone(), issued_at: owner.issued_at() })
+            }
+            // Node certificates are accepted only on the peer port, so a stolen node key gives no access
+            // as a client.
+            Some(CertificateOwner::Node(_)) | None => Principal::Nobody,
+        };
+        self.rights(principal, host.map(|host| host.ip().to_canonical()))
+    }
+
+    /// Returns the rights of a principal that connects from `host`.
+    pub fn rights(&self, principal: Principal, host: Option<IpAddr>) -> Rights {
+        self.limited(principal, host, false)
+    }
+
+    /// Returns the rights of the client whose request another node has forwarded.
+    pub fn forwarded_rights(&self, principal: Principal, host: Option<IpAddr>) -> Rights {
+        self.limited(principal, host, true)
+    }
+
+    fn limited(&self, principal: Principal, host: Option<IpAddr>, is_forwarded: bool) -> Rights {
+        let principal = match self.login {
+            Login::NotRequired => Principal::Anonymous,
+            Login::Required => principal,
+        };
+        Rights::limited(Arc::clone(&self.broker), principal, host, is_forwarded)
+    }
+
+    /// Checks a password. This takes several milliseconds, or at least `FAILED_LOGIN_PAUSE` if the login
+    /// fails.
+    ///
+    /// # Errors
+    /// Returns an error if the user does not exist or the password is wrong.
+    pub async fn check_password(
+        &self,
+        user: &str,
+        password: &str,
+        host: Option<IpAddr>,
+    ) -> Result<PasswordLogin, BrokerError> {
+        let turn = Arc::clone(&self.password_checks).acquire_owned().await;
+        // Kafka's tools can set a different password for each SCRAM mechanism, so check the password against
+        // the credentials of every mechanism. For an unknown user, use fake credentials, so that the check
+        // takes just as long.
+        let nobody = |mechanism| ScramCredential::of_nobody(mechanism, user, &self.secret);
+        let credentials = Mechanism::ALL
+            .map(|mechanism| self.credential(user, mechanism).unwrap_or_else(|| nobody(mechanism)));
+        let password = password.to_owned();
+        let check = move || {
+            // Hold the permit until the check completes, even if the client disconnects earlier.
+            let _turn = turn;
+            credentials.into_iter().find(|credential| credential.matches(&password))
+        };
+        match spawn_blocking(check).await.unwrap_or_default() {
+            Some(credential) => {
+                self.note_login();
+                Ok(PasswordLogin { user: user.to_owned(), credential })
+            }
+            None => {
+                self.note_failed_login(user, host, &ScramError::WrongPassword).await;
+                Err(wrong_password())
+            }
+        }
+    }
+
+    /// Returns the remaining lifetime of a login in milliseconds, or 0 if the login has no expiry time.
+    pub fn remaining_ms(&self, principal: &Principal) -> i64 {
+        principal.valid_until().map_or(0, |until| until.0.saturating_sub(self.broker.clock().now().0).max(1))
+    }
+
+    /// Returns whether tokens of an identity provider are accepted.
+    pub fn accepts_tokens(&self) -> bool {
+        self.identity_provider.is_some()
+    }
+
+    /// Checks a token issued by the identity provider.
+    ///
+    /// # Errors
+    /// Returns an error if the token is rejected or cannot be checked.
+    pub async fn check_token(&self, token: &str, host: Option<IpAddr>) -> Result<Principal, BrokerError> {
+        let Some(provider) = &self.identity_provider else {
+            let message = "this cluster accepts no login tokens: its setting oidc.issuer is missing";
+            return Err(BrokerError::new(ErrorCode::Unauthenticated, message));
+        };
+        match provider.check(token).await {
+            Ok(user) => {
+                self.note_login();
+                Ok(Principal::TokenUser(user))
+            }
+            Err(reason @ TokenError::NoKeys) => {
+                Err(BrokerError::new(ErrorCode::Unavailable, reason.to_string()))
+            }
+            Err(reason) => {
+                // An expired token usually comes from a client that has not renewed it yet. This is not an
+                // attempt to guess credentials, so do not log a failed login, and respond without a delay.
+                if !matches!(reason, TokenError::Expired(_)) {
+                    self.note_failed_login("", host, &reason).await;
+                }
+                Err(BrokerError::new(ErrorCode::Unauthenticated, reason.to_string()))
+            }
+        }
+    }
+
+    /// Logs in a client with the password or token in its authorization header, and returns the client's rights. Checks
+    /// the header only if it differs from that of the last login on this connection, or if the user's password was set
+    /// again since.
+    ///
+    /// # Errors
+    /// Returns an error if the header is malformed or the login fails.
+    pub async fn log_in(
+        &self,
+        header: &HeaderValue,
+        logins: &Logins,
+        peer: Option<SocketAddr>,
+    ) -> Result<Rights, BrokerError> {
+        if let Some(rights) = logins.find(header) {
+            return Ok(rights);
+        }
+        // Only one of several concurrent calls checks the header. The others wait for its result.
+        let _turn = logins.turn().await;
+        if let Some(rights) = logins.find(header) {
+            return Ok(rights);
+        }
+        let host = peer.map(|peer| peer.ip().to_canonical());
+        let rights = self.rights(self.check_header(header, host).await?, host);
+        logins.add(header.clone(), rights.clone());
+        Ok(rights)
+    }
+
+    /// Checks an authorization header: `Basic` with a user and a password, or `Bearer` with a token.
+    async fn check_header(&self, header: &HeaderValue, host: Option<IpAddr>) -> Result<Principal, BrokerError> {
+        let malformed = || {
+            let message = "the authorization header must be 'Basic', with user and password in base64, or 'Bearer', with a token";
+            BrokerError::new(ErrorCode::Unauthenticated, message)
+        };
+        if let Some(token) = header.as_bytes().strip_prefix(b"Bearer ") {
+            let token = str::from_utf8(token.trim_ascii()).map_err(|_| malformed())?;
+            return self.check_token(token, host).await;
+        }
+        let encoded = header.as_bytes().strip_prefix(b"Basic ").ok_or_else(malformed)?;
+        let decoded =
+            STANDARD.decode(encoded.trim_ascii()).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+        let decoded = decoded.ok_or_else(malformed)?;
+        let (user, password) = decoded.split_once(':').ok_or_else(malformed)?;
+        self.check_password(user, password, host).await.map(Principal::PasswordUser)
+    }
+
+    /// Handles the first message of a SCRAM login.
+    pub fn begin_scram(
+        &self,
+        mechanism: Mechanism,
+        message: &[u8],
+    ) -> Result<(ScramExchange, String), ScramError> {
+        let mut nonce = [0; RANDOM_BYTES];
+        self.broker.random().fill(&mut nonce);
+        let nonce: String = nonce.iter().map(|byte| format!("{byte:02x}")).collect();
+        ScramExchange::begin(mechanism, message, &nonce, &self.secret, |user| self.credential(user, mechanism))
+    }
+
+    /// Counts a successful login with a password or token.
+    pub fn note_login(&self) {
+        self.stats.accepted.fetch_add(1, Relaxed);
+    }
+
+    /// Logs and counts a failed login, then pauses to slow down password guessing.
+    pub async fn note_failed_login(
+        &self,
+        user: &str,
+        host: Option<IpAddr>,
+        reason: &(dyn fmt::Display + Sync),
+    ) {
+        let user: String = user.chars().take(USER_SHOWN_MAX).collect();
+        tracing::warn!(target: AUDIT, user, ?host, %reason, "a login failed");
+        self.stats.rejected.fetch_add(1, Relaxed);
+        tokio::time::sleep(FAILED_LOGIN_PAUSE).await;
+    }
+
+    fn credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
+        let records = self.broker.cluster().access();
+        records.users.get(user)?.iter().find(|credential| credential.mechanism == mechanism).cloned()
+    }
+}
+
+/// Returns the error for a failed login. It does not reveal whether the user exists.
+pub fn wrong_password() -> BrokerError {
+    BrokerError::new(ErrorCode::Unauthenticated, "the user or the password is wrong")
+}
+
+impl fmt::Debug for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Access").field("login", &self.login).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,83 @@
+//! Identity of a client, and the lifetime of its login.
+
+use highwater_access::{ADMIN, ScramCredential, ScramExchange, TokenUser};
+use highwater_broker::AccessRecords;
+use highwater_types::TimestampMs;
+
+/// Identity of a client.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Principal {
+    /// The client has not logged in, although it has to.
+    Nobody,
+    /// Any client of a node that requires no login.
+    Anonymous,
+    /// The administrator of this machine, who uses the socket in the data directory.
+    LocalAdministrator,
+    /// A user with a certificate.
+    CertifiedUser(CertificateLogin),
+    /// A user who has logged in with a password.
+    PasswordUser(PasswordLogin),
+    /// A user who has logged in with a token of the identity provider.
+    TokenUser(TokenUser),
+}
+
+/// A login by certificate. It ends when the certificate is revoked.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CertificateLogin {
+    /// Name of the user.
+    pub user: String,
+    /// Issue time of the certificate. `None` if another node has checked the login.
+    pub issued_at: Option<TimestampMs>,
+}
+
+/// A login with a password. It ends when the user is deleted or the password changes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PasswordLogin {
+    /// Name of the user.
+    pub user: String,
+    pub(super) credential: ScramCredential,
+}
+
+impl Principal {
+    /// Returns the name of the user.
+    pub fn user(&self) -> Option<&str> {
+        match self {
+            Self::CertifiedUser(CertificateLogin { user, .. })
+            | Self::PasswordUser(PasswordLogin { user, .. })
+            | Self::TokenUser(TokenUser { user, .. }) => Some(user),
+            Self::LocalAdministrator => Some(ADMIN),
+            Self::Nobody | Self::Anonymous => None,
+        }
+    }
+
+    /// Returns the time at which the login expires, if it is known in advance.
+    pub(crate) fn valid_until(&self) -> Option<TimestampMs> {
+        match self {
+            Self::TokenUser(token) => Some(token.valid_until),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the client needs no login, or has one that is still valid.
+    pub(super) fn is_valid(&self, records: &AccessRecords, now: impl FnOnce() -> TimestampMs) -> bool {
+        match self {
+            Self::Nobody => false,
+            Self::Anonymous | Self::LocalAdministrator => true,
+            Self::CertifiedUser(CertificateLogin { user, issued_at }) => {
+                let revoked = records.revocations.get(user);
+                issued_at.zip(revoked).is_none_or(|(issued_at, revoked_before)| issued_at >= *revoked_before)
+            }
+            Self::PasswordUser(PasswordLogin { user, credential }) => {
+                records.users.get(user).is_some_and(|credentials| credentials.contains(credential))
+            }
+            Self::TokenUser(token) => now() < token.valid_until,
+        }
+    }
+}
+
+impl PasswordLogin {
+    /// Returns the login that a SCRAM exchange establishes.
+    pub fn of(exchange: &ScramExchange) -> Self {
+        Self { user: exchange.user().to_owned(), credential: exchange.credential().clone() }
+    }
+}

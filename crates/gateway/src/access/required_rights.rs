@@ -1,0 +1,153 @@
+//! Which right each action needs, in every protocol. The rights are those of Kafka. Queues and exchanges count as topics.
+
+use std::fmt;
+
+use highwater_access::{Operation, Resource, ResourceKind};
+use highwater_broker::BrokerError;
+use highwater_types::ErrorCode;
+use highwater_types::limits::NAME_KEPT_BYTES_MAX;
+
+use super::Rights;
+
+/// Something that a client asks for.
+pub trait Action: Copy {
+    /// The operation that a rule must allow.
+    const OPERATION: Operation;
+    /// The kind of resource for which it must allow it.
+    const KIND: ResourceKind;
+}
+
+macro_rules! actions {
+    ($($action:ident: $operation:ident on $kind:ident,)*) => {
+        /// The actions, as in `session.grant(to::DeleteTopic, name)`.
+        pub mod to {
+            $(
+                #[doc = concat!("Needs `", stringify!($operation), "` on the `", stringify!($kind), "`.")]
+                #[derive(Debug, Clone, Copy)]
+                pub struct $action;
+            )*
+        }
+        $(impl Action for to::$action {
+            const OPERATION: Operation = Operation::$operation;
+            const KIND: ResourceKind = ResourceKind::$kind;
+        })*
+    };
+}
+
+actions! {
+    Produce: Write on Topic,
+    Consume: Read on Topic,
+    CreateTopic: Create on Topic,
+    DescribeTopic: Describe on Topic,
+    DescribeProducers: Read on Topic,
+    DescribeTopicSettings: DescribeConfigs on Topic,
+    AlterTopicSettings: AlterConfigs on Topic,
+    AddPartitions: Alter on Topic,
+    DeleteRecords: Delete on Topic,
+    DeleteTopic: Delete on Topic,
+
+    JoinGroup: Read on Group,
+    SetOffsets: Read on Group,
+    DeleteOffsets: Delete on Group,
+    DescribeGroup: Describe on Group,
+    DescribeGroupSettings: DescribeConfigs on Group,
+    AlterGroupSettings: AlterConfigs on Group,
+    DeleteGroup: Delete on Group,
+
+    DescribeCluster: Describe on Cluster,
+    AlterCluster: Alter on Cluster,
+    DescribeClusterSettings: DescribeConfigs on Cluster,
+    AlterClusterSettings: AlterConfigs on Cluster,
+}
+
+impl Rights {
+    /// Returns whether an action is allowed. Logs nothing.
+    pub fn may<A: Action>(&self, _: A, name: &str) -> bool {
+        self.permits(A::OPERATION, resource(A::KIND, name))
+    }
+
+    /// Checks that an action is allowed. Writes a denial or an administrative change to the audit log. `name` is that of
+    /// the topic or group. For the cluster, it is the name under which the change is logged.
+    ///
+    /// # Errors
+    /// Returns `ACCESS_DENIED` with the operation and the resource, or the error of [`Rights::check_login`].
+    pub fn require<A: Action>(&self, _: A, name: &str) -> Result<(), BrokerError> {
+        self.check(A::OPERATION, A::KIND, name)
+    }
+
+    /// Like [`Rights::require`], but the error contains `shown` instead of the name, which could show the client that
+    /// something exists. The audit log contains the name.
+    pub fn require_hidden<A: Action>(
+        &self,
+        action: A,
+        name: &str,
+        shown: &dyn fmt::Display,
+    ) -> Result<(), BrokerError> {
+        self.require(action, name).map_err(|error| match error.code {
+            ErrorCode::AccessDenied => self.denial(A::KIND, &format_args!("{} {shown}", A::OPERATION)),
+            _ => error,
+        })
+    }
+
+    /// Checks that the client may write to all topics, without an exception.
+    pub fn require_all_writes(&self) -> Result<(), BrokerError> {
+        match self.allows_all_topics(Operation::Write) {
+            true => Ok(()),
+            false => Err(self.denied(ResourceKind::Topic, &"write all topics")),
+        }
+    }
+
+    /// Checks that the client may write to at least one topic. No other client needs a producer id.
+    pub(crate) fn require_any_write(&self) -> Result<(), BrokerError> {
+        let may_write = self.allows_any(Operation::Write, Resource::topic(""))
+            || self.allows(Operation::IdempotentWrite, Resource::CLUSTER);
+        match may_write {
+            true => Ok(()),
+            false => Err(self.denied(ResourceKind::Cluster, &"write to any topic")),
+        }
+    }
+
+    /// Returns whether the client sees this topic in a list. Does not log a denial, because the client did not ask for
+    /// the topic by name.
+    pub fn lists_topic(&self, name: &str) -> bool {
+        self.may(to::DescribeTopic, name)
+    }
+
+    /// Returns whether the client sees this group in a list. Clients that may describe the cluster see all groups.
+    pub(crate) fn lists_group(&self, name: &str) -> bool {
+        self.may(to::DescribeGroup, name) || self.has_cluster_right(Operation::Describe)
+    }
+
+    /// `Create` on the cluster replaces `Create` on each topic.
+    fn permits(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.allows(operation, resource)
+            || (operation == Operation::Create && self.has_cluster_right(operation))
+    }
+
+    fn check(&self, operation: Operation, kind: ResourceKind, name: &str) -> Result<(), BrokerError> {
+        let resource = resource(kind, name);
+        if !self.permits(operation, resource) {
+            let resource = Resource {
+                name: &resource.name[..resource.name.floor_char_boundary(NAME_KEPT_BYTES_MAX)],
+                kind,
+            };
+            return Err(match operation {
+                // Most other rights include `Describe`, and the user probably needs one of those.
+                Operation::Describe => self.denied(kind, &resource),
+                _ => self.denied(kind, &format_args!("{operation} {resource}")),
+            });
+        }
+        match kind {
+            _ if !operation.is_administrative() => {}
+            ResourceKind::Cluster => self.log_change(&name),
+            ResourceKind::Topic | ResourceKind::Group => {
+                self.log_change(&format_args!("{operation} {resource}"))
+            }
+        }
+        Ok(())
+    }
+}
+
+fn resource(kind: ResourceKind, name: &str) -> Resource<'_> {
+    if kind == ResourceKind::Cluster { Resource::CLUSTER } else { Resource { kind, name } }
+}

@@ -1,0 +1,212 @@
+//! What a client may do according to its login and the access rules, and the entries that it leaves in the audit log.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use highwater_access::{ADMIN, ANONYMOUS, Operation, Resource, ResourceKind};
+use highwater_broker::{AccessRecords, Broker, BrokerError};
+use highwater_types::ErrorCode;
+use parking_lot::RwLock;
+
+use super::AUDIT;
+use super::principal::Principal;
+
+/// The rights of one client. Clones are cheap.
+#[derive(Clone)]
+pub struct Rights(
+    /// `None` for the calls of nodes and through the Unix socket, which have full access.
+    Option<Arc<Limited>>,
+);
+
+struct Limited {
+    broker: Arc<Broker>,
+    principal: Principal,
+    /// The last login with which the client has renewed the first one.
+    renewed: RwLock<Option<Principal>>,
+    host: Option<IpAddr>,
+    /// Whether another node forwarded the request. That node has already logged it.
+    is_forwarded: bool,
+}
+
+impl Rights {
+    /// Returns the rights with which a node acts for itself. They allow everything, and leave nothing in the audit log.
+    pub fn of_node() -> Self {
+        Self(None)
+    }
+
+    pub(super) fn limited(
+        broker: Arc<Broker>,
+        principal: Principal,
+        host: Option<IpAddr>,
+        is_forwarded: bool,
+    ) -> Self {
+        Self(Some(Arc::new(Limited { broker, principal, renewed: RwLock::default(), host, is_forwarded })))
+    }
+
+    /// Returns the user's name, or `None` if the client is a node or has not logged in.
+    pub fn user(&self) -> Option<&str> {
+        self.0.as_ref()?.principal.user()
+    }
+
+    /// Returns the client's IP address, if its rights can depend on it.
+    pub(crate) fn host(&self) -> Option<IpAddr> {
+        self.0.as_ref()?.host
+    }
+
+    /// Checks that the client has logged in, if a login is required, and that the login is still valid. If this fails on an
+    /// open stream, the caller must end the stream, because clients log in only when they open one.
+    ///
+    /// # Errors
+    /// Returns `UNAVAILABLE` if the client's token has expired or its password was set again. This error is retriable, because
+    /// a new token or the same password is accepted. Returns `UNAUTHENTICATED` if the client has not logged in, or if its
+    /// certificate was revoked.
+    pub fn check_login(&self) -> Result<(), BrokerError> {
+        let Some(limited) = &self.0 else { return Ok(()) };
+        if limited.is_valid(&limited.records()) {
+            return Ok(());
+        }
+        let renewed = limited.renewed.read();
+        let (code, message) = match renewed.as_ref().unwrap_or(&limited.principal) {
+            Principal::TokenUser(_) => {
+                (ErrorCode::Unavailable, "the login token has expired: log in again with a new one")
+            }
+            Principal::PasswordUser(_) => {
+                (ErrorCode::Unavailable, "the user was deleted, or its password was set again: log in again")
+            }
+            Principal::CertifiedUser(_) => {
+                (ErrorCode::Unauthenticated, "the certificate was revoked: log in with a new one")
+            }
+            Principal::Nobody | Principal::Anonymous | Principal::LocalAdministrator => (
+                ErrorCode::Unauthenticated,
+                "this cluster serves only clients that log in, with a certificate, a password or a token",
+            ),
+        };
+        Err(BrokerError::new(code, message))
+    }
+
+    /// Replaces the client's login with a later one of the same user. This applies to all clones, so everything that the
+    /// client has opened continues with the new login.
+    ///
+    /// # Errors
+    /// Returns an error if the login belongs to another user.
+    pub fn renew(&self, login: Principal) -> Result<(), BrokerError> {
+        let Some(limited) = self.0.as_ref().filter(|limited| !limited.is_anonymous()) else { return Ok(()) };
+        if login.user() != self.user() {
+            let message = "a connection cannot change its user";
+            return Err(BrokerError::new(ErrorCode::Unauthenticated, message));
+        }
+        *limited.renewed.write() = Some(login);
+        Ok(())
+    }
+
+    /// Returns whether the client has logged in with a password, and since then the user was deleted or its password was set
+    /// again, possibly to the same value.
+    pub(crate) fn is_password_replaced(&self) -> bool {
+        let Some(limited) = &self.0 else { return false };
+        matches!(limited.principal, Principal::PasswordUser(_)) && self.check_login().is_err()
+    }
+
+    /// Returns whether the client is allowed to perform an operation.
+    pub fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let Some(limited) = &self.0 else { return true };
+        let records = limited.records();
+        match self.user() {
+            Some(user) => {
+                limited.is_valid(&records) && records.rules.allows(user, limited.host, operation, resource)
+            }
+            None => limited.is_anonymous() && records.rules.allows_anonymous(limited.host, operation, resource),
+        }
+    }
+
+    /// Returns whether the client has a right for the cluster that replaces the same right for each topic or group.
+    /// Without logins, no client has one, because it would override all rules.
+    pub(crate) fn has_cluster_right(&self, operation: Operation) -> bool {
+        !self.0.as_ref().is_some_and(|limited| limited.is_anonymous())
+            && self.allows(operation, Resource::CLUSTER)
+    }
+
+    /// Returns whether the client is allowed to perform an operation on at least one resource of the given
+    /// kind.
+    pub(crate) fn allows_any(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let Some(limited) = &self.0 else { return true };
+        match self.user() {
+            Some(user) => limited.records().rules.allows_any(user, limited.host, operation, resource),
+            None => limited.is_anonymous(),
+        }
+    }
+
+    /// Returns whether the client is allowed to perform an operation on all topics, without an exception.
+    pub(super) fn allows_all_topics(&self, operation: Operation) -> bool {
+        let Some(limited) = &self.0 else { return true };
+        let (records, host, topics) = (limited.records(), limited.host, Resource::topic(""));
+        match self.user() {
+            Some(user) => limited.is_valid(&records) && records.rules.allows_all(user, host, operation, topics),
+            None => limited.is_anonymous() && records.rules.allows_anonymous_all(host, operation, topics),
+        }
+    }
+
+    /// Logs that the client was denied access, and returns the error.
+    pub(super) fn denied(&self, kind: ResourceKind, what: &dyn fmt::Display) -> BrokerError {
+        if let Err(error) = self.check_login() {
+            return BrokerError { denied: Some(kind), ..error };
+        }
+        let user = self.user().unwrap_or(ANONYMOUS);
+        tracing::info!(target: AUDIT, user, host = ?self.host(), to = %what, "access denied");
+        self.denial(kind, what)
+    }
+
+    pub(super) fn denial(&self, kind: ResourceKind, what: &dyn fmt::Display) -> BrokerError {
+        let message = format!("user {} has no right to {what}", self.user().unwrap_or(ANONYMOUS));
+        BrokerError { denied: Some(kind), ..BrokerError::new(ErrorCode::AccessDenied, message) }
+    }
+
+    /// Logs a change that the client is about to make. Without logins there is no user to hold responsible, and
+    /// nothing is logged.
+    pub(crate) fn log_change(&self, change: &dyn fmt::Display) {
+        let Some(limited) = &self.0 else { return };
+        if limited.is_forwarded || limited.is_anonymous() {
+            return;
+        }
+        let (user, host) = (self.user().unwrap_or_default(), self.host());
+        let is_local = limited.principal == Principal::LocalAdministrator;
+        tracing::info!(target: AUDIT, user, ?host, is_local, %change, "administrative request");
+    }
+
+    /// Returns whether the client's requests need neither checks nor entries in the audit log: it is a node, or the
+    /// cluster has no logins and no rule restricts the client.
+    pub(crate) fn is_unrestricted(&self) -> bool {
+        let Some(limited) = &self.0 else { return true };
+        limited.is_anonymous() && !limited.records().rules.restricts_anonymous(limited.host)
+    }
+
+    /// Returns whether the client has full access.
+    pub(crate) fn is_admin(&self) -> bool {
+        self.user() == Some(ADMIN) || self.is_unrestricted()
+    }
+}
+
+impl Limited {
+    fn records(&self) -> Arc<AccessRecords> {
+        self.broker.cluster().access()
+    }
+
+    fn is_anonymous(&self) -> bool {
+        self.principal == Principal::Anonymous
+    }
+
+    fn is_valid(&self, records: &AccessRecords) -> bool {
+        let renewed = self.renewed.read();
+        let login = renewed.as_ref().unwrap_or(&self.principal);
+        login.is_valid(records, || self.broker.clock().now())
+    }
+}
+
+impl fmt::Debug for Rights {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Some(limited) => f.debug_tuple("Rights").field(&limited.principal).finish(),
+            None => f.write_str("Rights(everything)"),
+        }
+    }
+}

@@ -1,0 +1,14 @@
+//! Calls that any node accepts, whichever node leads the partition or coordinates the group.
+//!
+//! Their requests and responses are the messages of the gRPC API, because nodes forward them in this form. A call fails
+//! as a whole if the sender lacks one of its rights.
+
+pub mod authorize;
+pub mod delete_records;
+pub mod describe_topics;
+pub mod fetch;
+pub mod groups;
+pub mod list_offsets;
+pub mod produce;
+pub mod produce_stream;
+pub mod subscribe;

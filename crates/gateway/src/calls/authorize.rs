@@ -1,0 +1,64 @@
+//! The actions that each call consists of. They are checked before the call is forwarded.
+
+use highwater_broker::BrokerError;
+use highwater_proto::v1;
+
+use crate::{Action, Session, convert, to};
+
+/// A request that needs rights.
+pub trait Authorize {
+    /// Checks that the sender has all of them.
+    fn authorize(&self, session: &Session) -> Result<(), BrokerError>;
+}
+
+impl Session {
+    /// Checks an action on a topic that a request specifies by name or id.
+    fn require_topic(&self, action: impl Action, name: &str, id: &str) -> Result<(), BrokerError> {
+        if self.rights.is_unrestricted() {
+            return Ok(());
+        }
+        let by_id = convert::topic_id(id).ok().and_then(|id| self.broker.cluster().topic_name(id));
+        // The id takes precedence over the name. If the id is unknown, the request fails later anyway.
+        self.rights.require(action, by_id.as_deref().unwrap_or(name))
+    }
+}
+
+/// `topic` and `group` are the fields of that name. `each` takes a list of entries with a topic, and `names` a list of
+/// topic names.
+macro_rules! authorize {
+    ($($request:ident: $($action:ident $what:ident $($list:ident)?),+;)*) => {$(
+        impl Authorize for v1::$request {
+            fn authorize(&self, session: &Session) -> Result<(), BrokerError> {
+                $(authorize!(session, self, to::$action, $what $($list)?)?;)+
+                Ok(())
+            }
+        }
+    )*};
+    ($session:ident, $it:ident, $action:expr, topic) => { $session.require_topic($action, &$it.topic, &$it.topic_id) };
+    ($session:ident, $it:ident, $action:expr, group) => { $session.rights.require($action, &$it.group) };
+    ($session:ident, $it:ident, $action:expr, each $list:ident) => {
+        $it.$list.iter().try_for_each(|entry| authorize!($session, entry, $action, topic))
+    };
+    ($session:ident, $it:ident, $action:expr, names $list:ident) => {
+        $it.$list.iter().try_for_each(|name| $session.rights.require($action, name))
+    };
+}
+
+authorize! {
+    ProduceRequest: Produce topic;
+    FetchRequest: Consume each partitions;
+    SubscribeStart: Consume topic;
+    ListOffsetsRequest: DescribeTopic topic;
+    DescribeTopicsRequest: DescribeTopic names names;
+    DeleteRecordsRequest: DeleteRecords topic;
+
+    JoinGroupRequest: JoinGroup group, Consume names topics;
+    HeartbeatRequest: JoinGroup group, Consume names topics;
+    LeaveGroupRequest: JoinGroup group;
+    CommitOffsetsRequest: SetOffsets group, Consume each offsets;
+    ResetOffsetsRequest: SetOffsets group, Consume each offsets;
+    FetchOffsetsRequest: DescribeGroup group, DescribeTopic each topics;
+    DeleteOffsetsRequest: DeleteOffsets group, Consume each topics;
+    DescribeGroupRequest: DescribeGroup group;
+    DeleteGroupRequest: DeleteGroup group;
+}

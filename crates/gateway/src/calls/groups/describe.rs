@@ -1,0 +1,99 @@
+//! `DescribeGroup`: the members, partitions, offsets and lag of a group.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use highwater_broker::{BrokerError, GroupDescription};
+use highwater_consumer_groups::{Group, Member, MemberId, MemberState};
+use highwater_proto::v1;
+use highwater_types::PartitionId;
+
+use super::{Client, convert, lag};
+use crate::Session;
+use crate::calls::authorize::Authorize as _;
+use crate::forward::{CallKind, Origin};
+
+impl Session {
+    /// Describes a group.
+    pub fn describe_group(
+        &self,
+        request: v1::DescribeGroupRequest,
+    ) -> BoxFuture<'_, Result<v1::DescribeGroupResponse, BrokerError>> {
+        Box::pin(async move {
+            request.authorize(self)?;
+            let group = convert::group(&request.group)?;
+            let with_lag = request.include_lag && self.origin == Origin::Client;
+            let mut described = if let Some(coordinator) = self.remote_coordinator(&group).await? {
+                let call = |mut client: Client, request| async move { client.describe_group(request).await };
+                self.forward_to_coordinator(&coordinator, CallKind::Read, Duration::ZERO, request, call).await?
+            } else {
+                self.render(&self.broker.groups().describe(group).await?)
+            };
+            if with_lag {
+                let bounds = self.bounds(&described.partitions).await;
+                described.partitions.iter_mut().for_each(|partition| lag::add_lag(partition, &bounds));
+            }
+            Ok(described)
+        })
+    }
+
+    /// Builds the response, without the lag.
+    pub(super) fn render(&self, description: &GroupDescription) -> v1::DescribeGroupResponse {
+        let GroupDescription { name, group, phase, coordinator, partitions } = description;
+        let members: Vec<v1::GroupMember> = group.members().map(|member| self.member(group, member)).collect();
+        let owner = |member: &Member| (group.classic_partitions(member), member.description.member.clone());
+        let owners = group.members().map(owner).flat_map(|(partitions, member)| {
+            partitions.into_iter().map(move |partition| (partition, member.clone()))
+        });
+        let owners: BTreeMap<PartitionId, MemberId> = owners.collect();
+        let owner = |id: &PartitionId| group.owner(*id).or_else(|| owners.get(id));
+        let mut partitions: Vec<_> =
+            partitions.iter().map(|id| self.partition(group, *id, owner(id))).collect();
+        partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+        v1::DescribeGroupResponse {
+            group: name.as_str().to_owned(),
+            state: convert::state(*phase).into(),
+            protocol: convert::protocol(group.head().kind).into(),
+            group_epoch: group.epoch().0,
+            assignment_epoch: group.assignment_epoch().0,
+            coordinator_node_id: coordinator.0,
+            members,
+            partitions,
+        }
+    }
+
+    fn member(&self, group: &Group, member: &Member) -> v1::GroupMember {
+        let Member { description, target, current, .. } = member;
+        let instance = description.instance.as_ref();
+        let assignment = |partitions: &mut dyn Iterator<Item = PartitionId>| {
+            Some(convert::assignment(&self.broker, partitions))
+        };
+        v1::GroupMember {
+            member_id: description.member.as_str().to_owned(),
+            instance_id: instance.map(|instance| instance.as_str().to_owned()).unwrap_or_default(),
+            client_id: description.client_id.clone(),
+            client_host: description.client_host.clone(),
+            member_epoch: if group.is_classic() { group.epoch().0 } else { current.epoch.0 },
+            topics: description.subscription.names().map(|name| name.as_str().to_owned()).collect(),
+            assignment: assignment(&mut current.held.keys().copied().chain(group.classic_partitions(member))),
+            giving_up: assignment(&mut current.revoking.keys().copied()),
+            target: assignment(&mut target.iter()),
+            is_away: current.state == MemberState::Away,
+        }
+    }
+
+    fn partition(&self, group: &Group, id: PartitionId, owner: Option<&MemberId>) -> v1::GroupPartition {
+        let committed = group.offset(id);
+        v1::GroupPartition {
+            topic: self.broker.cluster().topic_name(id.topic).unwrap_or_default(),
+            topic_id: id.topic.to_string(),
+            partition: id.index.0,
+            member_id: owner.map(|member| member.as_str().to_owned()).unwrap_or_default(),
+            committed_offset: group.resume_offset(id).map(|offset| offset.0),
+            committed_at_ms: committed.map(|committed| committed.committed_at.0),
+            metadata: committed.map(|committed| committed.metadata.clone()).unwrap_or_default(),
+            ..v1::GroupPartition::default()
+        }
+    }
+}

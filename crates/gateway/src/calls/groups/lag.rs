@@ -1,0 +1,171 @@
+//! Lag of consumer groups. The partition leaders provide the log start offset and high watermark of each
+//! partition.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all};
+use highwater_broker::BrokerError;
+use highwater_proto::v1;
+use highwater_proto::v1::offset_query::Query;
+use highwater_proto::v1::offset_result::Result as Found;
+use highwater_types::{ErrorCode, limits};
+use tokio::time::timeout;
+
+use crate::Session;
+use crate::calls::list_offsets::list_offsets;
+use crate::convert::broker_error::detail;
+use crate::forward::missing_result;
+
+/// Log start offset and high watermark of a partition, or the reason why they are unknown.
+pub(super) type Bounds = Result<(i64, i64), Box<v1::ErrorDetail>>;
+
+/// A partition, identified by its topic id and its number.
+pub(super) type TopicPartition = (String, u32);
+
+/// Offsets requested from the leaders: the log start offset and the high watermark.
+const PLACES: [v1::OffsetPlace; 2] = [v1::OffsetPlace::Earliest, v1::OffsetPlace::Latest];
+/// Timeout for the leaders' responses. When it expires, the missing offsets are reported as unknown, so that
+/// the response is not delayed further.
+const LEADERS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Lag of a group in one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupLag {
+    /// Name of the group.
+    pub group: String,
+    /// Name of the topic.
+    pub topic: String,
+    /// Index of the partition.
+    pub partition: u32,
+    /// Number of records that the group has yet to commit.
+    pub lag: u64,
+}
+
+/// Member counts and lag of the groups coordinated by this node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct GroupMetrics {
+    /// Number of members, by the name of the group.
+    pub members: Vec<(String, usize)>,
+    /// One entry for each group and partition.
+    pub lags: Vec<GroupLag>,
+}
+
+impl Session {
+    /// Returns the member counts and the lag of all groups coordinated by this node, for metrics. Omits
+    /// partitions whose leader does not respond.
+    pub fn group_metrics(&self) -> BoxFuture<'_, GroupMetrics> {
+        Box::pin(async move {
+            let mut all = self.broker.groups().describe_all().await;
+            all.retain(|group| self.rights.lists_group(group.name.as_str()));
+            let members = all.iter().map(|group| (group.name.as_str().to_owned(), group.group.members().len()));
+            let members = members.collect();
+            let described: Vec<_> = all.iter().map(|group| self.render(group)).collect();
+            let bounds = self.bounds(described.iter().flat_map(|group| &group.partitions)).await;
+            let mut lags = Vec::new();
+            for v1::DescribeGroupResponse { group, partitions, .. } in described {
+                for mut partition in partitions {
+                    add_lag(&mut partition, &bounds);
+                    if let Some(lag) = partition.lag {
+                        let (group, topic, partition) = (group.clone(), partition.topic, partition.partition);
+                        lags.push(GroupLag { group, topic, partition, lag });
+                    }
+                }
+            }
+            GroupMetrics { members, lags }
+        })
+    }
+
+    /// Returns the log start offset and high watermark of each partition. Omits partitions of deleted topics.
+    pub(super) async fn bounds<'a>(
+        &self,
+        partitions: impl IntoIterator<Item = &'a v1::GroupPartition>,
+    ) -> BTreeMap<TopicPartition, Bounds> {
+        let mut topics: BTreeMap<(&str, &str), BTreeSet<u32>> = BTreeMap::new();
+        for partition in partitions.into_iter().filter(|partition| !partition.topic.is_empty()) {
+            let topic = (partition.topic.as_str(), partition.topic_id.as_str());
+            topics.entry(topic).or_default().insert(partition.partition);
+        }
+        let asked = topics.into_iter().map(|((topic, topic_id), indexes)| async move {
+            let indexes: Vec<u32> = indexes.into_iter().collect();
+            let mut found = Vec::with_capacity(indexes.len());
+            for indexes in indexes.chunks(limits::PARTITIONS_PER_REQUEST_MAX / PLACES.len()) {
+                found.extend(self.bounds_of(topic, topic_id, indexes).await);
+            }
+            found.into_iter().map(|(index, bounds)| ((topic_id.to_owned(), index), bounds)).collect::<Vec<_>>()
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    async fn bounds_of(&self, topic: &str, topic_id: &str, partitions: &[u32]) -> Vec<(u32, Bounds)> {
+        let queries = partitions.iter().flat_map(|partition| {
+            PLACES
+                .map(|place| v1::OffsetQuery { partition: *partition, query: Some(Query::Place(place.into())) })
+        });
+        let request = v1::ListOffsetsRequest {
+            topic: topic.to_owned(),
+            topic_id: topic_id.to_owned(),
+            queries: queries.collect(),
+        };
+        let listing = list_offsets(&self.broker, &self.forwarding, self.origin, request);
+        let listed = match timeout(LEADERS_TIMEOUT, listing).await {
+            Ok(listed) => listed,
+            Err(_) => {
+                Err(BrokerError::new(ErrorCode::Timeout, "a leader did not report its high watermarks in time"))
+            }
+        };
+        match listed {
+            Ok(listed) => listed
+                .results
+                .chunks_exact(PLACES.len())
+                .map(|pair| {
+                    (pair[0].partition, found(&pair[0]).and_then(|start| Ok((start, found(&pair[1])?))))
+                })
+                .collect(),
+            Err(error) => {
+                let error = Box::new(detail(error));
+                partitions.iter().map(|partition| (*partition, Err(error.clone()))).collect()
+            }
+        }
+    }
+}
+
+/// Sets the offsets and the lag of a partition, or the reason why they are unknown.
+pub(super) fn add_lag(partition: &mut v1::GroupPartition, bounds: &BTreeMap<TopicPartition, Bounds>) {
+    match bounds.get(&(partition.topic_id.clone(), partition.partition)) {
+        Some(Ok((start, end))) => {
+            partition.log_start_offset = Some(*start);
+            partition.high_watermark = Some(*end);
+            partition.lag = Some(lag(partition.committed_offset, *start, *end));
+        }
+        Some(Err(error)) => partition.error = Some(*error.clone()),
+        None => {}
+    }
+}
+
+fn found(result: &v1::OffsetResult) -> Result<i64, Box<v1::ErrorDetail>> {
+    match &result.result {
+        Some(Found::Found(found)) => Ok(found.offset.unwrap_or_default()),
+        Some(Found::Error(error)) => Err(Box::new(error.clone())),
+        None => Err(Box::new(detail(missing_result()))),
+    }
+}
+
+/// Returns the number of records in the log that the group has not committed yet.
+fn lag(committed: Option<i64>, start: i64, end: i64) -> u64 {
+    let from = committed.map_or(start, |committed| committed.max(start));
+    u64::try_from(end - from).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lag_counts_existing_records_that_are_not_committed() {
+        assert_eq!(lag(None, 10, 25), 15, "nothing is committed");
+        assert_eq!(lag(Some(20), 10, 25), 5);
+        assert_eq!(lag(Some(5), 10, 25), 15, "retention took what was not read");
+        assert_eq!(lag(Some(30), 10, 25), 0, "what was reset beyond the end");
+    }
+}

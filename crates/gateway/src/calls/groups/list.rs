@@ -1,0 +1,103 @@
+//! `ListGroups`: lists the groups of all coordinators, sorted by name.
+
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all};
+use highwater_broker::{BrokerError, LeaderHint};
+use highwater_proto::v1;
+use highwater_types::{ErrorCode, limits};
+
+use super::{Client, convert};
+use crate::Session;
+use crate::convert::broker_error::detail;
+use crate::convert::bytes_or;
+use crate::forward::{CallKind, Origin};
+
+impl Session {
+    /// Returns a page of groups. Clients get the groups of the whole cluster. Other nodes get only the groups
+    /// coordinated by this node.
+    pub fn list_groups(&self, request: v1::ListGroupsRequest) -> BoxFuture<'_, v1::ListGroupsResponse> {
+        Box::pin(async move {
+            let limit =
+                bytes_or(request.page_size, limits::GROUPS_PER_PAGE_MAX).min(limits::GROUPS_PER_PAGE_MAX);
+            let mut here = self.list_local(&request, limit).await;
+            let mut errors = std::mem::take(&mut here.errors);
+            let mut pages = vec![here];
+            if self.origin == Origin::Client {
+                let others = self.broker.groups().coordinators_elsewhere().await.unwrap_or_else(|error| {
+                    errors.push(detail(error));
+                    Vec::new()
+                });
+                let asked = others.iter().map(|other| self.list_remote(other, request.clone()));
+                for page in join_all(asked).await {
+                    match page {
+                        Ok(mut page) => {
+                            errors.append(&mut page.errors);
+                            pages.push(page);
+                        }
+                        Err(error) => errors.push(detail(error)),
+                    }
+                }
+                let missing = self.broker.groups().leaderless_shards();
+                if missing > 0 {
+                    let message = format!(
+                        "{missing} partitions of the topic __groups have no coordinator now; their groups \
+                             are missing, try again"
+                    );
+                    errors.push(detail(BrokerError::new(ErrorCode::LeaderNotAvailable, message)));
+                }
+            }
+            let is_last = pages.iter().all(|page| page.next_page_token.is_empty());
+            let mut groups: Vec<v1::GroupSummary> = pages.into_iter().flat_map(|page| page.groups).collect();
+            groups.sort_by(|a, b| a.group.cmp(&b.group));
+            // While a group moves to a new coordinator, both the old and the new coordinator might list it.
+            groups.dedup_by(|a, b| a.group == b.group);
+            page(groups, limit, is_last, errors)
+        })
+    }
+
+    async fn list_local(&self, request: &v1::ListGroupsRequest, limit: usize) -> v1::ListGroupsResponse {
+        let (_, node) = self.broker.cluster().identity();
+        let (listed, unseen) = self.local_groups(&request.name_prefix).await;
+        let after = listed.into_iter().filter(|group| group.name.as_str() > request.page_token.as_str());
+        let groups = after.map(|group| v1::GroupSummary {
+            protocol: convert::protocol(group.kind).into(),
+            group: group.name.as_str().to_owned(),
+            state: convert::state(group.phase).into(),
+            members: u32::try_from(group.members).unwrap_or(u32::MAX),
+            coordinator_node_id: node.0,
+        });
+        let mut errors = Vec::new();
+        if unseen > 0 {
+            let message = format!(
+                "node {node} coordinates {unseen} partitions of the topic __groups without a majority of their \
+                 replicas; their groups are missing, try again"
+            );
+            errors.push(detail(BrokerError::new(ErrorCode::LeaderNotAvailable, message)));
+        }
+        page(groups.collect(), limit, true, errors)
+    }
+
+    async fn list_remote(
+        &self,
+        other: &LeaderHint,
+        request: v1::ListGroupsRequest,
+    ) -> Result<v1::ListGroupsResponse, BrokerError> {
+        let call = |mut client: Client, request| async move { client.list_groups(request).await };
+        self.forward_to_coordinator(other, CallKind::Read, Duration::ZERO, request, call).await
+    }
+}
+
+/// Truncates a sorted list of groups to one page. `is_last` is true if `groups` contains all remaining groups.
+fn page(
+    mut groups: Vec<v1::GroupSummary>,
+    limit: usize,
+    is_last: bool,
+    errors: Vec<v1::ErrorDetail>,
+) -> v1::ListGroupsResponse {
+    let more = groups.len() > limit || !is_last;
+    groups.truncate(limit);
+    let last = groups.last().filter(|_| more);
+    let next_page_token = last.map(|group| group.group.clone()).unwrap_or_default();
+    v1::ListGroupsResponse { groups, next_page_token, errors }
+}

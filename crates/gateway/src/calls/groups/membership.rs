@@ -1,0 +1,114 @@
+//! `JoinGroup`, `Heartbeat` and `LeaveGroup`.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use highwater_broker::{BrokerError, Heartbeat};
+use highwater_consumer_groups::{Epoch, HeartbeatRequest, JoinRequest, Leave, LeaveRequest, Revision};
+use highwater_proto::v1;
+use highwater_types::dynamic_settings::CONSUMER_SESSION_TIMEOUT;
+
+use super::{Client, convert};
+use crate::Session;
+use crate::calls::authorize::Authorize as _;
+use crate::convert::broker_error::hint;
+use crate::forward::CallKind;
+
+impl Session {
+    /// Adds a member to a group. `host` is the caller's address.
+    pub fn join_group(
+        &self,
+        host: Option<SocketAddr>,
+        mut request: v1::JoinGroupRequest,
+    ) -> BoxFuture<'_, Result<v1::JoinGroupResponse, BrokerError>> {
+        Box::pin(async move {
+            request.authorize(self)?;
+            if request.client_host.is_empty() {
+                request.client_host = host.map(|host| host.ip().to_string()).unwrap_or_default();
+            }
+            let join = join_request(request.clone())?;
+            if let Some(coordinator) = self.remote_coordinator_or_create(&join.group).await? {
+                let call = |mut client: Client, request| async move { client.join_group(request).await };
+                let joined = self
+                    .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
+                    .await?;
+                return Ok(v1::JoinGroupResponse { coordinator: Some(hint(coordinator)), ..joined });
+            }
+            let joined = self.broker.groups().join(join).await?;
+            let membership = Some(convert::membership(&self.broker, &joined));
+            Ok(v1::JoinGroupResponse { membership, coordinator: None })
+        })
+    }
+
+    /// Handles a member's heartbeat and returns the member's assignment.
+    pub fn heartbeat(
+        &self,
+        request: v1::HeartbeatRequest,
+    ) -> BoxFuture<'_, Result<v1::HeartbeatResponse, BrokerError>> {
+        Box::pin(async move {
+            request.authorize(self)?;
+            let wait_max = Duration::from_millis(u64::from(request.max_wait_ms));
+            let heartbeat = heartbeat_request(request.clone())?;
+            if let Some(coordinator) = self.remote_coordinator(&heartbeat.group).await? {
+                let wait =
+                    wait_max.min(self.broker.groups().duration(&heartbeat.group, CONSUMER_SESSION_TIMEOUT));
+                let call = |mut client: Client, request| async move { client.heartbeat(request).await };
+                let heard =
+                    self.forward_to_coordinator(&coordinator, CallKind::Write, wait, request, call).await?;
+                return Ok(v1::HeartbeatResponse { coordinator: Some(hint(coordinator)), ..heard });
+            }
+            let heard = self.broker.groups().heartbeat(Heartbeat { heartbeat, wait_max }).await?;
+            let membership = Some(convert::membership(&self.broker, &heard));
+            Ok(v1::HeartbeatResponse { membership, coordinator: None })
+        })
+    }
+
+    /// Removes a member from its group.
+    pub fn leave_group(
+        &self,
+        request: v1::LeaveGroupRequest,
+    ) -> BoxFuture<'_, Result<v1::LeaveGroupResponse, BrokerError>> {
+        Box::pin(async move {
+            request.authorize(self)?;
+            let leave = if request.for_a_while { Leave::ForAWhile } else { Leave::ForGood };
+            let group = convert::group(&request.group)?;
+            let leave = LeaveRequest { group, member: convert::member(&request.member_id)?, leave };
+            if let Some(coordinator) = self.remote_coordinator(&leave.group).await? {
+                let call = |mut client: Client, request| async move { client.leave_group(request).await };
+                return self
+                    .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
+                    .await;
+            }
+            self.broker.groups().leave(leave).await?;
+            Ok(v1::LeaveGroupResponse {})
+        })
+    }
+}
+
+fn join_request(request: v1::JoinGroupRequest) -> Result<JoinRequest, BrokerError> {
+    Ok(JoinRequest {
+        group: convert::group(&request.group)?,
+        member: convert::member(&request.member_id)?,
+        instance: convert::instance(&request.instance_id)?,
+        client_id: request.client_id,
+        client_host: request.client_host,
+        subscription: convert::subscription(request.topics)?,
+        assignor: convert::assignor(request.assignor)?,
+        rebalance_timeout: convert::rebalance_timeout(request.rebalance_timeout_ms),
+    })
+}
+
+fn heartbeat_request(request: v1::HeartbeatRequest) -> Result<HeartbeatRequest, BrokerError> {
+    let is_as_before = request.topics.is_empty();
+    Ok(HeartbeatRequest {
+        group: convert::group(&request.group)?,
+        member: convert::member(&request.member_id)?,
+        instance: convert::instance(&request.instance_id)?,
+        epoch: Epoch(request.member_epoch),
+        seen: Revision(request.revision),
+        owned: request.owned.map(convert::owned).transpose()?,
+        reports_late: false,
+        subscription: (!is_as_before).then(|| convert::subscription(request.topics)).transpose()?,
+    })
+}

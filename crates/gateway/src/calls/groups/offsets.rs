@@ -1,0 +1,253 @@
+//! Commits, fetches, resets and deletes the offsets of consumer groups.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all};
+use highwater_broker::{BrokerError, CommitOffsets, FetchedOffset, NewOffset, OffsetReader, PartitionRef};
+use highwater_consumer_groups::{Committer, Epoch, GroupName};
+use highwater_proto::v1;
+use highwater_proto::v1::offset_query::Query;
+use highwater_proto::v1::offset_result;
+use highwater_types::{ErrorCode, PartitionIndex};
+use tokio::time::timeout;
+
+use super::{Client, convert};
+use crate::Session;
+use crate::calls::authorize::Authorize as _;
+use crate::calls::list_offsets::list_offsets;
+use crate::convert::broker_error::detail;
+use crate::convert::{check_partition_count, offset, partition_ref, read_epoch, write_epoch};
+use crate::forward::{CallKind, Origin};
+
+/// Timeout for the partition leaders to return the high watermarks.
+const LEADERS_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl Session {
+    /// Commits offsets.
+    pub fn commit_offsets(
+        &self,
+        request: v1::CommitOffsetsRequest,
+    ) -> BoxFuture<'_, Result<v1::CommitOffsetsResponse, BrokerError>> {
+        Box::pin(async move {
+            request.authorize(self)?;
+            let group = convert::group(&request.group)?;
+            check_partition_count(request.offsets.len())?;
+            if let Some(coordinator) = self.remote_coordinator_or_create(&group).await? {
+                let call = |mut client: Client, request| async move { client.commit_offsets(request).await };
+                return self
+                    .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
+                    .await;
+            }
+            let committer = match request.member_id.as_str() {
+                "" => Committer::Outsider,
+                id => Committer::Member { member: convert::member(id)?, epoch: Epoch(request.member_epoch) },
+            };
+            let offsets =
+                request.offsets.into_iter().map(new_offset).collect::<Result<Vec<_>, BrokerError>>()?;
+            let named: Vec<_> = offsets.iter().map(|new| named(&new.partition)).collect();
+            let results =
+                self.broker.groups().commit_offsets(CommitOffsets { group, committer, offsets }).await?;
+            let results = named.into_iter().zip(results);
+            let results = results.map(|(named, result)| convert::offset_result(named, result)).collect();
+            Ok(v1::CommitOffsetsResponse { results })
+        })
+    }
+
+    /// Returns committed offsets.
+    pub fn fetch_offsets(
+        &self,
+        request: v1::FetchOffsetsRequest,
+    ) -> BoxFuture<'_, Result<v1::FetchOffsetsResponse, BrokerError>> {
+        Box::pin(async move {
+            request.authorize(self)?;
+            let group = convert::group(&request.group)?;
+            if let Some(coordinator) = self.remote_coordinator(&group).await? {
+                let call = |mut client: Client, request| async move { client.fetch_offsets(request).await };
+                return self
+                    .forward_to_coordinator(&coordinator, CallKind::Read, Duration::ZERO, request, call)
+                    .await;
+            }
+            let is_for_all = request.topics.is_empty();
+            let partitions = convert::partitions(request.topics)?;
+            let names: Vec<_> = partitions.iter().map(named).collect();
+            let fetched = self.broker.groups().fetch_offsets(group, partitions, OffsetReader::Api).await?;
+            let mut names = names.into_iter();
+            let offsets = fetched.into_iter().map(|fetched| committed(names.next(), fetched));
+            let offsets =
+                offsets.filter(|offset| !is_for_all || self.rights.lists_topic(&offset.topic)).collect();
+            Ok(v1::FetchOffsetsResponse { offsets })
+        })
+    }
+
+    /// Resets the offsets of a group. Rejects offsets above the partition's high watermark: with such an
+    /// offset, the group would silently skip all new records until the log reaches it.
+    pub fn reset_offsets(
+        &self,
+        mut request: v1::ResetOffsetsRequest,
+    ) -> BoxFuture<'_, Result<v1::ResetOffsetsResponse, BrokerError>> {
+        Box::pin(async move {
+            request.authorize(self)?;
+            let group = convert::group(&request.group)?;
+            check_partition_count(request.offsets.len())?;
+            let asked = std::mem::take(&mut request.offsets);
+            let refusals = match self.origin {
+                Origin::Client | Origin::ThisNode => self.beyond_the_end(&asked).await,
+                // The forwarding node has already checked the offsets.
+                Origin::Node => BTreeMap::new(),
+            };
+            let is_left = |place: &usize| !refusals.contains_key(place);
+            request.offsets = (0..asked.len()).filter(is_left).map(|place| asked[place].clone()).collect();
+            let mut set = match request.offsets.is_empty() {
+                true => Vec::new(),
+                false => self.set_offsets(group, request).await?.results,
+            }
+            .into_iter();
+            let results =
+                asked.into_iter().enumerate().filter_map(|(place, reset)| match refusals.get(&place) {
+                    Some(error) => {
+                        let (topic, partition, error) = (reset.topic, reset.partition, Some(error.clone()));
+                        Some(v1::GroupOffsetResult { topic, partition, error })
+                    }
+                    None => set.next(),
+                });
+            Ok(v1::ResetOffsetsResponse { results: results.collect() })
+        })
+    }
+
+    async fn set_offsets(
+        &self,
+        group: GroupName,
+        request: v1::ResetOffsetsRequest,
+    ) -> Result<v1::ResetOffsetsResponse, BrokerError> {
+        if let Some(coordinator) = self.remote_coordinator_or_create(&group).await? {
+            let call = |mut client: Client, request| async move { client.reset_offsets(request).await };
+            return self
+                .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
+                .await;
+        }
+        let resets = request.offsets.into_iter().map(|reset| {
+            let partition = partition_ref(reset.topic, &reset.topic_id, reset.partition)?;
+            Ok((partition, offset(reset.offset)?))
+        });
+        let resets = resets.collect::<Result<Vec<_>, BrokerError>>()?;
+        let named: Vec<_> = resets.iter().map(|(partition, _)| named(partition)).collect();
+        let results = named.into_iter().zip(self.broker.groups().reset_offsets(group, resets).await?);
+        let results = results.map(|(named, result)| convert::offset_result(named, result)).collect();
+        Ok(v1::ResetOffsetsResponse { results })
+    }
+
+    /// Returns an error for each offset above the high watermark, and for each partition whose leader does not
+    /// respond. The keys are indexes into `resets`. All other errors are left to the coordinator.
+    pub(crate) async fn beyond_the_end(&self, resets: &[v1::OffsetReset]) -> BTreeMap<usize, v1::ErrorDetail> {
+        let mut topics: BTreeMap<(&str, &str), Vec<usize>> = BTreeMap::new();
+        for (place, reset) in resets.iter().enumerate() {
+            topics.entry((&reset.topic, &reset.topic_id)).or_default().push(place);
+        }
+        let asked = topics.into_iter().map(|((topic, topic_id), places)| async move {
+            let latest = Query::Place(v1::OffsetPlace::Latest.into());
+            let query =
+                |place: &usize| v1::OffsetQuery { partition: resets[*place].partition, query: Some(latest) };
+            let request = v1::ListOffsetsRequest {
+                topic: topic.to_owned(),
+                topic_id: topic_id.to_owned(),
+                queries: places.iter().map(query).collect(),
+            };
+            let listing = list_offsets(&self.broker, &self.forwarding, self.origin, request);
+            let listed = match timeout(LEADERS_TIMEOUT, listing).await {
+                Ok(Ok(listed)) => listed.results,
+                Ok(Err(_)) => Vec::new(),
+                Err(_) => {
+                    let message =
+                        "the partition's leader did not report its high watermark in time; nothing was changed";
+                    let silent = detail(BrokerError::new(ErrorCode::Unavailable, message));
+                    return places.into_iter().map(|place| (place, silent.clone())).collect::<Vec<_>>();
+                }
+            };
+            let refused =
+                |(place, end): (usize, v1::OffsetResult)| Some((place, refusal(&resets[place], end)?));
+            places.into_iter().zip(listed).filter_map(refused).collect()
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// Deletes committed offsets.
+    pub fn delete_offsets(
+        &self,
+        request: v1::DeleteOffsetsRequest,
+    ) -> BoxFuture<'_, Result<v1::DeleteOffsetsResponse, BrokerError>> {
+        Box::pin(async move {
+            request.authorize(self)?;
+            let group = convert::group(&request.group)?;
+            if let Some(coordinator) = self.remote_coordinator(&group).await? {
+                let call = |mut client: Client, request| async move { client.delete_offsets(request).await };
+                return self
+                    .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
+                    .await;
+            }
+            let partitions = convert::partitions(request.topics)?;
+            check_partition_count(partitions.len())?;
+            let named: Vec<_> = partitions.iter().map(named).collect();
+            let results = named.into_iter().zip(self.broker.groups().delete_offsets(group, partitions).await?);
+            let results = results.map(|(named, result)| convert::offset_result(named, result)).collect();
+            Ok(v1::DeleteOffsetsResponse { results })
+        })
+    }
+}
+
+/// Checks an offset against the high watermark of its partition. Returns the error if the offset must be
+/// rejected.
+fn refusal(reset: &v1::OffsetReset, end: v1::OffsetResult) -> Option<v1::ErrorDetail> {
+    match end.result? {
+        offset_result::Result::Found(found) => {
+            let end = found.offset.filter(|end| reset.offset > *end)?;
+            let message = format!(
+                "offset {} is beyond the end of the log, which is {end}; the group's offset stays as it is",
+                reset.offset
+            );
+            let error = BrokerError::new(ErrorCode::OffsetOutOfRange, message).with_topic(&reset.topic);
+            Some(detail(error.with_partition(PartitionIndex(reset.partition))))
+        }
+        offset_result::Result::Error(error) => Some(error).filter(|error| error.retriable),
+    }
+}
+
+fn new_offset(commit: v1::OffsetCommit) -> Result<NewOffset, BrokerError> {
+    Ok(NewOffset {
+        partition: partition_ref(commit.topic, &commit.topic_id, commit.partition)?,
+        offset: offset(commit.offset)?,
+        leader_epoch: commit.leader_epoch.map(read_epoch).transpose()?,
+        metadata: commit.metadata,
+        may_rewind: commit.may_rewind,
+    })
+}
+
+/// Builds the result for one partition: the committed offset and the current topic name.
+fn committed(named: Option<(String, u32)>, fetched: Result<FetchedOffset, BrokerError>) -> v1::CommittedOffset {
+    let (topic, partition) = named.unwrap_or_default();
+    match fetched {
+        Ok(FetchedOffset { topic: name, partition, offset, committed }) => {
+            let kept = committed.as_ref();
+            v1::CommittedOffset {
+                topic: name.unwrap_or_default(),
+                topic_id: partition.topic.to_string(),
+                partition: partition.index.0,
+                offset: offset.map(|offset| offset.0),
+                leader_epoch: kept.and_then(|committed| committed.leader_epoch).and_then(write_epoch),
+                committed_at_ms: kept.map(|committed| committed.committed_at.0),
+                metadata: committed.map(|committed| committed.metadata).unwrap_or_default(),
+                error: None,
+            }
+        }
+        Err(error) => v1::CommittedOffset {
+            topic,
+            partition,
+            error: Some(detail(error)),
+            ..v1::CommittedOffset::default()
+        },
+    }
+}
+
+fn named(partition: &PartitionRef) -> (String, u32) {
+    (partition.topic.name.clone(), partition.index.0)
+}

@@ -1,0 +1,45 @@
+//! The facts that a front end needs to direct any client to the right node. They need no right.
+
+use std::time::Duration;
+
+use highwater_broker::{Broker, BrokerError, ClusterDescription, KafkaBroker, KafkaListener, LeaderHint};
+use highwater_types::{ClusterId, LeaderEpoch, NodeId, PartitionIndex, TopicId};
+
+use crate::delegate::delegate;
+
+/// This node's view of the cluster. It changes nothing.
+#[derive(Clone, Copy)]
+pub struct ClusterView<'a>(pub(crate) &'a Broker);
+
+impl<'a> ClusterView<'a> {
+    delegate! { cluster: Cluster =>
+        fn identity() -> (ClusterId, NodeId);
+        fn version() -> u64;
+        fn describe() -> Result<ClusterDescription, BrokerError>;
+        fn read_only() -> Option<String>;
+        fn is_reachable(node: NodeId) -> bool;
+        fn topic_name(topic: TopicId) -> Option<String>;
+        fn kafka_brokers(listener: KafkaListener) -> Vec<KafkaBroker>;
+        fn kafka_broker(node: NodeId, listener: KafkaListener) -> Option<KafkaBroker>;
+        async fn wait_for_version(version: u64) -> Result<(), BrokerError>;
+        async fn refresh() -> Result<(), BrokerError>;
+        async fn has_lost_node(within: Duration) -> bool;
+    }
+
+    delegate! { partitions: Partitions =>
+        fn known_leader(topic: &str, index: PartitionIndex) -> Option<(NodeId, LeaderEpoch)>;
+        fn leader_elsewhere(topic: &str, index: PartitionIndex) -> Option<LeaderHint>;
+    }
+
+    delegate! { topics: Topics =>
+        fn default_replication_factor() -> u32;
+    }
+
+    delegate! { groups: ConsumerGroups =>
+        fn supports_share() -> bool;
+    }
+
+    fn broker(&self) -> &'a Broker {
+        self.0
+    }
+}

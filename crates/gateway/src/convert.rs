@@ -1,0 +1,227 @@
+//! Converts API messages to broker requests, and the broker's results to API messages. Rejects malformed
+//! messages (for example, those with a missing field or an invalid UUID). The broker performs all other
+//! checks.
+
+pub mod broker_error;
+pub mod node_report;
+pub mod record_format;
+pub mod topic_description;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_broker::{
+    BrokerError, Fetched, FirstSequence, NewRecord, PartitionRef, ProduceData, Produced, TopicRef,
+};
+use highwater_proto::v1;
+use highwater_records::Header;
+use highwater_types::{
+    ClusterId, LeaderEpoch, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, limits,
+};
+use tokio::time::Instant;
+use tonic::metadata::MetadataMap;
+use uuid::Uuid;
+
+/// Returns the topic specified in a request.
+pub fn topic_ref(name: String, id: &str) -> Result<TopicRef, BrokerError> {
+    if name.is_empty() {
+        return Err(BrokerError::invalid_request("the topic's name is missing"));
+    }
+    let id = match id {
+        "" => None,
+        text => Some(topic_id(text).map_err(|error| error.with_topic(name.clone()))?),
+    };
+    Ok(TopicRef { name, id })
+}
+
+/// Returns the partition specified in a request.
+pub fn partition_ref(topic: String, topic_id: &str, partition: u32) -> Result<PartitionRef, BrokerError> {
+    Ok(PartitionRef { topic: topic_ref(topic, topic_id)?, index: PartitionIndex(partition) })
+}
+
+/// Parses a topic id.
+pub fn topic_id(text: &str) -> Result<TopicId, BrokerError> {
+    Uuid::try_parse(text).map(TopicId).map_err(|_| {
+        let shown: String = text.chars().take(40).collect();
+        BrokerError::invalid_request(format!("topic_id '{shown}' is not a UUID"))
+    })
+}
+
+/// Parses a cluster id.
+pub fn cluster_id(text: &str) -> Result<ClusterId, BrokerError> {
+    text.parse().map_err(|_| BrokerError::invalid_request(format!("'{text}' is not a cluster id")))
+}
+
+/// Returns how long a call can wait for an optional condition before it responds, for example until the
+/// partitions of a new topic have leaders. The limit is three quarters of the client's timeout, so the response
+/// still arrives in time. Returns `None` if the client set no valid timeout.
+pub fn wait_max(metadata: &MetadataMap) -> Option<Duration> {
+    let timeout = metadata.get("grpc-timeout")?.to_str().ok()?;
+    let (value, unit) = timeout.split_at_checked(timeout.len().checked_sub(1)?)?;
+    let value: u32 = value.parse().ok()?;
+    let unit = match unit {
+        "H" => Duration::from_secs(60 * 60),
+        "M" => Duration::from_secs(60),
+        "S" => Duration::from_secs(1),
+        "m" => Duration::from_millis(1),
+        "u" => Duration::from_micros(1),
+        "n" => Duration::from_nanos(1),
+        _ => return None,
+    };
+    Some(unit.checked_mul(value)? / 4 * 3)
+}
+
+/// Returns the deadline of a produce request that has just been received.
+pub(crate) fn produce_deadline(timeout_ms: u32) -> Instant {
+    let timeout_ms = match u64::from(timeout_ms) {
+        0 => limits::PRODUCE_TIMEOUT_MS_DEFAULT,
+        given => given.min(limits::PRODUCE_TIMEOUT_MS_MAX),
+    };
+    Instant::now() + Duration::from_millis(timeout_ms)
+}
+
+/// Returns the size of the data in a produce request, in bytes.
+pub(crate) fn produce_size(request: &v1::ProduceRequest) -> usize {
+    match &request.data {
+        Some(v1::produce_request::Data::Batch(batch)) => batch.len(),
+        Some(v1::produce_request::Data::Records(records)) => prost::Message::encoded_len(records),
+        None => 0,
+    }
+}
+
+/// Groups partitions by topic. `partitions` must be sorted. `name_of` returns the name of a partition's topic.
+pub fn by_topic(
+    partitions: &[PartitionId],
+    name_of: impl Fn(&PartitionId) -> String,
+) -> Vec<v1::TopicPartitions> {
+    let topics = partitions.chunk_by(|a, b| a.topic == b.topic).map(|topic| v1::TopicPartitions {
+        topic: name_of(&topic[0]),
+        topic_id: topic[0].topic.to_string(),
+        partitions: topic.iter().map(|partition| partition.index.0).collect(),
+    });
+    topics.collect()
+}
+
+/// Rejects a request with no partitions or with more than [`limits::PARTITIONS_PER_REQUEST_MAX`].
+pub fn check_partition_count(count: usize) -> Result<(), BrokerError> {
+    let max = limits::PARTITIONS_PER_REQUEST_MAX;
+    if count == 0 || count > max {
+        let message = format!("the request has {count} partitions; it must have 1 to {max}");
+        return Err(BrokerError::invalid_request(message));
+    }
+    Ok(())
+}
+
+/// Converts the batch or records in a produce request.
+pub(crate) fn produce_data(data: Option<v1::produce_request::Data>) -> Result<ProduceData, BrokerError> {
+    match data {
+        Some(v1::produce_request::Data::Batch(batch)) => Ok(ProduceData::Batch(batch, FirstSequence::Zero)),
+        Some(v1::produce_request::Data::Records(list)) => {
+            if list.records.is_empty() {
+                return Err(BrokerError::invalid_request("the request holds no records"));
+            }
+            let records = list.records.into_iter().enumerate();
+            records
+                .map(|(index, record)| new_record(index, record))
+                .collect::<Result<_, _>>()
+                .map(ProduceData::Records)
+        }
+        None => Err(BrokerError::invalid_request("neither batch nor records is set")),
+    }
+}
+
+fn new_record(index: usize, record: v1::Record) -> Result<NewRecord, BrokerError> {
+    if record.offset.is_some() {
+        let message = format!("record {index} of the request sets an offset; only the log assigns offsets");
+        return Err(BrokerError::invalid_request(message));
+    }
+    let headers = record.headers.into_iter();
+    Ok(NewRecord {
+        key: record.key,
+        value: record.value,
+        headers: headers.map(|header| Header { key: Bytes::from(header.key), value: header.value }).collect(),
+        timestamp: record.timestamp_ms.map(TimestampMs),
+    })
+}
+
+/// Builds the response to a produce request.
+pub(crate) fn produced(produced: &Produced) -> v1::ProduceResponse {
+    v1::ProduceResponse {
+        base_offset: produced.base_offset.0,
+        last_offset: produced.last_offset.0,
+        log_append_time_ms: produced.log_append_time.map(|time| time.0),
+        log_start_offset: produced.log_start.0,
+        leader: None,
+    }
+}
+
+/// Converts fetched batches for a response.
+pub(crate) fn batches(fetched: Fetched) -> v1::RecordData {
+    v1::RecordData {
+        batches: fetched.batches,
+        records: Vec::new(),
+        next_offset: fetched.next_offset.0,
+        high_watermark: fetched.high_watermark.0,
+        log_start_offset: fetched.log_start.0,
+        high_watermark_is_exact: fetched.high_watermark_is_exact,
+        leader_epoch: write_epoch(fetched.leader_epoch),
+    }
+}
+
+/// Converts a leader epoch for a response. Returns `None` if it is negative, which stands for no epoch.
+pub fn write_epoch(epoch: LeaderEpoch) -> Option<u64> {
+    u64::try_from(epoch.0).ok()
+}
+
+/// Converts a leader epoch from a request.
+pub fn read_epoch(epoch: u64) -> Result<LeaderEpoch, BrokerError> {
+    let wrong = |_| BrokerError::invalid_request(format!("{epoch} is not a leader epoch"));
+    i32::try_from(epoch).map(LeaderEpoch).map_err(wrong)
+}
+
+/// Converts an offset from a request. Rejects negative offsets.
+pub(crate) fn offset(value: i64) -> Result<Offset, BrokerError> {
+    if value < 0 {
+        return Err(BrokerError::invalid_request(format!("{value} is not an offset")));
+    }
+    Ok(Offset(value))
+}
+
+/// Converts a size from a request. Zero means `default`.
+pub fn bytes_or(value: u32, default: usize) -> usize {
+    match usize::try_from(value) {
+        Ok(0) => default,
+        Ok(given) => given,
+        Err(_) => usize::MAX,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_types::ErrorCode;
+
+    use super::*;
+
+    #[test]
+    fn a_request_without_a_topic_or_with_a_malformed_id_is_refused() {
+        let missing = topic_ref(String::new(), "").expect_err("no name");
+        assert_eq!(missing.code, ErrorCode::InvalidRequest);
+        let malformed = topic_ref("orders".to_owned(), "not-a-uuid").expect_err("no UUID");
+        assert_eq!(malformed.code, ErrorCode::InvalidRequest);
+        assert_eq!(malformed.topic.as_deref(), Some("orders"));
+    }
+
+    #[test]
+    fn a_produce_request_without_data_without_records_or_with_offsets_is_refused() {
+        let record = v1::Record { offset: Some(0), ..v1::Record::default() };
+        let with_offset = v1::RecordList { records: vec![record] };
+        for data in [
+            None,
+            Some(v1::produce_request::Data::Records(v1::RecordList::default())),
+            Some(v1::produce_request::Data::Records(with_offset)),
+        ] {
+            let error = produce_data(data).expect_err("not possible");
+            assert_eq!(error.code, ErrorCode::InvalidRequest);
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Converts fetched records to the format requested by the client: whole batches as stored, or single records.
+
+use bytes::Bytes;
+use highwater_broker::{BrokerError, Fetched};
+use highwater_proto::v1;
+use highwater_records::{Record, RecordsError, split_batches};
+use highwater_types::{ErrorCode, Offset, TimestampMs};
+use prost::Message as _;
+
+/// Size in bytes of the protobuf tag and length in front of each record in a response.
+const FIELD_OVERHEAD_BYTES: usize = 6;
+
+/// Record format requested by a client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RecordFormat {
+    /// Whole batches, as they are stored.
+    Batches,
+    /// Single records, which the node decodes.
+    Records,
+}
+
+impl RecordFormat {
+    /// Converts the format from a request.
+    pub fn parse(value: i32) -> Result<Self, BrokerError> {
+        match v1::RecordFormat::try_from(value) {
+            Ok(v1::RecordFormat::Unspecified | v1::RecordFormat::Batches) => Ok(Self::Batches),
+            Ok(v1::RecordFormat::Records) => Ok(Self::Records),
+            Err(_) => Err(BrokerError::invalid_request(format!("{value} is not a record format"))),
+        }
+    }
+
+    /// Converts the records, starting at offset `from`, and returns them with their total size. In the
+    /// single-record format, the result stops before the first record that would exceed `max_bytes`, but
+    /// contains at least one record. To continue, start at the result's `next_offset`.
+    pub(crate) fn render(
+        self,
+        fetched: Fetched,
+        from: Offset,
+        max_bytes: usize,
+    ) -> Result<(v1::RecordData, usize), BrokerError> {
+        match self {
+            Self::Batches => {
+                let bytes = fetched.size_bytes();
+                Ok((super::batches(fetched), bytes))
+            }
+            Self::Records => decode(fetched, from, max_bytes),
+        }
+    }
+}
+
+/// Returns the total size of the records in a response, in either format.
+pub fn size_bytes(data: &v1::RecordData) -> usize {
+    let batches: usize = data.batches.iter().map(Bytes::len).sum();
+    let records: usize = data.records.iter().map(|record| record.encoded_len() + FIELD_OVERHEAD_BYTES).sum();
+    batches + records
+}
+
+/// Decodes records, starting at offset `from`: as many as fit into `max_bytes`, but at least one.
+fn decode(
+    mut fetched: Fetched,
+    from: Offset,
+    max_bytes: usize,
+) -> Result<(v1::RecordData, usize), BrokerError> {
+    let mut records = Vec::new();
+    let mut bytes = 0;
+    let mut next_offset = fetched.next_offset;
+    'all: for run in std::mem::take(&mut fetched.batches) {
+        for batch in split_batches(run) {
+            for record in batch.map_err(damaged)?.records() {
+                let record = record.map_err(damaged)?;
+                if record.offset < from {
+                    continue;
+                }
+                let record = structured(record);
+                let size = record.encoded_len() + FIELD_OVERHEAD_BYTES;
+                if !records.is_empty() && bytes + size > max_bytes {
+                    next_offset = Offset(record.offset.unwrap_or(next_offset.0));
+                    break 'all;
+                }
+                bytes += size;
+                records.push(record);
+            }
+        }
+    }
+    let data = v1::RecordData {
+        batches: Vec::new(),
+        records,
+        next_offset: next_offset.0,
+        high_watermark: fetched.high_watermark.0,
+        log_start_offset: fetched.log_start.0,
+        high_watermark_is_exact: fetched.high_watermark_is_exact,
+        leader_epoch: super::write_epoch(fetched.leader_epoch),
+    };
+    Ok((data, bytes))
+}
+
+/// Converts a decoded record to the format of the API.
+pub fn structured(record: Record) -> v1::Record {
+    let timestamp_ms = timestamp_ms(&record);
+    let headers = record.headers.into_iter();
+    v1::Record {
+        key: record.key,
+        value: record.value,
+        headers: headers.map(|header| v1::Header { key: lossy(&header.key), value: header.value }).collect(),
+        timestamp_ms,
+        offset: Some(record.offset.0),
+    }
+}
+
+/// Returns the timestamp of a record in the format of the API.
+pub fn timestamp_ms(record: &Record) -> Option<i64> {
+    (record.timestamp != TimestampMs::NONE).then_some(record.timestamp.0)
+}
+
+/// Converts a header name to text. Replaces invalid UTF-8, which Kafka does not allow in header names.
+fn lossy(name: &Bytes) -> String {
+    String::from_utf8_lossy(name).into_owned()
+}
+
+fn damaged(error: RecordsError) -> BrokerError {
+    BrokerError::new(ErrorCode::CorruptMessage, format!("a stored batch cannot be decoded: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_records::BatchBuilder;
+    use highwater_types::LeaderEpoch;
+
+    use super::*;
+
+    fn fetched(first: i64, count: i64) -> Fetched {
+        let mut builder = BatchBuilder::new();
+        for number in 0..count {
+            let value = vec![b'v'; 100];
+            builder.append(None, Some(&value), &[], TimestampMs(number)).expect("fits");
+        }
+        let batch = builder.build().expect("not empty");
+        let stamped = batch.stamp(Offset(first), LeaderEpoch(1));
+        Fetched {
+            batches: vec![stamped.to_bytes()],
+            next_offset: Offset(first + count),
+            high_watermark: Offset(first + count),
+            high_watermark_is_exact: true,
+            log_start: Offset(0),
+            leader_epoch: LeaderEpoch(1),
+        }
+    }
+
+    #[test]
+    fn records_below_the_requested_offset_are_left_out() {
+        let (data, _) = RecordFormat::Records.render(fetched(10, 5), Offset(12), 1 << 20).expect("whole");
+        let offsets: Vec<_> = data.records.iter().map(|record| record.offset).collect();
+        assert_eq!(offsets, [Some(12), Some(13), Some(14)]);
+        assert_eq!(data.next_offset, 15);
+    }
+
+    #[test]
+    fn decoding_continues_at_the_offset_where_max_bytes_was_reached() {
+        let mut from = Offset(10);
+        let mut seen = Vec::new();
+        while from < Offset(15) {
+            let (data, bytes) = RecordFormat::Records.render(fetched(10, 5), from, 250).expect("whole");
+            assert!(bytes <= 250, "{bytes}");
+            seen.extend(data.records.iter().filter_map(|record| record.offset));
+            from = Offset(data.next_offset);
+        }
+        assert_eq!(seen, [10, 11, 12, 13, 14]);
+    }
+
+    #[test]
+    fn a_damaged_batch_is_an_error() {
+        let mut damaged = fetched(0, 2);
+        damaged.batches = vec![damaged.batches[0].slice(..80)];
+        let error = RecordFormat::Records.render(damaged, Offset(0), 1 << 20).expect_err("cut short");
+        assert_eq!(error.code, ErrorCode::CorruptMessage);
+    }
+}

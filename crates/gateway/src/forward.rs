@@ -1,0 +1,342 @@
+//! Forwards calls to partition leaders and group coordinators, and returns their responses.
+//!
+//! The broker determines the leader. A call is never sent twice: if the response is lost, only the client can decide
+//! whether to retry.
+//!
+//! Invariant: a forwarded call is never forwarded again. Otherwise, two nodes that consider each other the leader would
+//! forward the call back and forth forever. The [`FORWARDED`] header marks a forwarded call. The login layer strips
+//! this header from client calls, so clients cannot set it themselves.
+
+mod connection_pool;
+mod produce_upstream;
+
+use std::collections::BTreeMap;
+use std::error::Error as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_broker::{Broker, BrokerError, KnownNodes, LeaderHint, Location};
+use highwater_proto::internal::v1::share_group_service_client::ShareGroupServiceClient;
+use highwater_proto::v1;
+use highwater_proto::v1::admin_service_client::AdminServiceClient;
+use highwater_proto::v1::group_service_client::GroupServiceClient;
+use highwater_proto::v1::log_service_client::LogServiceClient;
+use highwater_types::topic_name::DELAYED_TOPIC;
+use highwater_types::{ErrorCode, NodeId, PartitionIndex, limits};
+use http::HeaderValue;
+use tokio::time::{Instant, timeout_at};
+use tonic::metadata::MetadataValue;
+use tonic::transport::Channel;
+use tonic::{ConnectError, Request, Response, Status};
+
+use self::connection_pool::{Metered, Pool};
+use crate::access::Rights;
+use crate::convert;
+use crate::convert::broker_error::from_status;
+use crate::dial::Dial;
+use crate::request_id::propagate_request_id;
+
+pub(crate) use self::connection_pool::CallSlot;
+pub(crate) use self::produce_upstream::{Outcome, ProduceUpstreams};
+
+/// Header that marks a forwarded call. Its value is the id of the forwarding node.
+pub const FORWARDED: &str = "highwater-forwarded";
+
+/// Header of a forwarded call that contains the user name of the client.
+pub const CALLER: &str = "highwater-caller";
+
+/// Header of a forwarded call that contains the IP address of the client.
+pub const CALLER_HOST: &str = "highwater-caller-host";
+
+/// Sender of a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// A client. The call can be forwarded.
+    Client,
+    /// This node. The call can be forwarded, and can write to an internal topic.
+    ThisNode,
+    /// Another node, which considers this node the leader. The call must not be forwarded again. It can write to an
+    /// internal topic, because nodes do not forward such calls of clients.
+    Node,
+}
+
+impl Origin {
+    /// Returns the sender of a request.
+    pub fn of<T>(request: &Request<T>) -> Self {
+        if request.metadata().contains_key(FORWARDED) { Self::Node } else { Self::Client }
+    }
+
+    /// Returns whether a produce request stores delayed messages. No client has the right to write to their topic.
+    pub(crate) fn delays_messages(self, request: &v1::ProduceRequest) -> bool {
+        self != Self::Client && request.topic == DELAYED_TOPIC
+    }
+}
+
+/// Forwards calls to other nodes. Clones share the connections.
+#[derive(Clone)]
+pub struct Forwarding {
+    node: NodeId,
+    /// Rights of the client that sent the calls. The other node checks them again.
+    sender: Rights,
+    pool: Arc<Pool>,
+}
+
+/// A gRPC client for one call to another node, and the connection pool slot for that call.
+pub struct PooledClient<C> {
+    /// Makes the call.
+    pub client: C,
+    /// Must be kept until the call has ended.
+    pub slot: CallSlot,
+}
+
+impl Forwarding {
+    /// Creates an instance for calls forwarded by `node`. Connections are opened on first use.
+    pub fn new(node: NodeId, dial: Dial, known: KnownNodes) -> Self {
+        Self { node, sender: Rights::of_node(), pool: Arc::new(Pool::new(dial, known)) }
+    }
+
+    /// Returns an instance that forwards the calls of one client. It shares the connections.
+    pub(crate) fn on_behalf_of(&self, sender: &Rights) -> Self {
+        Self { sender: sender.clone(), ..self.clone() }
+    }
+
+    /// Returns the node to which a call must be forwarded. Returns `None` if this node leads the partition,
+    /// the leader is unknown, or the call has already been forwarded.
+    pub fn target(broker: &Broker, origin: Origin, topic: &str, partition: u32) -> Option<LeaderHint> {
+        match origin {
+            Origin::Client | Origin::ThisNode => {
+                broker.partitions().leader_elsewhere(topic, PartitionIndex(partition))
+            }
+            Origin::Node => None,
+        }
+    }
+
+    /// Determines where a produce request can be executed. A forwarded request is always executed on this node.
+    pub(crate) fn locate(broker: &Broker, origin: Origin, request: &v1::ProduceRequest) -> Location {
+        let mut location = match convert::topic_ref(request.topic.clone(), &request.topic_id) {
+            Ok(topic) => broker.partitions().locate(&topic, PartitionIndex(request.partition)),
+            Err(error) => error.into(),
+        };
+        location.is_from_node = origin != Origin::Client;
+        // The leader would take a client's request to an internal topic for one of this node.
+        if origin == Origin::Node || (origin == Origin::Client && location.is_internal) {
+            location.leader_elsewhere = None;
+        }
+        location
+    }
+
+    /// Creates a request that is marked as forwarded.
+    pub fn request<T>(&self, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        request.metadata_mut().insert(FORWARDED, MetadataValue::from(self.node.0));
+        let headers = request.metadata_mut().as_mut();
+        propagate_request_id(headers);
+        if let Some(user) = self.sender.user() {
+            // A name with control characters is not a valid header value, so send an empty name instead. No access rule
+            // can contain either name, so the user's rights stay the same.
+            let user = HeaderValue::from_bytes(user.as_bytes());
+            headers.insert(CALLER, user.unwrap_or_else(|_| HeaderValue::from_static("")));
+            let host = self.sender.host().and_then(|host| HeaderValue::from_str(&host.to_string()).ok());
+            host.map(|host| headers.insert(CALLER_HOST, host));
+        }
+        request
+    }
+
+    /// Returns a client for `LogService` calls with small responses.
+    pub fn log(&self, leader: &LeaderHint) -> Result<PooledClient<LogServiceClient<Channel>>, BrokerError> {
+        let (channel, slot) = self.pool.channel(&leader.address)?;
+        let client = LogServiceClient::new(channel).max_encoding_message_size(limits::GRPC_REQUEST_BYTES_MAX);
+        Ok(PooledClient { client, slot })
+    }
+
+    /// Returns a client for `LogService` calls that return records. Memory for the records is reserved in the
+    /// connection pool's inbound budget.
+    pub(crate) fn records(
+        &self,
+        leader: &LeaderHint,
+    ) -> Result<PooledClient<LogServiceClient<Metered>>, BrokerError> {
+        let (channel, slot) = self.pool.metered(&leader.address)?;
+        let client = LogServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        Ok(PooledClient { client, slot })
+    }
+
+    /// Returns a client for `AdminService` calls.
+    pub(crate) fn admin(
+        &self,
+        leader: &LeaderHint,
+    ) -> Result<PooledClient<AdminServiceClient<Channel>>, BrokerError> {
+        let (channel, slot) = self.pool.channel(&leader.address)?;
+        let client = AdminServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        Ok(PooledClient { client, slot })
+    }
+
+    /// Returns a client for `ShareGroupService` calls.
+    pub fn share_groups(
+        &self,
+        coordinator: &LeaderHint,
+    ) -> Result<PooledClient<ShareGroupServiceClient<Channel>>, BrokerError> {
+        let (channel, slot) = self.pool.channel(&coordinator.address)?;
+        let client =
+            ShareGroupServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        Ok(PooledClient { client, slot })
+    }
+
+    /// Returns a client for `GroupService` calls.
+    pub(crate) fn groups(
+        &self,
+        leader: &LeaderHint,
+    ) -> Result<PooledClient<GroupServiceClient<Channel>>, BrokerError> {
+        let (channel, slot) = self.pool.channel(&leader.address)?;
+        let client = GroupServiceClient::new(channel)
+            .max_encoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
+            .max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        Ok(PooledClient { client, slot })
+    }
+}
+
+/// Whether a call can change state. This determines the error that is returned if the response is lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CallKind {
+    /// Changes nothing, so a lost response has no consequences.
+    Read,
+    /// May change state. If the response is lost, the outcome is unknown.
+    Write,
+}
+
+/// Waits for the response to a call, at most until the deadline.
+pub async fn await_response<T>(
+    leader: &LeaderHint,
+    kind: CallKind,
+    deadline: Instant,
+    call: impl Future<Output = Result<Response<T>, Status>>,
+) -> Result<T, BrokerError> {
+    match timeout_at(deadline, call).await {
+        Ok(Ok(answer)) => Ok(answer.into_inner()),
+        Ok(Err(status)) => Err(call_error(leader, kind, &status)),
+        Err(_) => Err(timed_out(leader, kind)),
+    }
+}
+
+/// Returns the error for a failed call: either the leader's error or a connection error.
+pub(crate) fn call_error(leader: &LeaderHint, kind: CallKind, status: &Status) -> BrokerError {
+    if v1::ErrorDetail::from_status(status).is_some() {
+        return from_status(status);
+    }
+    let LeaderHint { node, address } = leader;
+    let why = status.message();
+    if is_unreached(status) {
+        let message =
+            format!("the leader, node {node} at {address}, cannot be reached: {why}; nothing was sent");
+        return BrokerError::new(ErrorCode::Unavailable, message);
+    }
+    response_lost(leader, kind, why)
+}
+
+/// Returns the error for a leader that did not respond before the deadline.
+pub(crate) fn timed_out(leader: &LeaderHint, kind: CallKind) -> BrokerError {
+    let LeaderHint { node, address } = leader;
+    unanswered(kind, format!("the leader, node {node} at {address}, did not answer in time"))
+}
+
+/// Returns the error for a call whose connection broke before the response was received.
+pub fn response_lost(leader: &LeaderHint, kind: CallKind, why: &str) -> BrokerError {
+    let LeaderHint { node, address } = leader;
+    unanswered(kind, format!("the answer of the leader, node {node} at {address}, was lost: {why}"))
+}
+
+/// Returns the error for a call that was sent but got no response. For [`CallKind::Write`], the error reports
+/// that the outcome is unknown.
+pub(crate) fn unanswered(kind: CallKind, message: String) -> BrokerError {
+    match kind {
+        CallKind::Read => BrokerError::new(ErrorCode::Unavailable, message),
+        CallKind::Write => {
+            BrokerError::new(ErrorCode::Timeout, format!("{message}; it may or may not have taken effect"))
+        }
+    }
+}
+
+/// Returns whether the connection failed before the call was sent.
+fn is_unreached(status: &Status) -> bool {
+    let mut source = status.source();
+    while let Some(error) = source {
+        if error.is::<ConnectError>() {
+            return true;
+        }
+        source = error.source();
+    }
+    false
+}
+
+/// Returns the deadline for a forwarded call. It gives the other node `duration` to execute the call, plus time
+/// for the round trip.
+pub fn deadline_after(duration: Duration) -> Instant {
+    Instant::now() + duration + Duration::from_millis(limits::FORWARD_GRACE_MS)
+}
+
+/// The part of a request that is sent to one leader.
+pub(crate) struct LeaderPart {
+    /// The leader, or `None` if it is this node.
+    pub(crate) leader: Option<LeaderHint>,
+    /// Indexes of this part's entries in the original request, in ascending order.
+    pub(crate) indexes: Vec<usize>,
+}
+
+/// Splits a request into one part per leader. This node's part comes first. The others are ordered by
+/// address.
+pub(crate) fn split_by_leader(leaders: impl IntoIterator<Item = Option<LeaderHint>>) -> Vec<LeaderPart> {
+    let mut shares: BTreeMap<Option<String>, LeaderPart> = BTreeMap::new();
+    for (index, leader) in leaders.into_iter().enumerate() {
+        let address = leader.as_ref().map(|leader| leader.address.clone());
+        shares.entry(address).or_insert(LeaderPart { leader, indexes: Vec::new() }).indexes.push(index);
+    }
+    shares.into_values().collect()
+}
+
+/// Merges the results of all parts in the order of the original request. `missing` creates the result for an entry if
+/// its node returned none.
+pub fn merge<T>(
+    count: usize,
+    parts: impl IntoIterator<Item = (Vec<usize>, Vec<T>)>,
+    mut missing: impl FnMut(usize) -> T,
+) -> Vec<T> {
+    let mut merged: Vec<Option<T>> = (0..count).map(|_| None).collect();
+    for (indexes, results) in parts {
+        for (index, result) in indexes.into_iter().zip(results) {
+            merged[index] = Some(result);
+        }
+    }
+    merged.into_iter().enumerate().map(|(index, result)| result.unwrap_or_else(|| missing(index))).collect()
+}
+
+/// Returns the error for an entry that has no result in the leader's response.
+pub fn missing_result() -> BrokerError {
+    BrokerError::new(ErrorCode::Internal, "the leader's answer has no result for this")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn results_of_a_split_request_are_merged_in_its_order() {
+        let hint = |node: u64| Some(LeaderHint { node: NodeId(node), address: format!("n{node}:1") });
+        let shares = split_by_leader([hint(3), None, hint(2), hint(3), None]);
+        let indexes: Vec<_> = shares.iter().map(|share| share.indexes.clone()).collect();
+        assert_eq!(indexes, [vec![1, 4], vec![2], vec![0, 3]]);
+        assert!(shares[0].leader.is_none());
+        let parts = indexes.into_iter().zip([vec!["b", "e"], vec!["c"], vec!["a"]]);
+        assert_eq!(merge(5, parts, |_| "missing"), ["a", "b", "c", "missing", "e"]);
+    }
+
+    #[test]
+    fn an_unanswered_call_has_an_unknown_outcome_only_if_it_writes() {
+        let leader = LeaderHint { node: NodeId(2), address: "n2:1".to_owned() };
+        let broken = Status::unavailable("connection reset");
+        assert_eq!(call_error(&leader, CallKind::Write, &broken).code, ErrorCode::Timeout);
+        assert_eq!(call_error(&leader, CallKind::Read, &broken).code, ErrorCode::Unavailable);
+        let unreached = Status::from_error(Box::new(ConnectError("refused".into())));
+        assert_eq!(call_error(&leader, CallKind::Write, &unreached).code, ErrorCode::Unavailable);
+        let told = v1::ErrorDetail::new(ErrorCode::NoSpace, "full").into_status();
+        assert_eq!(call_error(&leader, CallKind::Write, &told).code, ErrorCode::NoSpace);
+    }
+}

@@ -1,0 +1,144 @@
+//! Pool of connections for forwarded calls, keyed by node address.
+//!
+//! Other calls between nodes use separate connections, so that many waiting readers cannot delay a metadata
+//! change. Each connection carries a limited number of calls. When all connections to a node are full, the pool
+//! opens another one, up to a maximum number.
+//!
+//! Invariant: the HTTP/2 window of a connection is as large as the combined windows of all its calls. A
+//! response that no client reads therefore does not block other responses.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use highwater_broker::{BrokerError, KnownNodes};
+use highwater_types::{ErrorCode, limits};
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tonic::body::Body;
+use tonic::transport::{Channel, Endpoint};
+use tower_service::Service;
+
+use crate::dial::{Dial, endpoint};
+use crate::inbound_body::InboundBody;
+use crate::inbound_budget::InboundBudget;
+
+/// A slot for one call on a connection. Freed on drop.
+#[derive(Debug)]
+pub struct CallSlot {
+    _permit: OwnedSemaphorePermit,
+}
+
+/// Connections to all other nodes.
+pub(super) struct Pool {
+    dial: Dial,
+    known: KnownNodes,
+    open: Mutex<BTreeMap<String, Vec<Pooled>>>,
+    /// Memory budget for records received from other nodes.
+    budget: InboundBudget,
+}
+
+struct Pooled {
+    channel: Channel,
+    calls: Arc<Semaphore>,
+}
+
+impl Pool {
+    pub(super) fn new(dial: Dial, known: KnownNodes) -> Self {
+        let budget = InboundBudget::new(limits::NODE_FORWARDED_BYTES_MAX);
+        Self { dial, known, open: Mutex::default(), budget }
+    }
+
+    /// Returns a connection to the node with the client address `address`, and a slot for one call.
+    pub(super) fn channel(&self, address: &str) -> Result<(Channel, CallSlot), BrokerError> {
+        let for_calls = self.known.address_for_calls(address);
+        let mut open = self.open.lock();
+        if for_calls.is_some() {
+            // Drop the connections to the client port. They were opened before the peer port was
+            // known.
+            open.remove(address);
+        }
+        let address = for_calls.as_deref().unwrap_or(address);
+        let pooled = open.entry(address.to_owned()).or_default();
+        for connection in pooled.iter() {
+            if let Ok(permit) = Arc::clone(&connection.calls).try_acquire_owned() {
+                return Ok((connection.channel.clone(), CallSlot { _permit: permit }));
+            }
+        }
+        let (connections, calls) = (limits::FORWARD_CONNECTIONS_MAX, limits::FORWARD_CALLS_PER_CONNECTION_MAX);
+        let semaphore = Arc::new(Semaphore::new(calls));
+        let permit = Arc::clone(&semaphore).try_acquire_owned().ok().filter(|_| pooled.len() < connections);
+        let Some(permit) = permit else {
+            let message = format!(
+                "this node already forwards {} calls to the leader at {address}, which is its limit; ask the \
+                 leader itself, or try again later",
+                connections * calls
+            );
+            return Err(BrokerError::new(ErrorCode::Throttled, message));
+        };
+        let channel = (self.dial)(windows(endpoint(address)?));
+        pooled.push(Pooled { channel: channel.clone(), calls: semaphore });
+        Ok((channel, CallSlot { _permit: permit }))
+    }
+
+    /// Like [`Pool::channel`], but for calls that return records.
+    pub(super) fn metered(&self, address: &str) -> Result<(Metered, CallSlot), BrokerError> {
+        let (channel, slot) = self.channel(address)?;
+        Ok((Metered { channel, budget: self.budget.clone() }, slot))
+    }
+}
+
+fn windows(endpoint: Endpoint) -> Endpoint {
+    let stream = limits::FORWARD_STREAM_WINDOW_BYTES;
+    let calls = u32::try_from(limits::FORWARD_CALLS_PER_CONNECTION_MAX).unwrap_or(u32::MAX);
+    endpoint
+        .initial_stream_window_size(stream)
+        .initial_connection_window_size(stream.saturating_mul(calls))
+        .tcp_nodelay(true)
+}
+
+/// A connection that reserves memory for its responses in the pool's budget.
+#[derive(Clone)]
+pub(crate) struct Metered {
+    channel: Channel,
+    budget: InboundBudget,
+}
+
+type Answer = Result<http::Response<Body>, tonic::transport::Error>;
+
+impl Service<http::Request<Body>> for Metered {
+    type Response = http::Response<Body>;
+    type Error = tonic::transport::Error;
+    type Future = Pin<Box<dyn Future<Output = Answer> + Send>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        self.channel.poll_ready(context)
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let answer = self.channel.call(request);
+        let budget = self.budget.clone();
+        Box::pin(async move {
+            let counted = |inner| Body::new(InboundBody::new(inner, budget));
+            answer.await.map(|response| response.map(counted))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn calls_beyond_the_limit_are_refused_and_freed_slots_are_reused() {
+        let pool = Pool::new(Arc::new(|endpoint| endpoint.connect_lazy()), KnownNodes::new());
+        let max = limits::FORWARD_CONNECTIONS_MAX * limits::FORWARD_CALLS_PER_CONNECTION_MAX;
+        let mut calls: Vec<_> = (0..max).map(|_| pool.channel("127.0.0.1:1").expect("room")).collect();
+        let refused = pool.channel("127.0.0.1:1").expect_err("full");
+        assert_eq!(refused.code, ErrorCode::Throttled);
+        assert!(pool.channel("127.0.0.1:2").is_ok(), "another node has room");
+        calls.swap_remove(7);
+        assert!(pool.channel("127.0.0.1:1").is_ok());
+    }
+}

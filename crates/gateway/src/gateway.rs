@@ -1,0 +1,54 @@
+//! What a front end gets from its node: a way to log clients in, and to open their sessions.
+
+use std::sync::Arc;
+
+use highwater_broker::Broker;
+use highwater_types::{Clock, Random};
+
+use crate::access::{Access, Rights};
+use crate::forward::{Forwarding, Origin};
+use crate::{ClusterView, Session};
+
+/// The entrance to a node for all protocols. Clones share the state.
+#[derive(Clone)]
+pub struct Gateway(Arc<Shared>);
+
+struct Shared {
+    broker: Arc<Broker>,
+    access: Access,
+    forwarding: Forwarding,
+}
+
+impl Gateway {
+    /// Puts a gateway in front of a broker.
+    pub fn new(broker: Arc<Broker>, access: Access, forwarding: Forwarding) -> Self {
+        Self(Arc::new(Shared { broker, access, forwarding }))
+    }
+
+    /// Opens a session for a sender with these rights. This is cheap enough to do for each request.
+    pub fn session(&self, rights: Rights, origin: Origin) -> Session {
+        let Shared { broker, access, forwarding } = &*self.0;
+        let (forwarding, quotas) = (forwarding.on_behalf_of(&rights), access.quotas().clone());
+        Session { broker: Arc::clone(broker), forwarding, quotas, rights, origin }
+    }
+
+    /// Returns the part that checks logins.
+    pub fn access(&self) -> &Access {
+        &self.0.access
+    }
+
+    /// Returns what every client may know about the cluster.
+    pub fn cluster(&self) -> ClusterView<'_> {
+        ClusterView(&self.0.broker)
+    }
+
+    /// Returns the node's clock, which a simulation can replace.
+    pub fn clock(&self) -> &Arc<dyn Clock> {
+        self.0.broker.clock()
+    }
+
+    /// Returns the node's source of randomness, which a simulation can replace.
+    pub fn random(&self) -> &Arc<dyn Random> {
+        self.0.broker.random()
+    }
+}

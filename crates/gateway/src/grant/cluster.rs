@@ -1,0 +1,112 @@
+//! What the grants for the cluster allow: its nodes, replicas, users, rules, quotas and settings.
+
+use std::sync::Arc;
+
+use highwater_access::{AccessRule, Mechanism, Quota, QuotaEntity, ScramCredential};
+use highwater_broker::{
+    AccessRecords, BrokerError, ClusterStatus, LogDirectory, MetadataQuorum, MovingPartition, NodeDescription,
+    NodeMode, PartitionRef, PlannedReassignment, PreferredElection, ReassignmentGoal, ReassignmentPlan,
+    ReassignmentProgress, RemoveNode, SettingChanges, SettingsRecords, SettingsScope, TopicDescription,
+    TopicRef,
+};
+use highwater_types::topic_config::ConfigEntry;
+use highwater_types::{ErrorCode, Incarnation, NodeId, PartitionIndex, TimestampMs, TopicName};
+use tokio::task::spawn_blocking;
+
+use crate::access::RANDOM_BYTES;
+use crate::delegate::delegate;
+use crate::{Grant, to};
+
+impl<'a> Grant<'a, to::DescribeCluster> {
+    delegate! { admin: Admin =>
+        fn moving_partitions() -> Vec<MovingPartition>;
+        async fn cluster_status() -> Result<ClusterStatus, BrokerError>;
+        async fn describe_node(node: NodeId) -> Result<NodeDescription, BrokerError>;
+        async fn find_metadata_quorum() -> Result<MetadataQuorum, BrokerError>;
+        async fn log_directory() -> LogDirectory;
+        async fn plan_reassignment(goal: ReassignmentGoal) -> Result<PlannedReassignment, BrokerError>;
+        async fn list_reassignments() -> (Vec<ReassignmentProgress>, u64);
+    }
+
+    delegate! { cluster: Cluster =>
+        fn access() -> Arc<AccessRecords>;
+    }
+}
+
+impl<'a> Grant<'a, to::AlterCluster> {
+    delegate! { admin: Admin =>
+        async fn set_node_mode(node: NodeId, mode: NodeMode) -> Result<u64, BrokerError>;
+        async fn remove_node(request: RemoveNode) -> Result<u64, BrokerError>;
+        async fn allow_replacement(node: NodeId, incarnation: Option<Incarnation>) -> Result<u64, BrokerError>;
+        async fn log_directory() -> LogDirectory;
+        async fn transfer_leader(partition: &'a PartitionRef, to: NodeId) -> Result<u64, BrokerError>;
+        async fn elect_preferred_leader(partition: &'a PartitionRef) -> Result<PreferredElection, BrokerError>;
+        async fn assign_replicas(wanted: &'a [(PartitionRef, Vec<NodeId>)]) -> Result<(), BrokerError>;
+        async fn apply_reassignment(plan: ReassignmentPlan, validate_only: bool) -> Result<u64, BrokerError>;
+        async fn cancel_reassignments(of: Option<Vec<PartitionRef>>) -> Result<(u64, Vec<PartitionRef>), BrokerError>;
+        async fn unpin(topic: Option<TopicRef>) -> Result<(u64, usize), BrokerError>;
+    }
+
+    delegate! { cluster: Cluster =>
+        fn access() -> Arc<AccessRecords>;
+        async fn set_user(name: &'a str, credentials: Vec<ScramCredential>) -> Result<u64, BrokerError>;
+        async fn change_access_rules(add: Vec<AccessRule>, remove: Vec<AccessRule>) -> Result<u64, BrokerError>;
+        async fn change_quota(entity: QuotaEntity, change: Quota, validate_only: bool) -> Result<u64, BrokerError>;
+        async fn revoke_certificates(user: &'a str, issued_before: TimestampMs) -> Result<u64, BrokerError>;
+    }
+
+    /// Describes a topic whose replicas or leaders are to be moved.
+    pub fn describe_topic(&self, name: &str) -> Result<TopicDescription, BrokerError> {
+        self.broker().topics().describe(name, false)
+    }
+
+    /// Returns the partitions of all topics.
+    pub fn all_partitions(&self) -> Vec<PartitionRef> {
+        let names = self.broker().topics().names();
+        let partitions = names.iter().flat_map(|name| {
+            let count = self.broker().cluster().partition_count(name.as_str()).unwrap_or_default();
+            let topic = TopicRef::named(name.as_str());
+            (0..count).map(move |index| PartitionRef { topic: topic.clone(), index: PartitionIndex(index) })
+        });
+        partitions.collect()
+    }
+
+    /// Sets a user's password, for all mechanisms. If the user has the same password already, its logins stay valid.
+    pub async fn set_password(&self, user: &'a str, password: String) -> Result<u64, BrokerError> {
+        if password.is_empty() {
+            return Err(BrokerError::invalid_request("the password is empty"));
+        }
+        let current = self.access().users.get(user).cloned().unwrap_or_default();
+        let mut salts = Mechanism::ALL.map(|mechanism| (mechanism, [0; RANDOM_BYTES]));
+        salts.iter_mut().for_each(|(_, salt)| self.broker().random().fill(salt));
+        let hash = move || {
+            salts.map(|(mechanism, salt)| {
+                let current = current.iter().find(|credential| credential.mechanism == mechanism);
+                let same = current.filter(|credential| credential.matches(&password)).cloned();
+                same.unwrap_or_else(|| ScramCredential::new(mechanism, &password, salt))
+            })
+        };
+        let hashed = spawn_blocking(hash).await;
+        let hashed = hashed.map_err(|error| BrokerError::new(ErrorCode::Internal, error.to_string()))?;
+        self.set_user(user, hashed.to_vec()).await
+    }
+}
+
+impl Grant<'_, to::DescribeClusterSettings> {
+    delegate! { cluster: Cluster =>
+        fn settings() -> Arc<SettingsRecords>;
+        fn cluster_settings() -> Vec<ConfigEntry>;
+    }
+
+    /// Returns the names of all topics, because each has settings.
+    pub fn topic_names(&self) -> Vec<TopicName> {
+        self.broker().topics().names()
+    }
+}
+
+impl<'a> Grant<'a, to::AlterClusterSettings> {
+    delegate! { cluster: Cluster =>
+        fn settings() -> Arc<SettingsRecords>;
+        async fn alter_settings(of: SettingsScope, changes: SettingChanges, validate_only: bool) -> Result<u64, BrokerError>;
+    }
+}

@@ -1,0 +1,137 @@
+//! What the grants for a topic allow. The broker finds a topic by its name, so an id cannot lead to another topic.
+
+use futures_util::future::BoxFuture;
+use highwater_broker::{
+    ActiveProducer, AddPartitions, AddedPartitions, AlterTopic, BrokerError, ChangedDefaults, CreateTopic,
+    CreatedTopic, DeleteRecords, ListedOffsets, OffsetLookup, TopicDescription, TopicRef,
+};
+use highwater_types::{LeaderEpoch, Offset, PartitionIndex, TopicConfig, TopicId};
+
+use crate::delegate::delegate;
+use crate::{Grant, to};
+
+type Outcome<'a, T> = BoxFuture<'a, Result<T, BrokerError>>;
+
+impl<A> Grant<'_, A> {
+    fn topic(&self, id: Option<TopicId>) -> TopicRef {
+        TopicRef { id, ..TopicRef::named(&self.name) }
+    }
+
+    fn description(&self) -> Result<TopicDescription, BrokerError> {
+        self.broker().topics().describe(&self.name, false)
+    }
+}
+
+impl Grant<'_, to::CreateTopic> {
+    /// Creates the topic.
+    pub fn create(&self, request: CreateTopic) -> Outcome<'_, CreatedTopic> {
+        Box::pin(self.broker_for(&request.name).topics().create(request))
+    }
+
+    delegate! { topics: Topics =>
+        fn changed_defaults() -> ChangedDefaults;
+    }
+}
+
+impl Grant<'_, to::DescribeTopic> {
+    /// Describes the topic, without its offsets.
+    pub fn describe(&self) -> Result<TopicDescription, BrokerError> {
+        self.description()
+    }
+
+    /// Finds offsets in the partitions that this node leads.
+    pub fn list_offsets(&self, id: Option<TopicId>, lookups: Vec<OffsetLookup>) -> Outcome<'_, ListedOffsets> {
+        Box::pin(async move { self.broker().partitions().list_offsets(&self.topic(id), lookups).await })
+    }
+
+    /// See [`highwater_broker::Partitions::end_offset_for_epoch`].
+    pub fn end_offset_for_epoch(
+        &self,
+        index: PartitionIndex,
+        known: Option<LeaderEpoch>,
+        epoch: LeaderEpoch,
+    ) -> Result<Option<(LeaderEpoch, Offset)>, BrokerError> {
+        self.broker().partitions().end_offset_for_epoch(&self.topic(None), index, known, epoch)
+    }
+}
+
+impl Grant<'_, to::DescribeProducers> {
+    /// Returns the idempotent producers that a replica on this node knows.
+    pub fn active_producers(&self, index: PartitionIndex) -> Result<Vec<ActiveProducer>, BrokerError> {
+        self.broker().partitions().active_producers(&self.topic(None), index)
+    }
+}
+
+impl Grant<'_, to::DescribeTopicSettings> {
+    /// Describes the topic with its settings.
+    pub fn describe(&self) -> Result<TopicDescription, BrokerError> {
+        self.description()
+    }
+}
+
+impl Grant<'_, to::AlterTopicSettings> {
+    /// Describes the topic with its settings, from which a change can be derived.
+    pub fn describe(&self) -> Result<TopicDescription, BrokerError> {
+        self.description()
+    }
+
+    /// Changes the settings. Returns the metadata version that reflects it.
+    pub fn alter(&self, request: AlterTopic) -> Outcome<'_, u64> {
+        Box::pin(self.broker_for(&request.topic.name).topics().alter(request))
+    }
+}
+
+impl Grant<'_, to::AddPartitions> {
+    /// Returns the current number of partitions, or `None` if the topic does not exist.
+    pub fn partition_count(&self) -> Option<u32> {
+        self.broker().cluster().partition_count(&self.name)
+    }
+
+    /// Adds partitions to the topic.
+    pub fn add_partitions(&self, request: AddPartitions) -> Outcome<'_, AddedPartitions> {
+        Box::pin(self.broker_for(&request.topic.name).topics().add_partitions(request))
+    }
+}
+
+impl Grant<'_, to::DeleteRecords> {
+    /// Returns whether the topic's cleanup policy is compaction without deletion.
+    pub fn is_only_compacted(&self) -> bool {
+        self.description().is_ok_and(|topic| {
+            let mut settings = topic.changed_defaults.effective();
+            settings.extend(topic.configs);
+            TopicConfig::from_overrides(&settings).is_ok_and(|config| !config.cleanup_policy.deletes_segments())
+        })
+    }
+
+    /// Deletes records from partitions that this node leads. Returns the new start of each log.
+    pub fn delete_records(&self, deletes: Vec<DeleteRecords>) -> Outcome<'_, Vec<Result<Offset, BrokerError>>> {
+        Box::pin(async move { self.broker().partitions().delete_records(&self.topic(None), &deletes).await })
+    }
+}
+
+impl Grant<'_, to::DeleteTopic> {
+    /// Returns the id of the topic that has the name now.
+    pub fn topic_id(&self) -> Result<TopicId, BrokerError> {
+        Ok(self.description()?.summary.id)
+    }
+
+    /// Deletes the topic, unless it has another id than the given one. Returns the metadata version that reflects it.
+    pub fn delete(&self, id: Option<TopicId>) -> Outcome<'_, u64> {
+        Box::pin(async move { self.broker().topics().delete(&self.topic(id)).await })
+    }
+
+    /// Brings the deleted topic back, if the sender may also create it. Returns its id and the metadata version.
+    pub async fn undelete(
+        &self,
+        id: Option<TopicId>,
+        new_name: Option<String>,
+    ) -> Result<(TopicId, u64), BrokerError> {
+        if new_name.is_some() {
+            // Under another name, other rules decide who reads the records.
+            self.session.rights.require(to::Consume, &self.name)?;
+        }
+        let name = new_name.unwrap_or_else(|| self.name.clone());
+        self.session.rights.require(to::CreateTopic, &name)?;
+        self.broker().topics().undelete(&self.topic(id), name).await
+    }
+}

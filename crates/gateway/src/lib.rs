@@ -1,0 +1,47 @@
+//! Acts for a client: checks its rights, writes the audit log, applies its quotas, and forwards its calls to the node
+//! that leads.
+//!
+//! ```text
+//! front end ─▶ Gateway ─▶ Session ─┬─▶ Grant ─────────────────────────────▶ broker
+//!                 │                ├─▶ local_partitions ──────────────────▶ broker
+//!                 └─▶ access       └─▶ calls ─┬───────────────────────────▶ broker
+//!                     (logins)                └─▶ forward ─▶ the leader's gateway
+//! ```
+//!
+//! Invariant: no public function returns the broker or one of its components. A front end does not depend on that
+//! crate, so it has no way around a [`Session`]. The public functions that check nothing take the broker as an argument.
+
+pub mod access;
+pub mod calls;
+mod cluster_view;
+pub mod convert;
+mod delegate;
+mod denials;
+pub mod dial;
+pub mod forward;
+mod gateway;
+mod grant;
+pub mod inbound_body;
+pub mod inbound_budget;
+mod local_partitions;
+pub mod quotas;
+pub mod request_id;
+mod session;
+
+pub use access::required_rights::{Action, to};
+pub use cluster_view::ClusterView;
+pub use gateway::Gateway;
+pub use grant::Grant;
+pub use highwater_broker::{
+    AccessRecords, ActiveProducer, AddPartitions, AddedPartitions, AlterTopic, BrokerError, ByteBudget,
+    BytesPermit, ChangedDefaults, ClusterStatus, CommitOffsets, CreateTopic, CreatedTopic, DeleteRecords,
+    Fetch, FetchPartition, FetchedOffset, FirstSequence, FoundOffset, GroupDescription, GroupSummary,
+    Heartbeat, KafkaBroker, KafkaListener, LeaderHint, ListTopics, MetadataQuorum, MetadataReplica,
+    MovingPartition, NewOffset, NodeDescription, NodeMode, NodeStatus, OffsetLookup, OffsetQuery, OffsetReader,
+    PartitionDescription, PartitionProblem, PartitionRef, PendingProduce, PlannedMove, PlannedReassignment,
+    PreferredElection, ProduceData, Produced, QueueError, ReassignmentGoal, ReassignmentPlan,
+    ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize, ReplyMailbox, SettingChanges, SettingsRecords,
+    SettingsScope, ShareProgress, StartAt, StopCheck, StuckPartition, TopicDescription, TopicRef, TopicSummary,
+};
+pub use local_partitions::{FetchTurn, PartitionRead, PartitionWriter, TopicWriter};
+pub use session::Session;

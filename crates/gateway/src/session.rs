@@ -1,0 +1,112 @@
+//! A sender's way to the cluster. Each method checks the rights that it needs, or returns only what the sender may see.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use highwater_access::Transfer;
+use highwater_broker::{
+    Broker, BrokerError, GroupSummary, ListTopics, ListedTopics, ProducerIdentity, RestorableTopic,
+    ShareGroupDescription,
+};
+use highwater_consumer_groups::{PartitionSet, Subscription, TopicPartitions};
+use highwater_types::{PartitionId, PartitionIndex, TopicName};
+
+use crate::ClusterView;
+use crate::access::Rights;
+use crate::forward::{Forwarding, Origin};
+use crate::quotas::meter::Meter;
+use crate::quotas::{Counted, Quotas};
+
+/// Executes requests with the rights of one sender. Clones are cheap.
+#[derive(Clone)]
+pub struct Session {
+    pub(crate) broker: Arc<Broker>,
+    pub(crate) forwarding: Forwarding,
+    pub(crate) quotas: Quotas,
+    pub(crate) rights: Rights,
+    pub(crate) origin: Origin,
+}
+
+impl Session {
+    /// Returns the sender's rights.
+    pub fn rights(&self) -> &Rights {
+        &self.rights
+    }
+
+    /// Returns what every client may know about the cluster.
+    pub fn cluster(&self) -> ClusterView<'_> {
+        ClusterView(&self.broker)
+    }
+
+    /// Returns a meter for the sender's quota. If the sender is still throttled because of earlier calls, the meter is
+    /// not ready yet.
+    pub fn meter(&self, transfer: Transfer) -> Meter {
+        match self.origin {
+            Origin::Client => Meter::of_client(self.quotas.clone(), self.rights.clone(), transfer),
+            Origin::ThisNode | Origin::Node => Meter::of_node(transfer),
+        }
+    }
+
+    /// Counts the records of a single request to write them.
+    ///
+    /// # Errors
+    /// Returns `THROTTLED` instead of waiting for the quota. A waiting request would hold memory, and the client might
+    /// time out and send the records again.
+    pub fn count_or_reject(&self, bytes: usize) -> Result<Counted, BrokerError> {
+        let mut meter = self.meter(Transfer::Produce);
+        meter.check_ready()?;
+        Ok(meter.count(bytes))
+    }
+
+    /// Assigns an id to an idempotent producer, if the sender may write to any topic.
+    pub fn new_producer(&self) -> BoxFuture<'_, Result<ProducerIdentity, BrokerError>> {
+        Box::pin(async {
+            self.rights.require_any_write()?;
+            self.broker.producer_ids().allocate().await
+        })
+    }
+
+    /// Returns the names of all visible topics.
+    pub fn topic_names(&self) -> Vec<TopicName> {
+        let mut names = self.broker.topics().names();
+        names.retain(|name| self.rights.lists_topic(name.as_str()));
+        names
+    }
+
+    /// Returns a page of the visible topics.
+    pub fn list_topics(&self, request: &ListTopics) -> ListedTopics {
+        self.broker.topics().list(request, |name| self.rights.lists_topic(name))
+    }
+
+    /// Returns the visible topics that were deleted and can be brought back.
+    pub fn restorable_topics(&self) -> Vec<RestorableTopic> {
+        let mut topics = self.broker.topics().restorable();
+        topics.retain(|topic| self.rights.lists_topic(&topic.name));
+        topics
+    }
+
+    /// Returns the partitions of those topics in a subscription that exist and are visible.
+    pub fn subscribed_partitions(&self, subscription: &Subscription) -> PartitionSet {
+        let names = subscription.names().filter(|name| self.rights.lists_topic(name.as_str()));
+        let partitions = |TopicPartitions { topic, count }| {
+            (0..count).map(move |index| PartitionId { topic, index: PartitionIndex(index) })
+        };
+        self.broker.groups().find_topics(names).into_iter().flat_map(partitions).collect()
+    }
+
+    /// Returns the visible consumer groups that this node coordinates, and the number of shards that it cannot read.
+    pub fn local_groups<'a>(&'a self, name_prefix: &'a str) -> BoxFuture<'a, (Vec<GroupSummary>, usize)> {
+        Box::pin(async {
+            let (mut groups, unreadable) = self.broker.groups().list(name_prefix).await;
+            groups.retain(|group| self.rights.lists_group(group.name.as_str()));
+            (groups, unreadable)
+        })
+    }
+
+    /// Returns the visible share groups that this node coordinates.
+    pub async fn local_share_groups(&self) -> Vec<ShareGroupDescription> {
+        let (mut groups, _) = self.broker.groups().list_share().await;
+        groups.retain(|group| self.rights.lists_group(group.name.as_str()));
+        groups
+    }
+}

@@ -1,0 +1,127 @@
+//! The `GroupService`: the API for consumer groups.
+
+use std::sync::Arc;
+
+use highwater_gateway::convert::broker_error::status;
+use highwater_gateway::inbound_body::RequestAborted;
+use highwater_listener::connection::ConnectionInfo;
+use highwater_proto::v1;
+use highwater_proto::v1::group_service_server::GroupService;
+use tonic::{Request, Response, Status, Streaming};
+use tracing::Instrument as _;
+
+use crate::Api;
+use crate::commit_stream::{self, ANSWERS_WAITING_MAX};
+use crate::group_session::GroupSession;
+use crate::response_stream::{PUSHES_WAITING_MAX, ResponseSender, ResponseStream};
+
+#[tonic::async_trait]
+impl GroupService for Api {
+    type GroupSessionStream = ResponseStream<v1::GroupSessionResponse>;
+    type CommitStreamStream = ResponseStream<v1::CommitStreamResponse>;
+
+    async fn group_session(
+        &self,
+        request: Request<Streaming<v1::GroupSessionRequest>>,
+    ) -> Result<Response<Self::GroupSessionStream>, Status> {
+        let connection = ConnectionInfo::of(&request);
+        let host = connection.as_ref().and_then(|connection| connection.peer);
+        let (responses, response) = ResponseSender::open(PUSHES_WAITING_MAX, self.outbound.clone(), connection);
+        let session = GroupSession {
+            caller: self.session(&request),
+            random: Arc::clone(self.gateway.random()),
+            host,
+            aborted: request.extensions().get::<RequestAborted>().cloned().unwrap_or_default(),
+            requests: request.into_inner(),
+            responses,
+            stopping: self.stopping.clone(),
+        };
+        tokio::spawn(session.run().in_current_span());
+        Ok(response)
+    }
+
+    async fn join_group(
+        &self,
+        request: Request<v1::JoinGroupRequest>,
+    ) -> Result<Response<v1::JoinGroupResponse>, Status> {
+        let host = ConnectionInfo::of(&request).and_then(|connection| connection.peer);
+        self.session(&request).join_group(host, request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn heartbeat(
+        &self,
+        request: Request<v1::HeartbeatRequest>,
+    ) -> Result<Response<v1::HeartbeatResponse>, Status> {
+        self.session(&request).heartbeat(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn leave_group(
+        &self,
+        request: Request<v1::LeaveGroupRequest>,
+    ) -> Result<Response<v1::LeaveGroupResponse>, Status> {
+        self.session(&request).leave_group(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn commit_offsets(
+        &self,
+        request: Request<v1::CommitOffsetsRequest>,
+    ) -> Result<Response<v1::CommitOffsetsResponse>, Status> {
+        self.session(&request).commit_offsets(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn commit_stream(
+        &self,
+        request: Request<Streaming<v1::CommitStreamRequest>>,
+    ) -> Result<Response<Self::CommitStreamStream>, Status> {
+        let connection = ConnectionInfo::of(&request);
+        let (responses, response) =
+            ResponseSender::open(ANSWERS_WAITING_MAX, self.outbound.clone(), connection);
+        let (session, stopping) = (self.session(&request), self.stopping.clone());
+        tokio::spawn(
+            commit_stream::serve(session, request.into_inner(), responses, stopping).in_current_span(),
+        );
+        Ok(response)
+    }
+
+    async fn fetch_offsets(
+        &self,
+        request: Request<v1::FetchOffsetsRequest>,
+    ) -> Result<Response<v1::FetchOffsetsResponse>, Status> {
+        self.session(&request).fetch_offsets(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn reset_offsets(
+        &self,
+        request: Request<v1::ResetOffsetsRequest>,
+    ) -> Result<Response<v1::ResetOffsetsResponse>, Status> {
+        self.session(&request).reset_offsets(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn delete_offsets(
+        &self,
+        request: Request<v1::DeleteOffsetsRequest>,
+    ) -> Result<Response<v1::DeleteOffsetsResponse>, Status> {
+        self.session(&request).delete_offsets(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn list_groups(
+        &self,
+        request: Request<v1::ListGroupsRequest>,
+    ) -> Result<Response<v1::ListGroupsResponse>, Status> {
+        Ok(Response::new(self.session(&request).list_groups(request.into_inner()).await))
+    }
+
+    async fn describe_group(
+        &self,
+        request: Request<v1::DescribeGroupRequest>,
+    ) -> Result<Response<v1::DescribeGroupResponse>, Status> {
+        self.session(&request).describe_group(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn delete_group(
+        &self,
+        request: Request<v1::DeleteGroupRequest>,
+    ) -> Result<Response<v1::DeleteGroupResponse>, Status> {
+        self.session(&request).delete_group(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+}

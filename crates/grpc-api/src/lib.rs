@@ -1,0 +1,219 @@
+//! The front end for gRPC: the public API, server reflection and health checks.
+//!
+//! This crate translates calls for a session, and limits the resources available to clients. It never makes decisions about
+//! data. The node passes in the services for other nodes, which share the server and its layers.
+
+mod access_service;
+mod admin_service;
+mod call_layer;
+mod commit_stream;
+mod date_header;
+mod group_service;
+mod group_session;
+mod log_service;
+mod login_layer;
+mod queue_service;
+mod response_stream;
+pub mod starting_node;
+mod subscribe;
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::TryStreamExt as _;
+use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
+use highwater_gateway::access::{Principal, Rights};
+use highwater_gateway::forward::Origin;
+use highwater_gateway::{BrokerError, ByteBudget, Gateway, Session, convert};
+use highwater_listener::slow_readers::BudgetExhausted;
+use highwater_listener::{Budgets, ClientConnection};
+use highwater_proto::DESCRIPTORS;
+use highwater_proto::v1::access_service_server::AccessServiceServer;
+use highwater_proto::v1::admin_service_server::AdminServiceServer;
+use highwater_proto::v1::group_service_server::GroupServiceServer;
+use highwater_proto::v1::log_service_server::LogServiceServer;
+use highwater_proto::v1::queue_service_server::QueueServiceServer;
+use highwater_queues::QueueEngine;
+use highwater_types::{ErrorCode, limits};
+use tokio_util::sync::CancellationToken;
+use tonic::server::NamedService as _;
+use tonic::service::Routes;
+use tonic::transport::Server;
+use tonic::transport::server::Router;
+use tonic::{Request, Status};
+use tonic_health::ServingStatus;
+use tonic_health::server::HealthReporter;
+use tower_layer::{Identity, Stack};
+
+use self::call_layer::CallLayer;
+use self::date_header::DateLayer;
+use self::login_layer::LoginLayer;
+
+pub use self::call_layer::CallStats;
+pub use self::login_layer::StartingNode;
+
+/// Idle time before a keep-alive ping is sent. If a client vanishes without closing its connection, its messages return to
+/// their queues after this time and the timeout: 15 seconds, like those of a node that vanishes.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// Timeout for the response to a keep-alive ping.
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// HTTP/2 flow-control window of a stream: the amount of data that a client can send before the node reads any
+/// of it. Unread data does not count toward the inbound budget, so the window is small.
+const STREAM_WINDOW_BYTES: u32 = 512 << 10;
+/// HTTP/2 flow-control window of a connection.
+///
+/// The size also limits how many small frames can be unread. For each unread frame shorter than 256 bytes, the
+/// HTTP/2 library adds the missing bytes to a total. It closes the connection if the total exceeds half of this
+/// window. With 8 MiB, a client can fill a stream's window with frames of only 29 bytes and still stay
+/// connected while the handler waits, for example during an election. Frames that arrive faster than the node
+/// reads them are merged before the library counts them; see `join_data_frames.rs` in the `listener` crate.
+const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
+/// Maximum size of a request's headers in bytes.
+const HEADER_LIST_BYTES_MAX: u32 = 16 << 10;
+/// Maximum number of streams that a client can open and reset before the node has accepted them. Exceeding this
+/// limit closes the connection.
+const PENDING_RESETS_MAX: usize = 64;
+/// Maximum size of a health check request in bytes. Health checks need no login, so they must not occupy much memory.
+const HEALTH_CHECK_BYTES_MAX: usize = 1 << 10;
+
+/// Layers of the gRPC server, from innermost to outermost. The server adds them in reverse order.
+type Layers = Stack<LoginLayer, Stack<CallLayer, Stack<DateLayer, Identity>>>;
+
+/// A gRPC server that is not serving yet.
+pub struct Grpc {
+    router: Router<Layers>,
+    stopping: CancellationToken,
+}
+
+/// Implements the services of the public API. Clones share the state.
+#[derive(Clone)]
+struct Api {
+    gateway: Gateway,
+    engine: QueueEngine,
+    /// Memory budget for responses that clients have not received yet.
+    outbound: ByteBudget,
+    stopping: CancellationToken,
+}
+
+impl Api {
+    /// Opens a session for the sender of a call, whom the login layer has identified.
+    fn session<T>(&self, request: &Request<T>) -> Session {
+        let rights = request.extensions().get::<Rights>().cloned();
+        let rights = rights.unwrap_or_else(|| self.gateway.access().rights(Principal::Nobody, None));
+        self.gateway.session(rights, Origin::of(request))
+    }
+}
+
+impl Grpc {
+    /// Adds the public services to `for_nodes`. Cancelling `stopping` ends their streams.
+    pub fn build(
+        gateway: Gateway,
+        engine: QueueEngine,
+        for_nodes: Routes,
+        budgets: Budgets,
+        calls: Arc<CallStats>,
+        stopping: CancellationToken,
+    ) -> BoxFuture<'static, Result<Self, tonic_reflection::server::Error>> {
+        Box::pin(async move {
+            let reflection = || {
+                tonic_reflection::server::Builder::configure()
+                    .register_encoded_file_descriptor_set(DESCRIPTORS)
+                    .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+            };
+            // Python's gRPC tools, and older tools in other languages, support only v1alpha.
+            let (reflection, older_reflection) = (reflection().build_v1()?, reflection().build_v1alpha()?);
+            let (reporter, health) = tonic_health::server::health_reporter();
+            let health = health.max_decoding_message_size(HEALTH_CHECK_BYTES_MAX);
+            let serves = gateway.cluster().read_only().is_none();
+            report_health(&reporter, if serves { ServingStatus::Serving } else { ServingStatus::NotServing })
+                .await;
+            let stopped = CancellationToken::new();
+            tokio::spawn(report_stop(reporter, stopping.clone(), stopped.clone()));
+
+            let (Budgets { inbound, outbound }, access) = (budgets, gateway.access().clone());
+            let api = Api { gateway, engine, outbound, stopping: stopping.clone() };
+            let log = LogServiceServer::new(api.clone())
+                .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
+                .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+            let groups = GroupServiceServer::new(api.clone())
+                .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
+                .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+            let queues = QueueServiceServer::new(api.clone())
+                .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
+                .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+            let router = Server::builder()
+                .max_concurrent_streams(limits::STREAMS_PER_CONNECTION_MAX)
+                .max_frame_size(limits::HTTP2_FRAME_BYTES)
+                .initial_stream_window_size(STREAM_WINDOW_BYTES)
+                .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+                .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+                .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+                .http2_max_header_list_size(HEADER_LIST_BYTES_MAX)
+                .http2_max_pending_accept_reset_streams(Some(PENDING_RESETS_MAX))
+                .layer(DateLayer::new(Arc::clone(api.gateway.clock())))
+                .layer(CallLayer::new(calls, inbound, stopped))
+                .layer(LoginLayer { login: access.login(), access: Some(access) })
+                .add_routes(for_nodes)
+                .add_service(log)
+                .add_service(groups)
+                .add_service(queues)
+                .add_service(AccessServiceServer::new(api.clone()))
+                .add_service(AdminServiceServer::new(api))
+                .add_service(reflection)
+                .add_service(older_reflection)
+                .add_service(health);
+            Ok(Self { router, stopping })
+        })
+    }
+
+    /// Serves connections until the node shuts down. Calls in progress are completed.
+    pub fn serve(
+        self,
+        incoming: BoxStream<'_, io::Result<ClientConnection>>,
+    ) -> BoxFuture<'_, Result<(), tonic::transport::Error>> {
+        Box::pin(async move {
+            let stopping = self.stopping;
+            let stops = stopping.clone().cancelled_owned();
+            let incoming = incoming.map_ok(|connection| connection.silent_until(stopping.clone()));
+            self.router.serve_with_incoming_shutdown(incoming, stops).await
+        })
+    }
+}
+
+/// Services with a health status. The empty name represents the whole node.
+const SERVICES: [&str; 6] = [
+    "",
+    AccessServiceServer::<Api>::NAME,
+    LogServiceServer::<Api>::NAME,
+    AdminServiceServer::<Api>::NAME,
+    GroupServiceServer::<Api>::NAME,
+    QueueServiceServer::<Api>::NAME,
+];
+
+/// Sets the health of all services.
+async fn report_health(reporter: &HealthReporter, health: ServingStatus) {
+    for service in SERVICES {
+        reporter.set_service_status(service, health).await;
+    }
+}
+
+/// Notifies health watchers that the node is shutting down, then ends their streams.
+async fn report_stop(reporter: HealthReporter, stopping: CancellationToken, stopped: CancellationToken) {
+    stopping.cancelled().await;
+    report_health(&reporter, ServingStatus::NotServing).await;
+    stopped.cancel();
+}
+
+/// Returns the error for a response that does not fit into the node's outbound budget. Responses to slow
+/// clients have used up the budget.
+fn budget_exhausted(exhausted: BudgetExhausted) -> Status {
+    let max = limits::NODE_OUTBOUND_BYTES_MAX;
+    let message = format!(
+        "a response of {} bytes does not fit into the {max} bytes that the node holds for slow clients; try \
+         again later",
+        exhausted.bytes
+    );
+    convert::broker_error::status(BrokerError::new(ErrorCode::Throttled, message))
+}

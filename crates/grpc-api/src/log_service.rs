@@ -1,0 +1,97 @@
+//! The `LogService`: the API for producing and fetching records.
+
+use highwater_gateway::convert::broker_error::status;
+use highwater_listener::connection::ConnectionInfo;
+use highwater_listener::slow_readers::OutboundPermit;
+use highwater_proto::v1;
+use highwater_proto::v1::log_service_server::LogService;
+use tokio::sync::mpsc;
+use tokio_stream::StreamExt as _;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status, Streaming};
+use tracing::Instrument as _;
+
+use crate::call_layer::{OutboundPermits, record_topic};
+use crate::response_stream::{PUSHES_WAITING_MAX, ResponseSender, ResponseStream};
+use crate::subscribe::SubscribeStream;
+use crate::{Api, budget_exhausted};
+
+#[tonic::async_trait]
+impl LogService for Api {
+    type ProduceStreamStream = ResponseStream<v1::ProduceStreamResponse>;
+    type SubscribeStream = ResponseStream<v1::SubscribeResponse>;
+
+    async fn produce(
+        &self,
+        request: Request<v1::ProduceRequest>,
+    ) -> Result<Response<v1::ProduceResponse>, Status> {
+        record_topic(&request.get_ref().topic);
+        self.session(&request).produce(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn produce_stream(
+        &self,
+        request: Request<Streaming<v1::ProduceStreamRequest>>,
+    ) -> Result<Response<Self::ProduceStreamStream>, Status> {
+        let (session, connection) = (self.session(&request), ConnectionInfo::of(&request));
+        // A request that cannot be read ends the stream, but only after the responses to the earlier ones.
+        let (broken, last) = mpsc::channel(1);
+        let requests = request
+            .into_inner()
+            .map_while(move |next| next.map_err(|end| drop(broken.try_send(Err(end)))).ok());
+        let disconnect =
+            move |deadline| connection.iter().for_each(|slow| slow.disconnect_slow_client(deadline, None));
+        let responses = session.produce_stream(Box::pin(requests), Box::new(disconnect), self.stopping.clone());
+        let responses = ReceiverStream::new(responses).map(|response| response.map_err(status));
+        Ok(Response::new(Box::pin(responses.chain(ReceiverStream::new(last)))))
+    }
+
+    async fn fetch(&self, request: Request<v1::FetchRequest>) -> Result<Response<v1::FetchResponse>, Status> {
+        let (session, connection) = (self.session(&request), ConnectionInfo::of(&request));
+        let request = request.into_inner();
+        if let Some(first) = request.partitions.first() {
+            record_topic(&first.topic);
+        }
+        let (answer, bytes) = session.fetch(request, &self.outbound).await.map_err(status)?;
+        let outbound = OutboundPermits::default();
+        let permit = OutboundPermit::acquire(&self.outbound, bytes, connection.as_ref()).await;
+        outbound.add(permit.map_err(budget_exhausted)?);
+        let mut response = Response::new(answer);
+        response.extensions_mut().insert(outbound);
+        Ok(response)
+    }
+
+    async fn subscribe(
+        &self,
+        request: Request<Streaming<v1::SubscribeRequest>>,
+    ) -> Result<Response<Self::SubscribeStream>, Status> {
+        let (responses, response) =
+            ResponseSender::open(PUSHES_WAITING_MAX, self.outbound.clone(), ConnectionInfo::of(&request));
+        let stream = SubscribeStream {
+            session: self.session(&request),
+            requests: request.into_inner(),
+            responses,
+            stopping: self.stopping.clone(),
+        };
+        tokio::spawn(stream.run().in_current_span());
+        Ok(response)
+    }
+
+    async fn list_offsets(
+        &self,
+        request: Request<v1::ListOffsetsRequest>,
+    ) -> Result<Response<v1::ListOffsetsResponse>, Status> {
+        self.session(&request).list_offsets(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn init_producer(
+        &self,
+        request: Request<v1::InitProducerRequest>,
+    ) -> Result<Response<v1::InitProducerResponse>, Status> {
+        let identity = self.session(&request).new_producer().await.map_err(status)?;
+        Ok(Response::new(v1::InitProducerResponse {
+            producer_id: identity.id.0,
+            producer_epoch: i32::from(identity.epoch.0),
+        }))
+    }
+}

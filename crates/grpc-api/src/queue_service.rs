@@ -1,0 +1,203 @@
+//! The `QueueService`: the API for work queues.
+
+mod replies;
+mod take_session;
+
+use highwater_access::Transfer;
+use highwater_gateway::convert::broker_error::status;
+use highwater_gateway::to;
+use highwater_listener::connection::ConnectionInfo;
+use highwater_proto::v1;
+use highwater_proto::v1::queue_service_server::QueueService;
+use highwater_queues::QueueSession;
+use highwater_queues::calls::broker_error;
+use tonic::{Request, Response, Status, Streaming};
+use tracing::Instrument as _;
+
+use self::take_session::TakeSession;
+use crate::Api;
+use crate::call_layer::record_topic;
+use crate::response_stream::{ResponseSender, ResponseStream};
+
+/// Maximum number of responses that wait to be sent to a consumer.
+const RESPONSES_WAITING_MAX: usize = 16;
+
+impl Api {
+    fn queues<T>(&self, request: &Request<T>) -> QueueSession {
+        self.engine.session(self.session(request))
+    }
+}
+
+#[tonic::async_trait]
+impl QueueService for Api {
+    type ReceiveRepliesStream = ResponseStream<v1::ReceiveRepliesResponse>;
+    type TakeMessagesStream = ResponseStream<v1::TakeMessagesResponse>;
+
+    async fn create_queue(
+        &self,
+        request: Request<v1::CreateQueueRequest>,
+    ) -> Result<Response<v1::CreateQueueResponse>, Status> {
+        let queues = self.queues(&request);
+        let request = request.into_inner();
+        record_topic(&request.name);
+        queues.create(request).await.map(Response::new).map_err(status)
+    }
+
+    async fn alter_queue(
+        &self,
+        request: Request<v1::AlterQueueRequest>,
+    ) -> Result<Response<v1::AlterQueueResponse>, Status> {
+        let queues = self.queues(&request);
+        let request = request.into_inner();
+        record_topic(&request.name);
+        queues.alter(request).await.map_err(status)?;
+        Ok(Response::new(v1::AlterQueueResponse {}))
+    }
+
+    async fn delete_queue(
+        &self,
+        request: Request<v1::DeleteQueueRequest>,
+    ) -> Result<Response<v1::DeleteQueueResponse>, Status> {
+        let queues = self.queues(&request);
+        let name = request.into_inner().name;
+        record_topic(&name);
+        let deleted = async { queues.delete(&queues.find(to::DeleteTopic, &name).await?).await };
+        deleted.await.map_err(broker_error).map_err(status)?;
+        Ok(Response::new(v1::DeleteQueueResponse {}))
+    }
+
+    async fn list_queues(
+        &self,
+        request: Request<v1::ListQueuesRequest>,
+    ) -> Result<Response<v1::ListQueuesResponse>, Status> {
+        let queues = self.queues(&request);
+        Ok(Response::new(queues.list(request.into_inner()).await))
+    }
+
+    async fn describe_queue(
+        &self,
+        request: Request<v1::DescribeQueueRequest>,
+    ) -> Result<Response<v1::DescribeQueueResponse>, Status> {
+        let queues = self.queues(&request);
+        let request = request.into_inner();
+        record_topic(&request.name);
+        queues.describe(request).await.map(Response::new).map_err(status)
+    }
+
+    async fn put_messages(
+        &self,
+        request: Request<v1::PutMessagesRequest>,
+    ) -> Result<Response<v1::PutMessagesResponse>, Status> {
+        let queues = self.queues(&request);
+        let request = request.into_inner();
+        record_topic(&request.queue);
+        queues.put(request).await.map_err(status)?;
+        Ok(Response::new(v1::PutMessagesResponse {}))
+    }
+
+    async fn take_messages(
+        &self,
+        request: Request<Streaming<v1::TakeMessagesRequest>>,
+    ) -> Result<Response<Self::TakeMessagesStream>, Status> {
+        let connection = ConnectionInfo::of(&request);
+        let client = connection.as_ref().and_then(|connection| connection.peer);
+        let (responses, response) =
+            ResponseSender::open(RESPONSES_WAITING_MAX, self.outbound.clone(), connection);
+        let queues = self.queues(&request);
+        let session = TakeSession {
+            deliverer: queues.deliverer(),
+            queues,
+            stopping: self.stopping.clone(),
+            client,
+            requests: request.into_inner(),
+            responses,
+        };
+        tokio::spawn(session.run().in_current_span());
+        Ok(response)
+    }
+
+    async fn purge_queue(
+        &self,
+        request: Request<v1::PurgeQueueRequest>,
+    ) -> Result<Response<v1::PurgeQueueResponse>, Status> {
+        let queues = self.queues(&request);
+        let name = request.into_inner().name;
+        record_topic(&name);
+        let purged = queues.purge(&name).await.map_err(broker_error).map_err(status)?;
+        Ok(Response::new(v1::PurgeQueueResponse { purged }))
+    }
+
+    async fn redrive_queue(
+        &self,
+        request: Request<v1::RedriveQueueRequest>,
+    ) -> Result<Response<v1::RedriveQueueResponse>, Status> {
+        let queues = self.queues(&request);
+        let client = ConnectionInfo::of(&request).and_then(|connection| connection.peer);
+        let name = request.into_inner().name;
+        record_topic(&name);
+        queues.redrive(client, &name).await.map(Response::new).map_err(status)
+    }
+
+    async fn publish_messages(
+        &self,
+        request: Request<v1::PublishMessagesRequest>,
+    ) -> Result<Response<v1::PublishMessagesResponse>, Status> {
+        let queues = self.queues(&request);
+        let request = request.into_inner();
+        record_topic(&request.exchange);
+        let queues = queues.publish(request).await.map_err(status)?;
+        Ok(Response::new(v1::PublishMessagesResponse { queues }))
+    }
+
+    async fn subscribe_queue(
+        &self,
+        request: Request<v1::SubscribeQueueRequest>,
+    ) -> Result<Response<v1::SubscribeQueueResponse>, Status> {
+        let queues = self.queues(&request);
+        let request = request.into_inner();
+        record_topic(&request.queue);
+        queues.subscribe(request).await.map_err(status)?;
+        Ok(Response::new(v1::SubscribeQueueResponse {}))
+    }
+
+    async fn receive_replies(
+        &self,
+        request: Request<v1::ReceiveRepliesRequest>,
+    ) -> Result<Response<Self::ReceiveRepliesStream>, Status> {
+        let meter = self.session(&request).meter(Transfer::Consume);
+        let connection = ConnectionInfo::of(&request);
+        let (responses, response) =
+            ResponseSender::open(RESPONSES_WAITING_MAX, self.outbound.clone(), connection);
+        let mailbox = self.queues(&request).open_mailbox(0);
+        tokio::spawn(self.clone().pass_on_replies(mailbox, meter, responses).in_current_span());
+        Ok(response)
+    }
+
+    async fn set_policy(
+        &self,
+        request: Request<v1::SetPolicyRequest>,
+    ) -> Result<Response<v1::SetPolicyResponse>, Status> {
+        let queues = self.queues(&request);
+        let request = request.into_inner();
+        queues.put_policy(request).await.map_err(status)?;
+        Ok(Response::new(v1::SetPolicyResponse {}))
+    }
+
+    async fn delete_policy(
+        &self,
+        request: Request<v1::DeletePolicyRequest>,
+    ) -> Result<Response<v1::DeletePolicyResponse>, Status> {
+        let queues = self.queues(&request);
+        let name = request.into_inner().name;
+        let is_deleted = queues.remove_policy(&name).await.map_err(status)?;
+        Ok(Response::new(v1::DeletePolicyResponse { is_deleted }))
+    }
+
+    async fn list_policies(
+        &self,
+        request: Request<v1::ListPoliciesRequest>,
+    ) -> Result<Response<v1::ListPoliciesResponse>, Status> {
+        let policies = self.queues(&request).policies().map_err(status)?;
+        Ok(Response::new(v1::ListPoliciesResponse { policies }))
+    }
+}

@@ -1,0 +1,311 @@
+//! `TakeMessages`: a consumer of a queue in one stream. Each stream is served by one task.
+//!
+//! Invariant: each message that the client has received is held until the client reports its outcome or the stream ends.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt as _};
+use highwater_consumer_groups::share::Outcome;
+use highwater_gateway::convert::broker_error::shutting_down;
+use highwater_gateway::convert::record_format::structured;
+use highwater_gateway::{BrokerError, to};
+use highwater_proto::v1;
+use highwater_proto::v1::take_messages_request::Message as RequestMessage;
+use highwater_proto::v1::take_messages_response::Message as ResponseMessage;
+use highwater_queues::api_messages::{add_error, content};
+use highwater_queues::calls::broker_error;
+use highwater_queues::message::{PublishedMessage, routing_key_of};
+use highwater_queues::{
+    Confirmation, Consumer, ConsumerOptions, Deliverer, Delivery, Held, Message, QueueGrant, QueueSession,
+};
+use highwater_routing::Queue;
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tonic::Status;
+
+use crate::response_stream::{ResponseSender, StreamEnd};
+
+/// Maximum delay before a returned message is delivered again.
+const DELAY_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+/// Stream of one consumer.
+pub(super) struct TakeSession<S> {
+    pub(super) queues: QueueSession,
+    pub(super) deliverer: Deliverer,
+    pub(super) stopping: CancellationToken,
+    /// Address of the client.
+    pub(super) client: Option<SocketAddr>,
+    pub(super) requests: S,
+    pub(super) responses: ResponseSender<v1::TakeMessagesResponse>,
+}
+
+/// Messages of one consumer.
+struct Deliveries {
+    grant: QueueGrant<to::Consume>,
+    /// `None` if the client wanted a single message, or has half-closed the stream.
+    consumer: Option<Consumer>,
+    /// Whether the client wants no more messages. Those that still arrive return to the queue.
+    is_stopped: bool,
+    /// Notified when the settings of a queue may have changed.
+    queue_changes: watch::Receiver<u64>,
+    /// Messages that the client holds, by delivery id.
+    held: BTreeMap<u64, Delivered>,
+    last_id: u64,
+    /// Passed to the messages, to mark them as delivered.
+    delivered: TaskTracker,
+    /// Receives the result for each outcome.
+    results: mpsc::UnboundedSender<(u64, bool)>,
+    /// Number of outcomes without a result.
+    unconfirmed: usize,
+}
+
+struct Delivered {
+    held: Held,
+    /// The queue and the message, if the queue keeps rejected messages.
+    dead_letter: Option<(Arc<Queue>, PublishedMessage)>,
+}
+
+impl<S> TakeSession<S>
+where
+    S: Stream<Item = Result<v1::TakeMessagesRequest, Status>> + Send + Unpin,
+{
+    /// Serves the stream until the client ends it.
+    pub(super) async fn run(mut self) {
+        let responses = self.responses.clone();
+        let end = tokio::select! {
+            end = self.serve() => end.err().unwrap_or(StreamEnd::Ok),
+            () = responses.closed() => StreamEnd::ClientGone,
+        };
+        responses.end(end).await;
+        // Ignore the error: the originals of these dead letters stay in their queue.
+        let _ = self.deliverer.dead_letters.flush().await;
+    }
+
+    async fn serve(&mut self) -> Result<(), StreamEnd> {
+        let (results, mut stored) = mpsc::unbounded_channel();
+        let Some(mut deliveries) = self.start(results).await? else { return Ok(()) };
+        let mut is_ended = false;
+        while !is_ended || deliveries.unconfirmed > 0 {
+            let is_paused = !self.deliverer.meter.is_ready();
+            tokio::select! {
+                biased;
+                () = self.stopping.cancelled() => return Err(shutting_down().into()),
+                Some(first) = stored.recv() => {
+                    let mut answer = v1::StoredOutcomes::default();
+                    let mut next = Some(first);
+                    while let Some((id, is_stored)) = next {
+                        let ids = if is_stored { &mut answer.delivery_ids } else { &mut answer.failed_ids };
+                        ids.push(id);
+                        deliveries.unconfirmed -= 1;
+                        next = stored.try_recv().ok();
+                    }
+                    self.send(ResponseMessage::Stored(answer), 0).await?;
+                }
+                copied = self.deliverer.dead_letters.next() => {
+                    copied.and_then(|copied| self.deliverer.dead_letters.on_published(copied))?;
+                }
+                request = self.requests.next(), if !is_ended => match request {
+                    Some(Ok(request)) => self.on_request(&mut deliveries, request).await?,
+                    Some(Err(broken)) => return Err(StreamEnd::Failed(broken)),
+                    None => {
+                        is_ended = true;
+                        deliveries.consumer = None;
+                        deliveries.held.clear();
+                    }
+                },
+                message = next_message(&mut deliveries.consumer), if !is_paused => {
+                    let message = message?;
+                    if !deliveries.is_stopped {
+                        self.deliver(&mut deliveries, message).await?;
+                    }
+                }
+                () = self.deliverer.meter.ready(), if is_paused => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the first message, and starts to consume. Returns `None` if the client wants a single message and there
+    /// is none.
+    async fn start(
+        &mut self,
+        results: mpsc::UnboundedSender<(u64, bool)>,
+    ) -> Result<Option<Deliveries>, StreamEnd> {
+        let start = match self.requests.next().await {
+            Some(Ok(v1::TakeMessagesRequest { message: Some(RequestMessage::Start(start)) })) => start,
+            Some(Ok(_)) => return Err(protocol("the first message of the stream must be 'start'")),
+            Some(Err(broken)) => return Err(StreamEnd::Failed(broken)),
+            None => return Ok(None),
+        };
+        let queues = self.queues.named(&start.client_id, self.client);
+        let queue_changes = queues.watch();
+        let grant = queues.find(to::Consume, &start.queue).await.map_err(broker_error)?;
+        let consumer = match start.takes_one {
+            true => None,
+            false => {
+                let capacity = start.capacity.max(1);
+                let options = ConsumerOptions {
+                    capacity,
+                    shared_places: Arc::default(),
+                    priority: 0,
+                    is_exclusive: false,
+                    takes_one: false,
+                    keeps_queue: false,
+                    reads_ahead: grant.queue().properties.options.priority_max.is_none(),
+                };
+                Some(queues.consume(&grant, options).await?)
+            }
+        };
+        self.send_started(grant.queue()).await?;
+        let mut deliveries = Deliveries {
+            grant,
+            consumer,
+            is_stopped: false,
+            queue_changes,
+            held: BTreeMap::new(),
+            last_id: 0,
+            delivered: TaskTracker::new(),
+            results,
+            unconfirmed: 0,
+        };
+        while start.takes_one && deliveries.held.is_empty() {
+            let taken = queues.take_one(&deliveries.grant).await?;
+            let Some(message) = taken else { return Ok(None) };
+            self.deliver(&mut deliveries, message).await?;
+        }
+        Ok(Some(deliveries))
+    }
+
+    /// Sends a message to the client, unless it has expired or was returned too often.
+    async fn deliver(&mut self, deliveries: &mut Deliveries, message: Message) -> Result<(), StreamEnd> {
+        self.follow_queue_changes(deliveries).await?;
+        let queue = deliveries.grant.queue();
+        // A client that takes a single message has not been waiting for it.
+        let has_waited = deliveries.consumer.is_none();
+        let opened = self.deliverer.open(&deliveries.grant, message, has_waited).await?;
+        let Some(Delivery { record, message, returns, is_redelivered, mut held }) = opened else {
+            return Ok(());
+        };
+        let record = structured(record);
+        held.note_delivery(&deliveries.delivered);
+        deliveries.last_id += 1;
+        let delivery_id = deliveries.last_id;
+        let dead_letter = has_dead_letters(queue).then(|| (Arc::clone(queue), message));
+        deliveries.held.insert(delivery_id, Delivered { held, dead_letter });
+        let (timestamp_ms, offset) = (record.timestamp_ms, record.offset.unwrap_or_default());
+        let routing_key = routing_key_of(&record);
+        let (body, headers) = content(record);
+        let taken = v1::TakenMessage {
+            delivery_id,
+            body,
+            headers,
+            timestamp_ms,
+            offset,
+            returns,
+            is_redelivered,
+            routing_key,
+        };
+        let bytes = prost::Message::encoded_len(&taken);
+        self.send(ResponseMessage::Taken(taken), bytes).await
+    }
+
+    /// Updates the settings of the queue, if they may have changed. Tells the client whether the queue keeps rejected
+    /// messages now.
+    async fn follow_queue_changes(&self, deliveries: &mut Deliveries) -> Result<(), StreamEnd> {
+        if !deliveries.queue_changes.has_changed().unwrap_or_default() {
+            return Ok(());
+        }
+        deliveries.queue_changes.mark_unchanged();
+        let before = Arc::clone(deliveries.grant.queue());
+        self.queues.refresh(&mut deliveries.grant);
+        match has_dead_letters(deliveries.grant.queue()) == has_dead_letters(&before) {
+            true => Ok(()),
+            false => self.send_started(deliveries.grant.queue()).await,
+        }
+    }
+
+    async fn send_started(&self, queue: &Queue) -> Result<(), StreamEnd> {
+        let started = v1::TakeMessagesStarted { has_dead_letters: has_dead_letters(queue) };
+        self.send(ResponseMessage::Started(started), 0).await
+    }
+
+    /// Handles a message from the client.
+    async fn on_request(
+        &mut self,
+        deliveries: &mut Deliveries,
+        request: v1::TakeMessagesRequest,
+    ) -> Result<(), StreamEnd> {
+        match request.message {
+            Some(RequestMessage::Finish(v1::FinishMessages { delivery_ids })) => {
+                for id in delivery_ids {
+                    let (Delivered { held, .. }, confirmation) = deliveries.take(id)?;
+                    held.settle_confirmed(Outcome::Finished, confirmation);
+                }
+            }
+            Some(RequestMessage::Requeue(v1::RequeueMessages { delivery_ids, delay_ms })) => {
+                let delay = Duration::from_millis(delay_ms).min(DELAY_MAX);
+                for id in delivery_ids {
+                    let (Delivered { held, .. }, confirmation) = deliveries.take(id)?;
+                    held.settle_confirmed(Outcome::Returned { delay }, confirmation);
+                }
+            }
+            Some(RequestMessage::Reject(v1::RejectMessages { delivery_ids, error })) => {
+                for id in delivery_ids {
+                    let (Delivered { held, dead_letter }, confirmation) = deliveries.take(id)?;
+                    let Some((queue, mut message)) = dead_letter else {
+                        held.settle_confirmed(Outcome::Finished, confirmation);
+                        continue;
+                    };
+                    add_error(&mut message, &error);
+                    self.deliverer.dead_letters.add_rejected(&queue, message, held, Some(confirmation)).await?;
+                }
+            }
+            Some(RequestMessage::Stop(v1::StopMessages {})) => {
+                deliveries.is_stopped = true;
+                deliveries.consumer.iter().for_each(|consumer| consumer.set_capacity(0));
+            }
+            Some(RequestMessage::Start(_)) => {
+                return Err(protocol("only the first message of the stream may be 'start'"));
+            }
+            None => return Err(protocol("a message is empty or of a kind that this version does not know")),
+        }
+        Ok(())
+    }
+
+    async fn send(&self, message: ResponseMessage, bytes: usize) -> Result<(), StreamEnd> {
+        self.responses.send(v1::TakeMessagesResponse { message: Some(message) }, bytes).await
+    }
+}
+
+impl Deliveries {
+    /// Removes a message that now has an outcome.
+    fn take(&mut self, id: u64) -> Result<(Delivered, Confirmation), StreamEnd> {
+        let Some(delivered) = self.held.remove(&id) else {
+            let message = format!("delivery {id} does not exist or already has an outcome");
+            return Err(protocol(&message));
+        };
+        self.unconfirmed += 1;
+        Ok((delivered, Confirmation { id, results: self.results.clone() }))
+    }
+}
+
+/// Returns whether the queue keeps rejected messages.
+fn has_dead_letters(queue: &Queue) -> bool {
+    queue.properties.options.dead_letter_exchange.is_some()
+}
+
+/// Waits for the next message. Waits forever without a consumer. Cancel-safe.
+async fn next_message(consumer: &mut Option<Consumer>) -> Result<Message, BrokerError> {
+    match consumer {
+        Some(consumer) => consumer.next().await,
+        None => std::future::pending().await,
+    }
+}
+
+fn protocol(message: &str) -> StreamEnd {
+    BrokerError::invalid_request(message).into()
+}

@@ -1,0 +1,82 @@
+//! `Subscribe`: pushes records to the client while the client has credit. Each subscription is served by one
+//! task.
+//!
+//! Invariant: records are read only while the client has credit and no push is waiting for room in the response
+//! channel. A stream therefore holds at most three pushes (one in HTTP/2, one in the channel, and one waiting
+//! for the channel) and the messages from other leaders that the gateway has received.
+
+use futures_util::{Stream, StreamExt as _};
+use highwater_gateway::convert::broker_error::{shutting_down, status};
+use highwater_gateway::{BrokerError, Session};
+use highwater_proto::v1;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+
+use crate::response_stream::{ResponseSender, StreamEnd};
+
+/// Stream of one subscription.
+pub(crate) struct SubscribeStream<S> {
+    pub(crate) session: Session,
+    pub(crate) requests: S,
+    pub(crate) responses: ResponseSender<v1::SubscribeResponse>,
+    pub(crate) stopping: CancellationToken,
+}
+
+impl<S> SubscribeStream<S>
+where
+    S: Stream<Item = Result<v1::SubscribeRequest, Status>> + Send + Unpin,
+{
+    /// Serves the stream until the client ends it.
+    pub(crate) async fn run(mut self) {
+        let responses = self.responses.clone();
+        let end = tokio::select! {
+            end = self.serve() => end.err().unwrap_or(StreamEnd::Ok),
+            () = responses.closed() => StreamEnd::ClientGone,
+        };
+        responses.end(end).await;
+    }
+
+    async fn serve(&mut self) -> Result<(), StreamEnd> {
+        let start = match self.requests.next().await {
+            Some(Ok(v1::SubscribeRequest { message: Some(v1::subscribe_request::Message::Start(start)) })) => {
+                start
+            }
+            Some(Ok(_)) => return Err(protocol("the first message of a subscription must be 'start'")),
+            Some(Err(broken)) => return Err(StreamEnd::Failed(broken)),
+            None => return Ok(()),
+        };
+        let mut credit_left = i128::from(start.credit_bytes);
+        let mut subscription = self.session.subscribe(start).await?;
+        while let Some(message) = subscription.next_start() {
+            self.responses.send(message, 0).await?;
+        }
+        loop {
+            let has_credit = credit_left > 0;
+            tokio::select! {
+                biased;
+                () = self.stopping.cancelled() => return Err(shutting_down().into()),
+                request = self.requests.next() => match request {
+                    Some(request) => credit_left += i128::from(credit(request)?),
+                    None => return Ok(()),
+                },
+                next = subscription.next(has_credit), if has_credit || subscription.has_notice() => {
+                    let Some((message, bytes)) = next? else { return Ok(()) };
+                    credit_left -= i128::try_from(bytes).unwrap_or(i128::MAX);
+                    self.responses.send(message, bytes).await?;
+                }
+            }
+        }
+    }
+}
+
+/// Returns the credit added by a message.
+fn credit(request: Result<v1::SubscribeRequest, Status>) -> Result<u64, StreamEnd> {
+    match request.map_err(StreamEnd::Failed)?.message {
+        Some(v1::subscribe_request::Message::Credit(credit)) => Ok(credit.bytes),
+        _ => Err(protocol("every message after the first must be 'credit'")),
+    }
+}
+
+fn protocol(message: &str) -> StreamEnd {
+    StreamEnd::Failed(status(BrokerError::invalid_request(message)))
+}

@@ -1,0 +1,405 @@
+//! One client connection: receives requests, starts them and sends the responses in the order of the requests.
+//!
+//! ```text
+//! receive: next frame ─▶ wait for the previous request, unless both are produce requests ─▶ start
+//!                                                                                              │
+//!          ┌─────────────────────────── requests in progress, in order ◀───────────────────────┘
+//!          ▼
+//! respond: await the oldest request in progress ─▶ write its response
+//! ```
+//!
+//! After a produce request that exceeds the client's quota, the connection pauses before it receives the next
+//! frame.
+//!
+//! Produce requests are pipelined: each starts as soon as all batches of the previous one have been queued by
+//! their partitions. All other requests run one at a time, as in Kafka.
+//!
+//! A request that has arrived whole is executed, even if the client does not wait for the response. Programs
+//! commit their offsets or leave their group, and exit at once.
+
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use highwater_gateway::access::{Principal, Rights};
+use highwater_gateway::forward::Origin;
+use highwater_gateway::quotas::Counted;
+use highwater_gateway::{BrokerError, BytesPermit};
+use highwater_kafka::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use highwater_kafka::{Api, DecodeError, ErrorCode, Frame, Reader, Request, RequestHeader};
+use highwater_listener::connection::{ClientStream, Connection, ConnectionInfo};
+use highwater_types::limits::KAFKA_PIPELINED_REQUESTS_MAX;
+use highwater_types::mutant;
+use tokio::io::{AsyncRead, AsyncWrite, split};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::caller::Caller;
+use crate::fetch_session::FetchSession;
+use crate::frame_reader::{FrameError, FrameReader, ReceivedFrame};
+use crate::group_members::GroupMembers;
+use crate::handler::{Call, Handler};
+use crate::in_progress::InProgress;
+use crate::login::{SaslLogin, TRY_AGAIN};
+use crate::request_stats::RequestStats;
+use crate::response_writer::ResponseWriter;
+use crate::share_session::ShareSession;
+use crate::throttle::throttle_time_ms;
+use crate::{Budgets, api_versions, produce};
+
+/// Why a connection was closed.
+#[derive(Debug, thiserror::Error)]
+enum ConnectionError {
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    #[error("the client sent an invalid request: {0}")]
+    Decode(#[from] DecodeError),
+    #[error("the client sent a request after its login had failed")]
+    AlreadyRefused,
+    #[error("{0}")]
+    NotLoggedIn(BrokerError),
+    #[error("the login failed: {0}")]
+    LoginFailed(String),
+    #[error("a batch was not written, and the client asked for no response (acks=0)")]
+    UnansweredProduceFailed,
+}
+
+/// Response to a request in progress. `None` if the client does not expect one.
+type Response = BoxFuture<'static, Result<Option<Frame>, ConnectionError>>;
+
+/// A request in progress.
+struct Started {
+    api: Api,
+    received_at: Instant,
+    response: Response,
+    /// Permit that keeps the next request from starting. `None` if the request is pipelined.
+    _turn: Option<OwnedSemaphorePermit>,
+    /// Memory reserved for the request.
+    _memory: ReceivedMemory,
+}
+
+impl Started {
+    /// Creates a request whose response is already known.
+    fn answered(api: Api, received_at: Instant, answer: Frame) -> Self {
+        let response = std::future::ready(Ok(Some(answer))).boxed();
+        Self { api, received_at, response, _turn: None, _memory: None }
+    }
+}
+
+type ReceivedMemory = Option<BytesPermit>;
+
+/// Serves a connection until the client closes it, the node shuts down, or an error occurs.
+pub(crate) async fn serve<IO: ClientStream>(
+    connection: Connection<IO>,
+    handler: Arc<Handler>,
+    budgets: Budgets,
+    stopping: CancellationToken,
+) {
+    let info = connection.info();
+    let peer = info.peer;
+    let (reader, writer) = split(connection);
+    let stats = Arc::clone(&handler.stats);
+    let frames = FrameReader::new(reader, budgets.inbound, handler.gateway.access().login());
+    let requests = Requests::new(frames, handler, &info);
+    let writer = ResponseWriter::new(writer, budgets.outbound, info);
+    match run(requests, writer, &stats, stopping).await {
+        Ok(()) => {}
+        Err(ConnectionError::Frame(FrameError::Io(error))) => {
+            tracing::debug!(?peer, %error, "a Kafka client's connection broke");
+        }
+        Err(error) => tracing::warn!(?peer, %error, "closing the connection of a Kafka client"),
+    }
+}
+
+async fn run<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
+    mut requests: Requests<R>,
+    writer: ResponseWriter<W>,
+    stats: &RequestStats,
+    stopping: CancellationToken,
+) -> Result<(), ConnectionError> {
+    let started = InProgress::new(KAFKA_PIPELINED_REQUESTS_MAX);
+    let client_left = CancellationToken::new();
+    let mut respond = std::pin::pin!(respond(&started, writer, stats, &client_left));
+    let received = tokio::select! {
+        // Poll `receive` before `respond`, as `InProgress` requires.
+        biased;
+        received = requests.receive(&started) => {
+            client_left.cancel();
+            received
+        }
+        responded = &mut respond => return responded,
+        () = stopping.cancelled() => Ok(()),
+    };
+    started.close();
+    received.and(respond.await)
+}
+
+/// Executes the requests and sends the responses in order. Returns when `started` is closed and its last request is
+/// complete. `client_left` is cancelled when no more requests can arrive.
+async fn respond<W: AsyncWrite + Unpin>(
+    started: &InProgress<Started>,
+    mut writer: ResponseWriter<W>,
+    stats: &RequestStats,
+    client_left: &CancellationToken,
+) -> Result<(), ConnectionError> {
+    let mut is_client_reading = true;
+    while let Some(Started { api, received_at, response, _turn, _memory }) = started.next().await {
+        let frame = tokio::select! {
+            biased;
+            frame = response => frame?,
+            () = client_left.cancelled(), if is_long_poll(api) => {
+                // The client would take a later response for this one.
+                is_client_reading = false;
+                continue;
+            }
+        };
+        stats.record(api, received_at.elapsed());
+        let Some(frame) = frame.filter(|_| is_client_reading) else { continue };
+        match writer.write(frame).await {
+            // The client has closed the connection, but further requests may have arrived before that.
+            Err(error) if matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset) => {
+                is_client_reading = false;
+            }
+            written => written.map_err(FrameError::Io)?,
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a request can wait for minutes, for something that only its client needs. A waiting `JoinGroup`
+/// would even keep a dead member in its group.
+fn is_long_poll(api: Api) -> bool {
+    matches!(api, Api::Fetch | Api::ShareFetch | Api::JoinGroup | Api::SyncGroup)
+}
+
+/// Receives the requests from one connection.
+struct Requests<R> {
+    frames: FrameReader<R>,
+    handler: Arc<Handler>,
+    info: ConnectionInfo,
+    login: SaslLogin,
+    /// Whether the next frames are SASL messages without request headers. Clients send such messages after
+    /// version 0 of `SaslHandshake`.
+    is_bare_login: bool,
+    /// Whether a login has failed. The client is told the reason, but cannot try again on this connection.
+    is_refused: bool,
+    /// User of the first SASL login. Later logins must be for the same user and only extend the session.
+    user: Option<String>,
+    /// `None` until the first request. By then, the TLS handshake is complete and the client's certificate is
+    /// known.
+    rights: Option<Rights>,
+    caller: Arc<Caller>,
+    fetch_session: Arc<Mutex<Option<FetchSession>>>,
+    share_session: Arc<Mutex<Option<ShareSession>>>,
+    group_members: Arc<Mutex<GroupMembers>>,
+    produces: TaskTracker,
+    /// Semaphore with one permit, so that only one request runs at a time. A produce request releases the
+    /// permit as soon as its batches are queued.
+    turn: Arc<Semaphore>,
+    /// Delay before the next frame is received. Set when the client has exceeded its quota.
+    pause: Duration,
+}
+
+impl<R: AsyncRead + Unpin> Requests<R> {
+    fn new(frames: FrameReader<R>, handler: Arc<Handler>, info: &ConnectionInfo) -> Self {
+        let host = info.peer.map(|peer| peer.ip().to_canonical());
+        let caller = Caller { host, client_id: String::new() };
+        let turn = Arc::new(Semaphore::new(1));
+        Self {
+            frames,
+            handler,
+            info: info.clone(),
+            login: SaslLogin::default(),
+            is_bare_login: false,
+            is_refused: false,
+            user: None,
+            rights: None,
+            caller: Arc::new(caller),
+            fetch_session: Arc::default(),
+            share_session: Arc::default(),
+            group_members: Arc::default(),
+            produces: TaskTracker::new(),
+            turn,
+            pause: Duration::ZERO,
+        }
+    }
+
+    /// Starts requests until the client closes the connection.
+    async fn receive(&mut self, started: &InProgress<Started>) -> Result<(), ConnectionError> {
+        while let Some(frame) = self.frames.next().await? {
+            let request = self.start(frame).await?;
+            started.add(request).await;
+            if !self.pause.is_zero() {
+                tokio::time::sleep(std::mem::take(&mut self.pause)).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn start(&mut self, frame: ReceivedFrame) -> Result<Started, ConnectionError> {
+        let ReceivedFrame { bytes, permit } = frame;
+        let frame_bytes = bytes.len();
+        let received_at = Instant::now();
+        if self.is_refused {
+            return Err(ConnectionError::AlreadyRefused);
+        }
+        if self.is_bare_login {
+            let answer = self.continue_bare_login(bytes).await?;
+            return Ok(Started::answered(Api::SaslAuthenticate, received_at, answer));
+        }
+        let mut reader = Reader::new(bytes);
+        let header = RequestHeader::read(&mut reader)?;
+        let turn = Arc::clone(&self.turn).acquire_owned().await.expect("the semaphore is never closed");
+        let Some(version) = header.api.version(header.version) else {
+            return match header.api {
+                api @ Api::ApiVersions => Ok(Started {
+                    api,
+                    received_at,
+                    response: std::future::ready(Ok(Some(api_versions::unsupported(&header)))).boxed(),
+                    _turn: Some(turn),
+                    _memory: permit,
+                }),
+                api => Err(DecodeError::UnsupportedVersion { api: api.name(), version: header.version }.into()),
+            };
+        };
+        let api = header.api;
+        let rights = match &self.rights {
+            Some(rights) => rights.clone(),
+            None => self.handler.gateway.access().rights_of(&self.info.owner, self.info.peer),
+        };
+        // Before the client has logged in, decode only the requests that it needs to log in.
+        if !matches!(api, Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate) {
+            rights.check_login().map_err(ConnectionError::NotLoggedIn)?;
+        }
+        let request = Request::read(api, version, reader)?;
+        match &request {
+            Request::SaslHandshake(request) => {
+                let may_send_secret =
+                    self.info.owner.is_encrypted() || self.handler.options.allows_plaintext_passwords;
+                let chosen = self.login.choose(request, self.handler.gateway.access(), may_send_secret);
+                self.is_bare_login = version.number == 0 && chosen.error_code == 0;
+                let answer = Frame::response(api, version, header.correlation_id, &chosen);
+                return Ok(Started::answered(api, received_at, answer));
+            }
+            Request::SaslAuthenticate(request) => {
+                let answer = self.continue_login(request).await?;
+                let answer = Frame::response(api, version, header.correlation_id, &answer);
+                return Ok(Started::answered(api, received_at, answer));
+            }
+            _ => {}
+        }
+        self.rights = Some(rights.clone());
+        // Accept large requests only from clients that have logged in.
+        if !self.frames.is_known() && rights.check_login().is_ok() {
+            self.info.logins.set_known();
+            self.frames.set_known();
+        }
+        let call = Call {
+            caller: self.caller_of(&header),
+            session: self.handler.gateway.session(rights, Origin::Client),
+            header,
+            version,
+            fetch_session: Arc::clone(&self.fetch_session),
+            share_session: Arc::clone(&self.share_session),
+            group_members: Arc::clone(&self.group_members),
+            produces: self.produces.clone(),
+        };
+        let handler = Arc::clone(&self.handler);
+        if let Request::Produce(request) = request {
+            let (counted, pause) = call.session.count_produced(&call.caller.client_id, frame_bytes);
+            self.pause = pause;
+            // The turn is released on return, so that the next produce request can start before this one is
+            // complete.
+            let response = start_produce(handler, call, request, counted, pause).await;
+            return Ok(Started { api, received_at, response, _turn: None, _memory: permit });
+        }
+        let response: Response = match request {
+            // Fetches are frequent, and the future for all other requests is many times larger than theirs.
+            Request::Fetch(request) => {
+                async move { Ok(Some(call.respond(&handler.fetch(&call, request).await))) }.boxed()
+            }
+            request => async move { Ok(Some(handler.handle(&call, request).await)) }.boxed(),
+        };
+        Ok(Started { api, received_at, response, _turn: Some(turn), _memory: permit })
+    }
+
+    async fn continue_login(
+        &mut self,
+        request: &SaslAuthenticateRequest,
+    ) -> Result<SaslAuthenticateResponse, ConnectionError> {
+        let (mut answer, principal) =
+            self.login.advance(request, self.handler.gateway.access(), self.caller.host).await;
+        // Clients take every error in a login's response as final. After a closed connection, they try again.
+        if answer.error_code == TRY_AGAIN.code() {
+            return Err(ConnectionError::LoginFailed(answer.error_message.unwrap_or_default()));
+        }
+        let user = principal.as_ref().and_then(Principal::user);
+        if user.is_some() && self.user.is_some() && user != self.user.as_deref() {
+            let error_message = Some("a connection cannot change its user".to_owned());
+            let error_code = ErrorCode::SaslAuthenticationFailed.code();
+            answer = SaslAuthenticateResponse { error_code, error_message, ..Default::default() };
+        }
+        self.is_refused = answer.error_code != 0;
+        if let Some(principal) = principal.filter(|_| !self.is_refused) {
+            self.user = principal.user().map(str::to_owned);
+            self.info.logins.set_known();
+            self.rights = Some(self.handler.gateway.access().rights(principal, self.caller.host));
+            self.is_bare_login = false;
+            // Accept large requests from now on, because the client's next request might contain records for
+            // many partitions.
+            self.frames.set_known();
+        }
+        Ok(answer)
+    }
+
+    /// Handles a SASL message without a request header. The response has no field for an error, so a failed
+    /// login closes the connection.
+    async fn continue_bare_login(&mut self, message: Bytes) -> Result<Frame, ConnectionError> {
+        let answer = self.continue_login(&SaslAuthenticateRequest { auth_bytes: message }).await?;
+        match answer.error_message {
+            Some(reason) => Err(ConnectionError::LoginFailed(reason)),
+            None => Ok(Frame::login_message(answer.auth_bytes)),
+        }
+    }
+
+    /// Returns the sender of a request. Reuses the previous [`Caller`] if the client id is the same, which it
+    /// usually is.
+    fn caller_of(&mut self, header: &RequestHeader) -> Arc<Caller> {
+        let client_id = header.client_id.as_deref().unwrap_or_default();
+        if self.caller.client_id != client_id {
+            self.caller = Arc::new(Caller { client_id: client_id.to_owned(), ..Caller::clone(&self.caller) });
+        }
+        Arc::clone(&self.caller)
+    }
+}
+
+/// Queues the batches in a produce request. The returned future waits until they are committed.
+async fn start_produce(
+    handler: Arc<Handler>,
+    call: Call,
+    request: highwater_kafka::messages::produce::ProduceRequest,
+    counted: Counted,
+    pause: Duration,
+) -> Response {
+    let is_answered = request.acks != 0;
+    let submitted = handler.submit_produce(&call, request, counted).await;
+    let in_progress = call.produces.token();
+    async move {
+        let mut response = handler.produce_response(&call, submitted).await;
+        drop(in_progress);
+        response.throttle_time_ms = throttle_time_ms(pause);
+        match is_answered {
+            true => Ok(Some(call.respond(&response))),
+            false if produce::has_error(&response) && !mutant!(FailureUnnoticed) => {
+                Err(ConnectionError::UnansweredProduceFailed)
+            }
+            false => Ok(None),
+        }
+    }
+    .boxed()
+}

@@ -1,0 +1,87 @@
+//! `FindCoordinator`: finds the node that coordinates a consumer group.
+
+use futures_util::future::join_all;
+use highwater_gateway::to;
+use highwater_kafka::ErrorCode as Kafka;
+use highwater_kafka::messages::find_coordinator::{
+    Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
+};
+
+use crate::handler::{Call, Handler};
+use crate::rejection::Rejection;
+
+/// Key type of consumer groups.
+const GROUP: i8 = 0;
+/// Key type of transactional ids.
+const TRANSACTION: i8 = 1;
+/// First version in which one request can contain several keys.
+const BATCHED_SINCE: i16 = 4;
+
+/// Error code for transactional producers. Both the Java client and librdkafka treat this error as fatal and
+/// show its message. On most other errors, librdkafka would retry forever.
+pub(crate) const NO_TRANSACTIONS: Kafka = Kafka::ClusterAuthorizationFailed;
+
+impl Handler {
+    pub(crate) async fn find_coordinator(
+        &self,
+        call: &Call,
+        request: FindCoordinatorRequest,
+    ) -> FindCoordinatorResponse {
+        let key_type = request.key_type;
+        if call.version.number >= BATCHED_SINCE {
+            let found = request.coordinator_keys.into_iter().map(|key| self.coordinator(call, key_type, key));
+            return FindCoordinatorResponse { coordinators: join_all(found).await, ..Default::default() };
+        }
+        let found = self.coordinator(call, key_type, request.key).await;
+        FindCoordinatorResponse {
+            error_code: found.error_code,
+            error_message: found.error_message,
+            node_id: found.node_id,
+            host: found.host,
+            port: found.port,
+            ..Default::default()
+        }
+    }
+
+    async fn coordinator(&self, call: &Call, key_type: i8, key: String) -> Coordinator {
+        let found = match key_type {
+            GROUP => self.group_coordinator(call, &key).await,
+            TRANSACTION => {
+                let reason = "transactions are not supported yet: produce without transactional.id";
+                Err(Rejection::new(NO_TRANSACTIONS, reason.to_owned()))
+            }
+            other => Err(Rejection::new(
+                Kafka::InvalidRequest,
+                format!("coordinators of type {other} are not supported"),
+            )),
+        };
+        match found {
+            Ok(coordinator) => Coordinator { key, ..coordinator },
+            Err(Rejection { code, message }) => Coordinator {
+                key,
+                node_id: -1,
+                port: -1,
+                error_code: code.code(),
+                error_message: Some(message),
+                ..Default::default()
+            },
+        }
+    }
+
+    async fn group_coordinator(&self, call: &Call, group: &str) -> Result<Coordinator, Rejection> {
+        let (grant, group) = call.group(to::DescribeGroup, group)?;
+        let node = grant.coordinator().await.map_err(Rejection::of_group)?;
+        // Clients connect only to nodes that are listed in the `Metadata` response.
+        let broker = self.kafka_broker(node).ok_or_else(|| {
+            let message =
+                format!("node {node} coordinates group '{group}'; it is dead or has no Kafka listener");
+            Rejection::new(Kafka::CoordinatorNotAvailable, message)
+        })?;
+        Ok(Coordinator {
+            node_id: self.options.ids.broker(broker.node),
+            host: broker.host,
+            port: i32::from(broker.port),
+            ..Default::default()
+        })
+    }
+}

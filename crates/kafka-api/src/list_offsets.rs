@@ -1,0 +1,131 @@
+//! `ListOffsets`: finds offsets by position or timestamp, in the partitions that this node leads.
+//!
+//! The isolation level makes no difference: there are no transactions, so every committed record is stable.
+
+use highwater_gateway::{FoundOffset, Grant, OffsetLookup, OffsetQuery, to};
+use highwater_kafka::ErrorCode as Kafka;
+use highwater_kafka::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
+    ListOffsetsTopic, ListOffsetsTopicResponse,
+};
+use highwater_types::{LeaderEpoch, PartitionIndex, TimestampMs};
+
+use crate::errors;
+use crate::fetch::known_epoch;
+use crate::handler::{Call, Handler};
+
+/// What a request looks for in one partition.
+enum Wanted {
+    Offset(OffsetQuery),
+    /// An offset that depends on tiered storage. There is none, because tiered storage is not supported.
+    TieredOffset,
+}
+
+impl Wanted {
+    /// Parses the timestamp in a request. Negative values select special positions, such as the end of the log.
+    /// Returns `None` for a value that the request's version does not define.
+    fn parse(timestamp: i64, version: i16) -> Option<Self> {
+        let (since, wanted) = match timestamp {
+            0.. => (0, Self::Offset(OffsetQuery::AtTime(TimestampMs(timestamp)))),
+            -1 => (0, Self::Offset(OffsetQuery::Latest)),
+            -2 => (0, Self::Offset(OffsetQuery::Earliest)),
+            -3 => (7, Self::Offset(OffsetQuery::MaxTimestamp)),
+            // The first offset on local disks.
+            -4 => (8, Self::Offset(OffsetQuery::Earliest)),
+            // The last offset in tiered storage.
+            -5 => (9, Self::TieredOffset),
+            // The first offset not yet copied to tiered storage.
+            -6 => (11, Self::TieredOffset),
+            _ => return None,
+        };
+        (version >= since).then_some(wanted)
+    }
+}
+
+impl Handler {
+    pub(crate) async fn list_offsets(&self, call: &Call, request: ListOffsetsRequest) -> ListOffsetsResponse {
+        let mut topics = Vec::with_capacity(request.topics.len());
+        for topic in request.topics {
+            let partitions = match call.session.grant(to::DescribeTopic, &topic.name) {
+                Ok(grant) => self.list_offsets_of(&grant, &topic, call.version.number).await,
+                Err(error) => {
+                    let error_code = errors::read_code(&error).code();
+                    let denied = |asked| ListOffsetsPartitionResponse { error_code, ..nothing_found(asked) };
+                    topic.partitions.iter().map(denied).collect()
+                }
+            };
+            topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
+        }
+        ListOffsetsResponse { topics, ..Default::default() }
+    }
+
+    /// Finds the requested offsets in the partitions of one topic.
+    async fn list_offsets_of(
+        &self,
+        grant: &Grant<'_, to::DescribeTopic>,
+        topic: &ListOffsetsTopic,
+        version: i16,
+    ) -> Vec<ListOffsetsPartitionResponse> {
+        let mut responses: Vec<_> = topic.partitions.iter().map(nothing_found).collect();
+        let (mut lookups, mut places) = (Vec::new(), Vec::new());
+        for (place, partition) in topic.partitions.iter().enumerate() {
+            match Wanted::parse(partition.timestamp, version) {
+                Some(Wanted::Offset(query)) => {
+                    places.push(place);
+                    lookups.push(OffsetLookup {
+                        partition: partition_index(partition.partition_index),
+                        leader_epoch: known_epoch(partition.current_leader_epoch),
+                        query,
+                    });
+                }
+                Some(Wanted::TieredOffset) => {}
+                None => responses[place].error_code = Kafka::UnsupportedVersion.code(),
+            }
+        }
+        if lookups.is_empty() {
+            return responses;
+        }
+        let listed = grant.list_offsets(None, lookups).await;
+        let results = match listed {
+            Ok(listed) => listed.results,
+            Err(error) => vec![Err(error); places.len()],
+        };
+        for (place, result) in places.into_iter().zip(results) {
+            match result {
+                Ok(found) => add_found(&mut responses[place], &found),
+                Err(error) => responses[place].error_code = errors::read_code(&error).code(),
+            }
+        }
+        responses
+    }
+}
+
+/// Converts a partition index from a request. A negative index becomes an index that no partition has.
+pub(crate) fn partition_index(index: i32) -> PartitionIndex {
+    PartitionIndex(u32::try_from(index).unwrap_or(u32::MAX))
+}
+
+fn nothing_found(wanted: &ListOffsetsPartition) -> ListOffsetsPartitionResponse {
+    ListOffsetsPartitionResponse { partition_index: wanted.partition_index, ..Default::default() }
+}
+
+fn add_found(response: &mut ListOffsetsPartitionResponse, found: &FoundOffset) {
+    response.offset = found.offset.map_or(-1, |offset| offset.0);
+    response.timestamp = found.timestamp.unwrap_or(TimestampMs::NONE).0;
+    response.leader_epoch = found.leader_epoch.unwrap_or(LeaderEpoch(-1)).0;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn positions_are_supported_since_the_version_that_defined_them() {
+        for (timestamp, since) in [(-1, 1), (-2, 1), (-3, 7), (-4, 8), (-5, 9), (-6, 11)] {
+            let supported: Vec<i16> =
+                (1..=11).filter(|version| Wanted::parse(timestamp, *version).is_some()).collect();
+            assert_eq!(supported, (since..=11).collect::<Vec<i16>>(), "{timestamp}");
+        }
+        assert!(Wanted::parse(-7, 11).is_none());
+    }
+}

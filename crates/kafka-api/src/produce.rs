@@ -1,0 +1,251 @@
+//! `Produce`: appends one batch to each partition in the request.
+//!
+//! `acks=1` is treated like `acks=all`: a batch is acknowledged once it is below the high watermark, and
+//! therefore on a majority of the replicas.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_gateway::quotas::Counted;
+use highwater_gateway::{
+    BrokerError, FirstSequence, PendingProduce, ProduceData, Produced, TopicRef, TopicWriter,
+};
+use highwater_kafka::ErrorCode as Kafka;
+use highwater_kafka::messages::produce::{
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse,
+    ProduceRequest, ProduceResponse, TopicProduceData, TopicProduceResponse,
+};
+use highwater_types::limits::{PRODUCE_TIMEOUT_MS_DEFAULT, PRODUCE_TIMEOUT_MS_MAX};
+use highwater_types::{ErrorCode, Sequence, TimestampMs, TopicId};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use crate::errors;
+use crate::handler::{Call, Handler};
+use crate::leader_hint::CurrentLeader;
+use crate::list_offsets::partition_index;
+use crate::metadata::wire_index;
+use crate::rejected_producers::{ProducerBatch, UNKNOWN_TOPIC};
+
+/// Value of `acks` with which a client waits for the replicas.
+const ACKS_ALL: i16 = -1;
+/// Time that such a batch has to reach the log, even if the request has a shorter timeout.
+const APPEND_TIMEOUT_MS_MIN: u64 = 1000;
+/// Reason for rejecting a batch that is not allowed to be its producer's first one.
+const NOT_FIRST: &str = "the partition does not know this producer, and an earlier batch may still be missing; send the batches again, in order";
+
+/// A request's batches, queued in their partitions.
+pub(crate) struct SubmittedProduce(Vec<SubmittedTopic>);
+
+struct SubmittedTopic {
+    name: String,
+    id: Uuid,
+    partitions: Vec<SubmittedBatch>,
+}
+
+struct SubmittedBatch {
+    index: i32,
+    /// `None` unless the producer is idempotent.
+    producer: Option<ProducerBatch>,
+    state: BatchState,
+}
+
+enum BatchState {
+    Queued(TopicRef, PendingProduce),
+    /// Rejected by the broker.
+    Failed(TopicRef, BrokerError),
+    /// Rejected before it reached the broker.
+    Invalid(Kafka, &'static str),
+}
+
+impl Handler {
+    /// Queues the batches in a request. When this function returns, their order in the log is fixed.
+    pub(crate) async fn submit_produce(
+        &self,
+        call: &Call,
+        request: ProduceRequest,
+        counted: Counted,
+    ) -> SubmittedProduce {
+        let rejected = reject_all(&request);
+        let deadline = Instant::now() + timeout_of(&request);
+        let mut topics = Vec::with_capacity(request.topic_data.len());
+        for TopicProduceData { name, topic_id, partition_data } in request.topic_data {
+            let writer = match self.topic_ref(&name, topic_id) {
+                Ok(topic) => call.session.writer(topic, counted).map_err(|error| {
+                    (errors::produce_code(&error), "the user has no right to write to this topic")
+                }),
+                Err(code) => Err((code, "no topic has this id")),
+            };
+            let mut partitions = Vec::with_capacity(partition_data.len());
+            for PartitionProduceData { index, records } in partition_data {
+                let batch = records.unwrap_or_default();
+                let producer = ProducerBatch::of(&batch);
+                let state = match (rejected, &writer) {
+                    (Some((code, reason)), _) => BatchState::Invalid(code, reason),
+                    (None, Err((code, reason))) => BatchState::Invalid(*code, reason),
+                    (None, Ok(writer)) => {
+                        match self.submit_batch(call, writer, index, batch, producer, deadline).await {
+                            Ok(pending) => BatchState::Queued(writer.topic().clone(), pending),
+                            Err(error) => BatchState::Failed(writer.topic().clone(), error),
+                        }
+                    }
+                };
+                partitions.push(SubmittedBatch { index, producer, state });
+            }
+            topics.push(SubmittedTopic { name, id: topic_id, partitions });
+        }
+        SubmittedProduce(topics)
+    }
+
+    /// Queues a batch in its partition.
+    async fn submit_batch(
+        &self,
+        call: &Call,
+        writer: &TopicWriter<'_>,
+        index: i32,
+        batch: Bytes,
+        producer: Option<ProducerBatch>,
+        deadline: Instant,
+    ) -> Result<PendingProduce, BrokerError> {
+        let partition = writer.partition(partition_index(index));
+        let (topic, location) = (writer.topic(), partition.location());
+        let resumes =
+            |batch: &ProducerBatch| batch.sequence != Sequence(0) && !location.knows_producer(batch.producer);
+        let first = match producer.filter(resumes) {
+            None => FirstSequence::Zero,
+            Some(producer) => {
+                call.wait_for_earlier_produces().await;
+                let had_other_leader = location.may_have_had_other_leader();
+                self.rejected_producers.lock().first_sequence(producer, &topic.name, index, had_other_leader)
+            }
+        };
+        partition.submit(ProduceData::Batch(batch, first), deadline)?.queued().await
+    }
+
+    /// Waits until every batch in a request is committed or has failed. Call this for one request at a time,
+    /// in the order in which the requests were submitted.
+    pub(crate) async fn produce_response(&self, call: &Call, submitted: SubmittedProduce) -> ProduceResponse {
+        let mut response = ProduceResponse::default();
+        for SubmittedTopic { name, id, partitions } in submitted.0 {
+            let mut partition_responses = Vec::with_capacity(partitions.len());
+            for batch in partitions {
+                partition_responses
+                    .push(self.batch_response(call, &name, batch, &mut response.node_endpoints).await);
+            }
+            response.responses.push(TopicProduceResponse { name, topic_id: id, partition_responses });
+        }
+        response
+    }
+
+    async fn batch_response(
+        &self,
+        call: &Call,
+        name: &str,
+        batch: SubmittedBatch,
+        endpoints: &mut Vec<NodeEndpoint>,
+    ) -> PartitionProduceResponse {
+        let SubmittedBatch { index, producer, state } = batch;
+        let note_rejection = |topic: &str| {
+            producer
+                .into_iter()
+                .for_each(|producer| self.rejected_producers.lock().add(producer, topic, index));
+        };
+        let (topic, error) = match state {
+            BatchState::Queued(topic, pending) => match pending.await {
+                Ok(produced) => return succeeded(index, &produced),
+                Err(error) => (topic, error),
+            },
+            BatchState::Failed(topic, error) => (topic, error),
+            BatchState::Invalid(code, reason) => {
+                note_rejection(if code == Kafka::UnknownTopicId { UNKNOWN_TOPIC } else { name });
+                return failed(index, code, reason.to_owned());
+            }
+        };
+        note_rejection(&topic.name);
+        let reason =
+            if error.code == ErrorCode::UnknownProducerId { NOT_FIRST.to_owned() } else { error.to_string() };
+        // After a sequence error, clients use the log start to find out whether retention has caused it.
+        let log_start = call.session.log_start(&topic, partition_index(index));
+        PartitionProduceResponse {
+            log_start_offset: log_start.map_or(-1, |offset| offset.0),
+            current_leader: self.producer_leader(&error, endpoints),
+            record_errors: record_errors(&error),
+            ..failed(index, errors::produce_code(&error), reason)
+        }
+    }
+
+    /// Returns the leader to which the client should send the batch after this error, and adds the leader's
+    /// address to the endpoints (KIP-951).
+    fn producer_leader(&self, error: &BrokerError, endpoints: &mut Vec<NodeEndpoint>) -> LeaderIdAndEpoch {
+        let Some(CurrentLeader { broker, epoch }) = self.leader_after(error) else {
+            return LeaderIdAndEpoch::default();
+        };
+        let node_id = self.options.ids.broker(broker.node);
+        if endpoints.iter().all(|endpoint| endpoint.node_id != node_id) {
+            let port = i32::from(broker.port);
+            endpoints.push(NodeEndpoint { node_id, host: broker.host, port, rack: broker.rack });
+        }
+        LeaderIdAndEpoch { leader_id: node_id, leader_epoch: epoch.0 }
+    }
+
+    /// Returns the topic that a request refers to, either by name or by id.
+    pub(crate) fn topic_ref(&self, name: &str, id: Uuid) -> Result<TopicRef, Kafka> {
+        if id.is_nil() {
+            return Ok(TopicRef::named(name));
+        }
+        let id = TopicId(id);
+        let name = self.gateway.cluster().topic_name(id).ok_or(Kafka::UnknownTopicId)?;
+        Ok(TopicRef { name, id: Some(id) })
+    }
+}
+
+/// Returns the time after which the batches of a request fail. Kafka always appends a batch, and uses the request's
+/// timeout only to wait for the followers.
+fn timeout_of(request: &ProduceRequest) -> Duration {
+    let min = if request.acks == ACKS_ALL { APPEND_TIMEOUT_MS_MIN } else { PRODUCE_TIMEOUT_MS_DEFAULT };
+    Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0).clamp(min, PRODUCE_TIMEOUT_MS_MAX))
+}
+
+/// Returns the error for a request that must be rejected as a whole.
+fn reject_all(request: &ProduceRequest) -> Option<(Kafka, &'static str)> {
+    if !(-1..=1).contains(&request.acks) {
+        return Some((Kafka::InvalidRequiredAcks, "acks must be 0, 1 or all (-1)"));
+    }
+    let reason = "transactions are not supported yet: produce without transactional.id";
+    request.transactional_id.as_ref().map(|_| (Kafka::InvalidRequest, reason))
+}
+
+/// Returns whether any batch in the request failed.
+pub(crate) fn has_error(response: &ProduceResponse) -> bool {
+    let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+    partitions.any(|partition| partition.error_code != Kafka::None.code())
+}
+
+fn succeeded(index: i32, produced: &Produced) -> PartitionProduceResponse {
+    PartitionProduceResponse {
+        index,
+        base_offset: produced.base_offset.0,
+        log_append_time_ms: produced.log_append_time.unwrap_or(TimestampMs::NONE).0,
+        log_start_offset: produced.log_start.0,
+        ..Default::default()
+    }
+}
+
+/// Lists the invalid records in a batch, so that the producer can resend the valid ones.
+fn record_errors(error: &BrokerError) -> Vec<BatchIndexAndErrorMessage> {
+    let record = |index: &u32| BatchIndexAndErrorMessage {
+        batch_index: wire_index(*index),
+        batch_index_error_message: Some(error.to_string()),
+    };
+    error.invalid_records.iter().map(record).collect()
+}
+
+fn failed(index: i32, code: Kafka, message: String) -> PartitionProduceResponse {
+    PartitionProduceResponse {
+        index,
+        error_code: code.code(),
+        base_offset: -1,
+        error_message: Some(message),
+        ..Default::default()
+    }
+}

@@ -1,0 +1,27 @@
+//! DeleteShareGroupOffsets: forgets the progress of a share group in some topics (KIP-932).
+
+use uuid::Uuid;
+
+use crate::message::messages;
+
+messages! {
+    DeleteShareGroupOffsetsRequest {
+        group_id: String,
+        topics: Vec<RequestTopic>,
+    }
+    RequestTopic {
+        topic_name: String,
+    }
+    DeleteShareGroupOffsetsResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        error_message: Option<String>,
+        responses: Vec<ResponseTopic>,
+    }
+    ResponseTopic {
+        topic_name: String,
+        topic_id: Uuid,
+        error_code: i16,
+        error_message: Option<String>,
+    }
+}

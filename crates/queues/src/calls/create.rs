@@ -1,0 +1,75 @@
+//! `CreateQueue` and `AlterQueue`, which also create the queue for dead letters.
+
+use futures_util::future::BoxFuture;
+use highwater_broker::{BrokerError, QueueError};
+use highwater_gateway::to;
+use highwater_proto::v1;
+use highwater_routing::{QueueOptions, QueueProperties, RoutingError};
+
+use super::broker_error;
+use super::settings::{self, SettingsChange};
+use crate::QueueSession;
+
+impl QueueSession {
+    /// Creates a queue, unless it exists with the same settings.
+    pub fn create(
+        &self,
+        request: v1::CreateQueueRequest,
+    ) -> BoxFuture<'_, Result<v1::CreateQueueResponse, BrokerError>> {
+        Box::pin(async move {
+            self.check_queue(to::CreateTopic, &request.name)?;
+            self.check_dead_letter_queue(&request.dead_letter_queue)?;
+            let properties = durable(settings::of_new(&request)?);
+            self.prepare_dead_letter_queue(&request.name, &request.dead_letter_queue).await?;
+            let (created, is_new) =
+                self.declare_checked(&request.name, properties).await.map_err(broker_error)?;
+            Ok(v1::CreateQueueResponse { is_new, topic: created.topic_name.to_string() })
+        })
+    }
+
+    /// Changes the settings of a queue.
+    pub fn alter(&self, request: v1::AlterQueueRequest) -> BoxFuture<'_, Result<(), BrokerError>> {
+        Box::pin(async move {
+            let found = self.find(to::AlterTopicSettings, &request.name).await.map_err(broker_error)?;
+            let dead_letter_queue = request.dead_letter_queue.clone().unwrap_or_default();
+            self.check_dead_letter_queue(&dead_letter_queue)?;
+            let change = SettingsChange::new(request)?;
+            self.prepare_dead_letter_queue(&found.queue().name, &dead_letter_queue).await?;
+            let altered =
+                self.broker.queues().alter_queue(found.queue(), |settings| change.apply(settings)).await;
+            altered.map_err(broker_error)
+        })
+    }
+
+    fn check_dead_letter_queue(&self, name: &str) -> Result<(), BrokerError> {
+        if name.is_empty() { Ok(()) } else { self.check_queue(to::Produce, name) }
+    }
+
+    /// Creates the queue that receives the dead letters of another one. If it exists, checks that the client may write to it.
+    /// Does nothing if its name is empty.
+    pub(super) async fn prepare_dead_letter_queue(
+        &self,
+        queue: &str,
+        dead_letter_queue: &str,
+    ) -> Result<(), BrokerError> {
+        if dead_letter_queue.is_empty() {
+            return Ok(());
+        }
+        if queue == dead_letter_queue {
+            let message = "a queue cannot receive its own dead letters; name another queue for them";
+            return Err(BrokerError::invalid_request(message));
+        }
+        let prepared = match self.find_existing(to::Produce, dead_letter_queue).await {
+            Err(QueueError::Routing(RoutingError::NotFound(_))) => {
+                self.declare_queue(dead_letter_queue, durable(QueueOptions::default()), None).await.map(drop)
+            }
+            found => found.map(drop),
+        };
+        prepared.map_err(broker_error)
+    }
+}
+
+/// RabbitMQ's clients declare most queues as durable, and a repeated declaration must have the same properties.
+fn durable(options: QueueOptions) -> QueueProperties {
+    QueueProperties { is_durable: true, options, ..QueueProperties::default() }
+}

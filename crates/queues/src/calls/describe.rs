@@ -1,0 +1,212 @@
+//! `ListQueues` and `DescribeQueue`: how long queues are, who holds which message, and why messages failed.
+
+use std::cmp::Reverse;
+use std::ops::Range;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all};
+use highwater_broker::{BrokerError, QueueOnTopic};
+use highwater_consumer_groups::share::ShareDescription;
+use highwater_gateway::convert::broker_error::detail;
+use highwater_gateway::convert::bytes_or;
+use highwater_gateway::to;
+use highwater_proto::v1;
+use highwater_types::limits::QUEUES_PER_PAGE_MAX;
+use highwater_types::{ErrorCode, Offset};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::{broker_error, settings};
+use crate::api_messages::last_removal;
+use crate::{Inspected, QueueSession, QueueTopic, read_records};
+
+/// Maximum time to wait for the leader and the coordinator of a queue. Their data is then missing.
+const INSPECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Delay before a queue without a leader is asked again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// Maximum number of dead letters in a description.
+const DEAD_LETTERS_MAX: usize = 20;
+/// Maximum size of the messages that are read at a time to find dead letters, and maximum number of such reads.
+const READ_BYTES: u32 = 256 << 10;
+const READS_MAX: usize = 8;
+
+impl QueueSession {
+    /// Returns a page of the queues that the client may see.
+    pub fn list(&self, request: v1::ListQueuesRequest) -> BoxFuture<'_, v1::ListQueuesResponse> {
+        Box::pin(async move {
+            let limit = bytes_or(request.page_size, QUEUES_PER_PAGE_MAX).min(QUEUES_PER_PAGE_MAX);
+            let is_listed = |found: &QueueOnTopic| {
+                let name = &*found.queue.name;
+                name.starts_with(&request.name_prefix)
+                    && name > request.page_token.as_str()
+                    && self.rights().lists_topic(found.topic_name.as_str())
+            };
+            let queues = self.broker.queues().queues().into_iter().filter(is_listed);
+            let mut queues: Vec<QueueOnTopic> = queues.take(limit + 1).collect();
+            let has_more = queues.len() > limit;
+            queues.truncate(limit);
+            let last = queues.last().filter(|_| has_more);
+            let next_page_token = last.map(|last| last.queue.name.to_string()).unwrap_or_default();
+            let queues = join_all(queues.iter().map(|queue| self.summarize(queue))).await;
+            v1::ListQueuesResponse {
+                queues: queues.into_iter().map(|(queue, _)| queue).collect(),
+                next_page_token,
+            }
+        })
+    }
+
+    /// Describes a queue and, on request, its consumers and failed messages.
+    pub fn describe(
+        &self,
+
+        request: v1::DescribeQueueRequest,
+    ) -> BoxFuture<'_, Result<v1::DescribeQueueResponse, BrokerError>> {
+        Box::pin(async move {
+            let found = self.find_any(to::DescribeTopic, &request.name).await.map_err(broker_error)?;
+            let (queue, inspected) = self.summarize(&found).await;
+            let mut answer = v1::DescribeQueueResponse { queue: Some(queue), ..Default::default() };
+            let Some(inspected) = inspected.filter(|_| request.include_messages) else { return Ok(answer) };
+            let described = self.engine.describe(&QueueTopic::from(found.clone()), &inspected).await?;
+            answer.dead_letters = self.dead_letters(&found, &described).await?;
+            let ShareDescription { consumers, held, returned, .. } = described;
+            let consumers = consumers.into_iter().map(|found| v1::QueueConsumer {
+                consumer_id: found.consumer.as_str().to_owned(),
+                client: found.consumer.client().to_owned(),
+                held: found.held,
+                capacity: found.capacity,
+            });
+            let held = held.into_iter().map(|record| v1::HeldQueueMessage {
+                offset: record.offset.0,
+                consumer_id: record.consumer.as_str().to_owned(),
+                client: record.consumer.client().to_owned(),
+                since_ms: record.since.map(|since| since.0),
+                returns: record.returns,
+            });
+            let returned = returned.into_iter().map(|record| v1::ReturnedQueueMessage {
+                offset: record.offset.0,
+                returns: record.returns,
+                ready_ms: record.ready_at.0,
+            });
+            (answer.consumers, answer.held) = (consumers.collect(), held.collect());
+            answer.returned = returned.collect();
+            Ok(answer)
+        })
+    }
+
+    /// Returns the settings and the length of a queue. If the length is unknown, the summary contains the error.
+    async fn summarize(&self, found: &QueueOnTopic) -> (v1::Queue, Option<Inspected>) {
+        let topic = QueueTopic::from(found.clone());
+        let inspected = self.inspect(&topic).await;
+        let properties = &found.queue.properties;
+        let options = &properties.options;
+        let mut queue = v1::Queue {
+            name: found.queue.name.to_string(),
+            topic: found.topic_name.to_string(),
+            dead_letter_queues: self.dead_letter_queues(found).map(|to| to.queue.name.to_string()).collect(),
+            dead_letter_exchange: options.dead_letter_exchange.as_deref().map(str::to_owned),
+            is_exclusive: properties.exclusive_to.is_some(),
+            ..v1::Queue::default()
+        };
+        settings::describe(options, &mut queue);
+        queue.policy = properties.policy.as_ref().map(|policy| policy.name.to_string()).unwrap_or_default();
+        match inspected {
+            Ok(inspected) => {
+                let backlog = inspected.backlog;
+                (queue.waiting, queue.held) = (backlog.waiting, backlog.held);
+                queue.consumers = u32::try_from(backlog.consumers).unwrap_or(u32::MAX);
+                queue.oldest_ms = inspected.oldest.map(|oldest| oldest.0);
+                (queue, Some(inspected))
+            }
+            Err(error) => {
+                queue.error = Some(detail(error));
+                (queue, None)
+            }
+        }
+    }
+
+    /// Counts the messages of a queue. Retries while the queue has no leader or coordinator.
+    async fn inspect(&self, topic: &QueueTopic) -> Result<Inspected, BrokerError> {
+        let deadline = Instant::now() + INSPECT_TIMEOUT;
+        loop {
+            let inspected = timeout_at(deadline, self.engine.inspect(topic)).await.unwrap_or_else(|_| {
+                let message = "the queue's leader or coordinator did not answer in time; try again";
+                Err(BrokerError::new(ErrorCode::LeaderNotAvailable, message))
+            });
+            match inspected {
+                Err(error) if error.code.is_retriable() && Instant::now() + RETRY_INTERVAL < deadline => {
+                    sleep(RETRY_INTERVAL).await;
+                }
+                inspected => return inspected,
+            }
+        }
+    }
+
+    /// Returns the queues that receive the dead letters of a queue.
+    fn dead_letter_queues(&self, found: &QueueOnTopic) -> impl Iterator<Item = QueueOnTopic> {
+        let options = &found.queue.properties.options;
+        let routing_key = options.dead_letter_routing_key.as_ref().unwrap_or(&found.queue.name);
+        let route =
+            |exchange| Some(self.broker.queues().route(exchange, [routing_key], &|_| None).ok()?.queues);
+        options.dead_letter_exchange.as_deref().and_then(route).into_iter().flatten()
+    }
+
+    /// Returns the newest dead letters of a queue: those in its dead-letter queues, and those in the queue itself.
+    async fn dead_letters(
+        &self,
+
+        found: &QueueOnTopic,
+        described: &ShareDescription,
+    ) -> Result<Vec<v1::DeadLetter>, BrokerError> {
+        let mut letters = self.dead_letters_in(found, &described.newest).await?;
+        for target in self.dead_letter_queues(found) {
+            if !self.rights().lists_topic(target.topic_name.as_str()) {
+                continue;
+            }
+            let topic = QueueTopic::from(target.clone());
+            let inspected = self.inspect(&topic).await?;
+            let newest = self.engine.describe(&topic, &inspected).await?.newest;
+            let there = self.dead_letters_in(&target, &newest).await?;
+            letters.extend(there.into_iter().filter(|letter| letter.from_queue == *found.queue.name));
+        }
+        letters.sort_by_key(|letter| Reverse((letter.removed_ms, letter.offset)));
+        letters.truncate(DEAD_LETTERS_MAX);
+        Ok(letters)
+    }
+
+    /// Returns the dead letters among the newest messages of a queue. `open` contains the messages that are not
+    /// finished.
+    async fn dead_letters_in(
+        &self,
+        queue: &QueueOnTopic,
+        open: &[Range<Offset>],
+    ) -> Result<Vec<v1::DeadLetter>, BrokerError> {
+        let (Some(first), Some(last)) = (open.first(), open.last()) else { return Ok(Vec::new()) };
+        let topic = QueueTopic::from(queue.clone());
+        let mut next = first.start.max(Offset(last.end.0.saturating_sub_unsigned(DEAD_LETTERS_MAX as u64)));
+        let mut letters = Vec::new();
+        for _ in 0..READS_MAX {
+            if next >= last.end {
+                break;
+            }
+            let records =
+                read_records(&self.broker, &self.engine.0.forwarding, &topic, next, READ_BYTES).await?;
+            let Some(end) = records.last().and_then(|record| record.offset) else { break };
+            next = Offset(end).next();
+            for record in records {
+                let offset = record.offset.unwrap_or_default();
+                if !open.iter().any(|range| range.contains(&Offset(offset))) {
+                    continue;
+                }
+                letters.extend(last_removal(&record).map(|removal| v1::DeadLetter {
+                    queue: queue.queue.name.to_string(),
+                    offset,
+                    from_queue: removal.queue,
+                    reason: removal.reason,
+                    error: removal.error,
+                    count: removal.count,
+                    removed_ms: removal.at.0,
+                }));
+            }
+        }
+        Ok(letters)
+    }
+}

@@ -1,0 +1,122 @@
+//! `PublishMessages` and `SubscribeQueue`: messages for all queues that are interested in them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, try_join_all};
+use highwater_broker::BrokerError;
+use highwater_gateway::to;
+use highwater_proto::v1;
+use highwater_routing::{DEFAULT_EXCHANGE, ExchangeKind, ExchangeProperties};
+use highwater_types::ErrorCode;
+
+use super::{broker_error, full_queue};
+use crate::api_messages::new_content;
+use crate::copies::{MessageCopy, copies};
+use crate::{MissingExchange, Publication, QueueSession, QueueTopic, Reservation, retry};
+
+/// Time after which a message is no longer retried. Shorter than the timeouts of clients, which would publish it again.
+const STORE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Messages for one queue.
+#[derive(Default)]
+struct Batch {
+    records: Vec<v1::Record>,
+    needs_upkeep: bool,
+    /// Reserved until the queue contains the messages.
+    places: Vec<Reservation>,
+}
+
+impl QueueSession {
+    /// Publishes messages to an exchange. Returns the number of queues that got any of them.
+    pub fn publish(&self, request: v1::PublishMessagesRequest) -> BoxFuture<'_, Result<u32, BrokerError>> {
+        Box::pin(async move {
+            self.rights().require(to::DescribeTopic, &request.exchange)?;
+            let counted = self.session.count_or_reject(prost::Message::encoded_len(&request))?;
+            let v1::PublishMessagesRequest { exchange, routing_key, messages } = request;
+            if exchange == DEFAULT_EXCHANGE {
+                return Err(BrokerError::invalid_request(
+                    "the request names no exchange; to reach a queue, use PutMessages",
+                ));
+            }
+            if messages.is_empty() {
+                return Err(BrokerError::invalid_request(
+                    "the request has no messages; it must have at least one",
+                ));
+            }
+            let mut batches: BTreeMap<QueueTopic, Batch> = BTreeMap::new();
+            for message in messages {
+                let (content, missing) = (Box::new(new_content(message)?), MissingExchange::HasNoQueues);
+                let routed = self
+                    .route(exchange.clone(), routing_key.clone(), Vec::new(), content, missing, counted)
+                    .await;
+                self.add_to_batches(routed.map_err(broker_error)?, &mut batches).await?;
+            }
+            let queues = u32::try_from(batches.len()).unwrap_or(u32::MAX);
+            try_join_all(batches.iter().map(|(topic, batch)| self.store_batch(topic, batch))).await?;
+            Ok(queues)
+        })
+    }
+
+    /// Adds a message to the batches of the queues that it reaches. Nothing is stored yet, so an error affects no queue.
+    async fn add_to_batches(
+        &self,
+        message: Publication,
+        batches: &mut BTreeMap<QueueTopic, Batch>,
+    ) -> Result<(), BrokerError> {
+        let bytes = message.body_bytes() as u64;
+        let Publication { exchange, routing_key, content, routes, .. } = message;
+        for target in &routes.queues {
+            let (topic, options) = (QueueTopic::from(target.clone()), &target.queue.properties.options);
+            let place = self.engine.reserve(&topic, options, bytes).await?;
+            let place = place.ok_or_else(|| full_queue(&target.queue.name))?;
+            batches.entry(topic).or_default().places.push(place);
+        }
+        for copy in copies(&self.broker, routes, &exchange, &[routing_key], &content) {
+            let MessageCopy { topic, record, needs_upkeep } = copy;
+            let batch = batches.entry(topic).or_default();
+            batch.records.push(record);
+            batch.needs_upkeep |= needs_upkeep;
+        }
+        Ok(())
+    }
+
+    /// Stores the messages for one queue. Retries while the queue has no leader. Otherwise, the client would also publish
+    /// them to the other queues again.
+    async fn store_batch(&self, topic: &QueueTopic, batch: &Batch) -> Result<(), BrokerError> {
+        let append = move || self.engine.append(topic, batch.records.clone(), STORE_TIMEOUT);
+        if let Err(error) = retry(STORE_TIMEOUT, append).await {
+            // The queue may have been deleted in the meantime, for example because a program no longer handles events. The others
+            // must get the messages nevertheless.
+            let cluster = self.broker.cluster();
+            let is_deleted = cluster.refresh().await.is_ok() && cluster.topic_name(topic.id).is_none();
+            return if is_deleted { Ok(()) } else { Err(error) };
+        }
+        if batch.needs_upkeep {
+            self.engine.note_growth(topic);
+        }
+        Ok(())
+    }
+
+    /// Subscribes a queue to messages of an exchange. Creates the exchange if it does not exist.
+    pub fn subscribe(&self, request: v1::SubscribeQueueRequest) -> BoxFuture<'_, Result<(), BrokerError>> {
+        Box::pin(async move {
+            let v1::SubscribeQueueRequest { queue, exchange, routing_keys } = request;
+            let queues = self.broker.queues();
+            self.rights().require(to::Consume, &exchange)?;
+            let found = self.find(to::Produce, &queue).await.map_err(broker_error)?;
+            match queues.exchange(&exchange).await.map_err(broker_error) {
+                Err(missing) if missing.code == ErrorCode::UnknownQueue => {
+                    if routing_keys.is_empty() {
+                        return Ok(());
+                    }
+
+                    let properties = ExchangeProperties::new(ExchangeKind::Topic);
+                    self.declare_exchange(&exchange, properties).await.map_err(broker_error)?;
+                }
+                exchange => drop(exchange?),
+            }
+            queues.set_bindings(&exchange, &found.queue().name, &routing_keys).await.map_err(broker_error)
+        })
+    }
+}

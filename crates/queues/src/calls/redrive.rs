@@ -1,0 +1,117 @@
+//! `RedriveQueue`: moves dead letters back to the queues that they came from.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, join_all};
+use highwater_broker::BrokerError;
+use highwater_gateway::convert::record_format::structured;
+use highwater_gateway::to;
+use highwater_proto::v1;
+use highwater_types::ErrorCode;
+use tokio::time::{Instant, timeout};
+use tokio_util::task::TaskTracker;
+
+use super::broker_error;
+use crate::api_messages::{has_upkeep, last_removal, restored};
+use crate::{ConsumerOptions, Held, Message, QueueSession, QueueTopic, retry};
+
+/// Time after which the call returns, even if there are more messages. Shorter than the timeouts of clients.
+const WORK_TIME: Duration = Duration::from_secs(2);
+/// Time after which a message is no longer retried while its queue has no leader.
+const STORE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time without a message after which the remaining messages are left out, because other consumers took them or they
+/// wait for their next delivery.
+const IDLE_TIME: Duration = Duration::from_secs(1);
+/// Maximum number of messages that are looked at or kept at a time.
+const CAPACITY: u32 = 1000;
+/// Maximum number of messages that are moved at the same time.
+const MOVED_AT_ONCE: usize = 16;
+
+impl QueueSession {
+    /// Moves the dead letters in a queue back, for a few seconds. The response says whether more are left.
+    pub fn redrive<'a>(
+        &'a self,
+
+        client: Option<SocketAddr>,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<v1::RedriveQueueResponse, BrokerError>> {
+        Box::pin(async move {
+            let queue = self.find(to::Consume, name).await.map_err(broker_error)?.topic();
+            let mut left = self.engine.count(&queue).await?.waiting;
+            let mut answer = v1::RedriveQueueResponse { moved: 0, kept: 0, is_done: true };
+            if left == 0 {
+                return Ok(answer);
+            }
+            let options = ConsumerOptions {
+                capacity: CAPACITY,
+                shared_places: std::sync::Arc::default(),
+                priority: 0,
+                is_exclusive: false,
+                takes_one: false,
+                // The administrator is no consumer. The messages that cannot be moved must stay.
+                keeps_queue: true,
+                reads_ahead: false,
+            };
+            let mut consumer = self.engine.on_behalf_of("redrive", client).consume(&queue, options).await?;
+            let deadline = Instant::now() + WORK_TIME;
+            // Messages that stay in the queue. They are held until the end, so that they are not delivered again.
+            let mut kept: Vec<Held> = Vec::new();
+            let (settling, mut failure) = (TaskTracker::new(), None);
+            while left > 0 && kept.len() < CAPACITY as usize {
+                if Instant::now() > deadline {
+                    answer.is_done = false;
+                    break;
+                }
+                let Ok(first) = timeout(IDLE_TIME, consumer.next()).await else { break };
+                let mut messages = vec![first?];
+                while messages.len() < MOVED_AT_ONCE
+                    && let Some(next) = consumer.next().now_or_never()
+                {
+                    messages.push(next?);
+                }
+                left = left.saturating_sub(messages.len() as u64);
+                let moves = messages.into_iter().map(|message| self.move_back(message));
+                for moved in join_all(moves).await {
+                    match moved {
+                        Ok((mut held, true)) => {
+                            held.note_delivery(&settling);
+                            held.finish();
+                            answer.moved += 1;
+                        }
+                        Ok((held, false)) => kept.push(held),
+                        Err(error) => failure = Some(error),
+                    }
+                }
+                if failure.is_some() {
+                    break;
+                }
+            }
+            answer.kept = kept.len() as u64;
+            // On return, the moved messages have left the queue.
+            settling.close();
+            settling.wait().await;
+            failure.map_or(Ok(answer), Err)
+        })
+    }
+
+    /// Puts a dead letter back into the queue that it came from. Returns whether this queue still exists.
+    async fn move_back(&self, message: Message) -> Result<(Held, bool), BrokerError> {
+        let Message { record, held, .. } = message;
+        let record = structured(record);
+        let Some(removal) = last_removal(&record) else { return Ok((held, false)) };
+        let origin = match self.find_existing(to::Produce, &removal.queue).await.map_err(broker_error) {
+            Ok(origin) => origin,
+            Err(error) if error.code == ErrorCode::UnknownQueue => return Ok((held, false)),
+            Err(error) => return Err(error),
+        };
+        let (record, has_upkeep) = (&restored(record, &removal), has_upkeep(&origin.queue));
+        let topic = &QueueTopic::from(origin);
+        retry(STORE_TIMEOUT, move || self.engine.append(topic, vec![record.clone()], STORE_TIMEOUT)).await?;
+        if has_upkeep {
+            self.engine.note_growth(topic);
+        }
+        Ok((held, true))
+    }
+}

@@ -1,0 +1,158 @@
+//! Maintains the queues whose partitions this node leads: deletes finished messages from the log, and deletes
+//! queues that are no longer used (`x-expires`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{FutureExt as _, StreamExt as _};
+use highwater_broker::{Broker, BrokerError, QueueOnTopic};
+use highwater_consumer_groups::share::PartitionLog;
+use highwater_gateway::calls::delete_records::delete_records;
+use highwater_gateway::forward::{Forwarding, Origin};
+use highwater_proto::v1;
+use highwater_types::{Offset, PartitionId, TopicId, mutant};
+use tokio::time::{Instant, sleep};
+
+use crate::QueueTopic;
+use crate::coordinator_calls::CoordinatorCalls;
+use crate::queue_log::find_ends;
+use crate::stragglers::evacuate::evacuate;
+
+/// Interval between maintenance rounds.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between checks of a queue that changes. While the queue does not change, the interval doubles up to
+/// `LOOK_AFTER_MAX`.
+const LOOK_AFTER: Duration = Duration::from_secs(5);
+const LOOK_AFTER_MAX: Duration = Duration::from_secs(5 * 60);
+
+/// Time after which an auto-delete queue that has lost its consumers is deleted, unless a client uses it. A client whose
+/// connection broke can declare and consume the queue again in this time. If a client cancels the last consumer, its channel
+/// deletes the queue at once.
+const AUTO_DELETE_AFTER: Duration = Duration::from_secs(5);
+/// Time after which a transient auto-delete queue without consumers is deleted, even if it seems never to have had any.
+/// A new coordinator does not know whether it had.
+const ABANDONED_AFTER: Duration = Duration::from_secs(60 * 60);
+
+/// A queue whose partition this node leads.
+struct LedQueue {
+    queue: QueueOnTopic,
+    seen: Option<Seen>,
+}
+
+/// Result of the last check of a queue.
+struct Seen {
+    next_look: Instant,
+    pause: Duration,
+    log: PartitionLog,
+    /// Start of the period in which nobody has used the queue.
+    unused_since: Instant,
+}
+
+/// Maintains the queues until the future is dropped.
+pub(crate) async fn run(broker: Arc<Broker>, forwarding: Forwarding, calls: CoordinatorCalls) {
+    let (mut changes, mut led_changes) = (broker.queues().watch(), broker.partitions().watch_led());
+    let (mut led, mut queues): (BTreeSet<PartitionId>, BTreeMap<TopicId, LedQueue>) = Default::default();
+    changes.mark_changed();
+    loop {
+        sleep(INTERVAL).await;
+        let mut is_outdated = changes.borrow_and_update().has_changed();
+        while let Some(update) = led_changes.next().now_or_never().flatten() {
+            for (partition, _) in &update.left {
+                led.remove(partition);
+            }
+            led.extend(update.led.iter().map(|(partition, _)| *partition));
+            is_outdated = true;
+        }
+        if is_outdated {
+            let found = led.iter().filter_map(|partition| broker.queues().queue_of_topic(partition.topic));
+            let with_seen = found.map(|queue| {
+                let seen = queues.remove(&queue.queue.topic).and_then(|before| before.seen);
+                (queue.queue.topic, LedQueue { queue, seen })
+            });
+            queues = with_seen.collect();
+        }
+        let now = Instant::now();
+        for LedQueue { queue, seen } in queues.values_mut() {
+            if seen.as_ref().is_none_or(|seen| seen.next_look <= now) {
+                match look(&broker, &forwarding, &calls, queue, seen.take()).await {
+                    Ok(next) => *seen = Some(next),
+                    // The queue has no leader or coordinator at the moment. The next round tries again.
+                    Err(error) => {
+                        tracing::debug!(queue = %queue.queue.name, %error, "cannot look after the queue")
+                    }
+                }
+            }
+        }
+    }
+}
+
+async fn look(
+    broker: &Broker,
+    forwarding: &Forwarding,
+    calls: &CoordinatorCalls,
+    queue: &QueueOnTopic,
+    before: Option<Seen>,
+) -> Result<Seen, BrokerError> {
+    let topic = QueueTopic::from(queue.clone());
+    let log = find_ends(broker, forwarding, &topic).await?;
+    let backlog = calls.count(&topic.name, log, None).await?;
+    // A topic that was not created for the queue keeps its records, because other applications may need them.
+    let has_shrunk = match backlog.floor.filter(|_| queue.queue.owns_topic) {
+        Some(floor) => delete_finished(calls, &topic, log, floor).await?,
+        None => false,
+    };
+    let now = Instant::now();
+    let first_seen = before.as_ref().map_or(now, |seen| seen.unused_since);
+    let last_use = match backlog.is_used() {
+        true => Some(now),
+        false => backlog.unused.and_then(|unused| now.checked_sub(unused)),
+    };
+    let unused_since = last_use.map_or(first_seen, |last_use| last_use.max(first_seen));
+    let properties = &queue.queue.properties;
+    // An auto-delete queue is deleted when its last consumer leaves, so it must have had at least one.
+    let has_lost_consumers = properties.is_auto_delete && backlog.has_lost_consumers();
+    let expires = properties.options.expires_ms.map(Duration::from_millis);
+    let may_be_abandoned = properties.is_auto_delete && !properties.is_durable && backlog.consumers == 0;
+    let auto_deleted = match (has_lost_consumers, may_be_abandoned) {
+        (true, _) => Some(AUTO_DELETE_AFTER),
+        (false, true) => Some(ABANDONED_AFTER),
+        (false, false) => None,
+    };
+    let expires = [expires, auto_deleted].into_iter().flatten().min();
+    if expires.is_some_and(|expires| now.duration_since(unused_since) >= expires) {
+        tracing::info!(queue = %queue.queue.name, "deleting a queue that nobody uses any more");
+        if let Err(error) = broker.queues().delete_queue(&queue.queue).await {
+            tracing::debug!(queue = %queue.queue.name, %error, "the queue is not deleted yet");
+        }
+    }
+    let is_quiet = !has_shrunk && before.as_ref().is_some_and(|seen| seen.log == log);
+    let pause = before.filter(|_| is_quiet).map_or(LOOK_AFTER, |seen| (seen.pause * 2).min(LOOK_AFTER_MAX));
+    let pause = expires.map_or(pause, |expires| pause.min(expires / 2).max(INTERVAL));
+    let pause = if properties.is_auto_delete { pause.min(AUTO_DELETE_AFTER) } else { pause };
+    Ok(Seen { next_look: now + pause, pause, log, unused_since })
+}
+
+/// Deletes finished messages from the start of a queue's log. Returns whether there were any.
+async fn delete_finished(
+    calls: &CoordinatorCalls,
+    topic: &QueueTopic,
+    log: PartitionLog,
+    floor: Offset,
+) -> Result<bool, BrokerError> {
+    let end = evacuate(calls, topic, log, floor).await.unwrap_or_else(|error| {
+        tracing::debug!(queue = %topic.name, %error, "stragglers are not copied yet");
+        floor
+    });
+    let end = if mutant!(UnfinishedDeleted) { log.end } else { end };
+    if end <= log.start {
+        return Ok(false);
+    }
+    let request = v1::DeleteRecordsRequest {
+        topic: topic.name.to_string(),
+        topic_id: topic.id.to_string(),
+        partitions: vec![v1::DeleteRecordsPartition { partition: 0, before_offset: end.0 }],
+    };
+    delete_records(&calls.broker, &calls.forwarding, Origin::Client, request).await?;
+    Ok(true)
+}

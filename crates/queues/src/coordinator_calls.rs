@@ -1,0 +1,316 @@
+//! Sends calls to share group coordinators. If another node coordinates the group, the call is sent to that
+//! node.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_broker::{Broker, BrokerError, LeaderHint};
+use highwater_consumer_groups::share::{
+    PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareDescription, ShareJoin, ShareSettle,
+    ShareTake, Unfinished,
+};
+use highwater_consumer_groups::{GroupName, MemberId};
+use highwater_gateway::forward::{
+    CallKind, Forwarding, PooledClient, await_response, deadline_after, response_lost,
+};
+use highwater_proto::internal::v1;
+use highwater_proto::internal::v1::share_group_service_client::ShareGroupServiceClient;
+use highwater_types::limits::GROUP_CALL_TIMEOUT_MS;
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, TopicName};
+use tonic::transport::Channel;
+use tonic::{Code, Request, Response, Status};
+
+use crate::coordinator_service::share_groups as messages;
+use crate::queue_log::end_of_epoch;
+
+type Client = ShareGroupServiceClient<Channel>;
+
+/// Another node, which coordinates a group.
+struct Coordinator {
+    node: LeaderHint,
+    group: GroupName,
+}
+
+/// Sends calls to share group coordinators. Clones share the connections.
+#[derive(Clone)]
+pub(crate) struct CoordinatorCalls {
+    pub(crate) broker: Arc<Broker>,
+    pub(crate) forwarding: Forwarding,
+}
+
+impl CoordinatorCalls {
+    pub(crate) fn new(broker: Arc<Broker>, forwarding: Forwarding) -> Self {
+        Self { broker, forwarding }
+    }
+
+    /// Makes a request that contains the start and end of logs. If one of them has a new leader, it may have lost
+    /// records that the group knows. The coordinator then refuses the request, and gets what it needs to find out.
+    pub(crate) async fn with_logs<T, F>(
+        &self,
+        group: &GroupName,
+        logs: &[PartitionLog],
+        mut request: impl FnMut() -> F,
+    ) -> Result<T, BrokerError>
+    where
+        F: Future<Output = Result<T, BrokerError>>,
+    {
+        match request().await {
+            Err(error) if error.code == ErrorCode::UnknownLeaderEpoch => {}
+            outcome => return outcome,
+        }
+        for log in logs {
+            self.log_of_group_grew(group, *log).await?;
+        }
+        request().await
+    }
+
+    /// Adds a consumer to a group, and returns its first records.
+    pub(crate) async fn join(&self, request: ShareJoin) -> Result<Vec<ShareDelivery>, BrokerError> {
+        let (group, logs) = (request.group.clone(), request.logs.clone());
+        self.with_logs(&group, &logs, move || self.send_join(request.clone())).await
+    }
+
+    async fn send_join(&self, request: ShareJoin) -> Result<Vec<ShareDelivery>, BrokerError> {
+        let Some(coordinator) = self.coordinator_elsewhere(&request.group).await? else {
+            return self.broker.groups().join_share(request).await;
+        };
+        let partition = request.logs.first().map(|log| log.partition);
+        let call = |mut client: Client, request| async move { client.join(request).await };
+        let joined = self.call(&coordinator, Duration::ZERO, messages::write_join(request), call).await?;
+        Ok(messages::read_deliveries(partition, joined))
+    }
+
+    /// Returns the next records for a consumer. Waits up to `wait_max` while there are none.
+    pub(crate) async fn take(
+        &self,
+        partition: PartitionId,
+        request: ShareTake,
+        wait_max: Duration,
+    ) -> Result<Vec<ShareDelivery>, BrokerError> {
+        let Some(coordinator) = self.coordinator_elsewhere(&request.group).await? else {
+            return self.broker.groups().take(request, wait_max).await;
+        };
+        let call = |mut client: Client, request| async move { client.take(request).await };
+        let taken = self.call(&coordinator, wait_max, messages::write_take(request, wait_max), call).await?;
+        Ok(messages::read_deliveries(Some(partition), taken))
+    }
+
+    /// Reports what a consumer has done with its records. All of them must be from `partition`.
+    pub(crate) async fn settle(&self, partition: PartitionId, settle: ShareSettle) -> Result<(), BrokerError> {
+        let Some(coordinator) = self.coordinator_elsewhere(&settle.group).await? else {
+            return self.broker.groups().settle(settle).await;
+        };
+        let request = messages::write_settle(partition, &settle);
+        let call = |mut client: Client, request| async move { client.settle(request).await };
+        self.call(&coordinator, Duration::ZERO, request, call).await.map(drop)
+    }
+
+    /// Reports what a consumer has done with its records, and returns its next records. A coordinator that runs an earlier
+    /// version returns none, but wakes the consumer's pending request for records.
+    pub(crate) async fn settle_and_take(
+        &self,
+        partition: PartitionId,
+        settle: ShareSettle,
+        take: ShareTake,
+    ) -> Result<Vec<ShareDelivery>, BrokerError> {
+        let Some(coordinator) = self.coordinator_elsewhere(&take.group).await? else {
+            return self.broker.groups().settle_and_take(settle, take).await;
+        };
+        let mut request = messages::write_settle(partition, &settle);
+        (request.capacity, request.received) = (Some(take.capacity), take.received);
+        let call = |mut client: Client, request| async move { client.settle(request).await };
+        let v1::SettleResponse { records } = self.call(&coordinator, Duration::ZERO, request, call).await?;
+        Ok(messages::read_deliveries(Some(partition), v1::Deliveries { records }))
+    }
+
+    /// Removes a consumer from a group. `received` is the number of the last delivery that its client has received, if known.
+    pub(crate) async fn leave(
+        &self,
+        group: &GroupName,
+        consumer: &MemberId,
+        received: Option<u64>,
+    ) -> Result<(), BrokerError> {
+        let Some(coordinator) = self.coordinator_elsewhere(group).await? else {
+            return self.broker.groups().leave_share(group.clone(), consumer.clone(), received).await;
+        };
+        let (group, consumer) = (group.as_str().to_owned(), consumer.as_str().to_owned());
+        let request = v1::LeaveRequest { group, consumer, received };
+        let call = |mut client: Client, request| async move { client.leave(request).await };
+        self.call(&coordinator, Duration::ZERO, request, call).await.map(|v1::LeaveResponse {}| ())
+    }
+
+    /// Counts the records and consumers of a queue. `asker` is set if a member of the queue's share group asks for this.
+    /// Counting then does not wake it.
+    pub(crate) async fn count(
+        &self,
+        queue: &TopicName,
+        log: PartitionLog,
+        asker: Option<MemberId>,
+    ) -> Result<ShareBacklog, BrokerError> {
+        let group = &GroupName::new(queue.as_str())?;
+        self.with_logs(group, &[log], move || self.send_count(group, log, asker.clone())).await
+    }
+
+    async fn send_count(
+        &self,
+        group: &GroupName,
+        log: PartitionLog,
+        asker: Option<MemberId>,
+    ) -> Result<ShareBacklog, BrokerError> {
+        // Only the upkeep is an asker, and it runs on the coordinator's node.
+        let Some(coordinator) = self.coordinator_elsewhere(group).await? else {
+            return self.broker.groups().backlog(group.clone(), vec![log], asker).await;
+        };
+        let group = group.as_str().to_owned();
+        let request = v1::CountRequest { group, log: Some(messages::write_log(log)) };
+        let call = |mut client: Client, request| async move { client.count(request).await };
+        let counted = self.call(&coordinator, Duration::ZERO, request, call).await?;
+        Ok(ShareBacklog {
+            waiting: counted.waiting,
+            held: counted.held,
+            consumers: counted.consumers as usize,
+            floor: counted.floor.map(Offset),
+            unused: counted.unused_ms.map(Duration::from_millis),
+            had_consumers: counted.had_consumers,
+            awaits_consumers: counted.awaits_consumers,
+        })
+    }
+
+    /// Describes the consumers of a queue, and the records that they hold or have returned.
+    pub(crate) async fn describe(
+        &self,
+        queue: &TopicName,
+        log: PartitionLog,
+    ) -> Result<ShareDescription, BrokerError> {
+        let group = GroupName::new(queue.as_str())?;
+        let Some(coordinator) = self.coordinator_elsewhere(&group).await? else {
+            return self.broker.groups().describe_shared_log(group, log).await;
+        };
+        let request = v1::DescribeRequest { group: queue.to_string(), log: Some(messages::write_log(log)) };
+        let call = |mut client: Client, request| async move { client.describe(request).await };
+        let described = self.call(&coordinator, Duration::ZERO, request, call).await?;
+        messages::read_description(described)
+    }
+
+    /// Marks all records that no consumer holds as finished, and returns their number.
+    pub(crate) async fn purge(&self, queue: &TopicName, log: PartitionLog) -> Result<u64, BrokerError> {
+        let group = &GroupName::new(queue.as_str())?;
+        self.with_logs(group, &[log], move || self.send_purge(group, log)).await
+    }
+
+    async fn send_purge(&self, group: &GroupName, log: PartitionLog) -> Result<u64, BrokerError> {
+        let Some(coordinator) = self.coordinator_elsewhere(group).await? else {
+            return self.broker.groups().purge(group.clone(), vec![log]).await;
+        };
+        let group = group.as_str().to_owned();
+        let request = v1::PurgeRequest { group, log: Some(messages::write_log(log)) };
+        let call = |mut client: Client, request| async move { client.purge(request).await };
+        Ok(self.call(&coordinator, Duration::ZERO, request, call).await?.purged)
+    }
+
+    /// Returns the unfinished records of a group within a range, and where their copies are. If the coordinator runs a version
+    /// that cannot tell, all records count as unfinished. There are no copies then.
+    pub(crate) async fn unfinished(
+        &self,
+        group: &GroupName,
+        partition: PartitionId,
+        offsets: Range<Offset>,
+    ) -> Result<Unfinished, BrokerError> {
+        let Some(coordinator) = self.coordinator_elsewhere(group).await? else {
+            return self.broker.groups().unfinished(group.clone(), partition, offsets).await;
+        };
+        let request = messages::write_list_unfinished(group, partition, &offsets);
+        let all = v1::ListUnfinishedResponse { records: Vec::from_iter(request.records), ..Default::default() };
+        let call = |mut client: Client, request| async move {
+            match client.list_unfinished(request).await {
+                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(all)),
+                listed => listed,
+            }
+        };
+        messages::read_unfinished(self.call(&coordinator, Duration::ZERO, request, call).await?)
+    }
+
+    /// Stores where the copies of unfinished records are. On return, the originals can be deleted.
+    pub(crate) async fn store_copies(&self, request: &ShareCopies) -> Result<(), BrokerError> {
+        self.with_logs(&request.group, &[request.log], || self.send_copies(request)).await
+    }
+
+    async fn send_copies(&self, request: &ShareCopies) -> Result<(), BrokerError> {
+        let Some(coordinator) = self.coordinator_elsewhere(&request.group).await? else {
+            return self.broker.groups().store_copies(request.clone()).await;
+        };
+        let call = |mut client: Client, request| async move { client.store_copies(request).await };
+        self.call(&coordinator, Duration::ZERO, messages::write_copies(request), call).await.map(drop)
+    }
+
+    /// Reports that the log of a queue has grown.
+    pub(crate) async fn log_grew(&self, queue: &TopicName, log: PartitionLog) -> Result<(), BrokerError> {
+        self.log_of_group_grew(&GroupName::new(queue.as_str())?, log).await
+    }
+
+    /// Reports that the log of a partition has grown, or has got a new leader. The group reads this partition.
+    pub(crate) async fn log_of_group_grew(
+        &self,
+        group: &GroupName,
+        log: PartitionLog,
+    ) -> Result<(), BrokerError> {
+        let mut ended = None;
+        while let Some(epoch) = self.send_log(group, log, ended).await? {
+            let end = end_of_epoch(&self.broker, &self.forwarding, log.partition, epoch).await?;
+            ended = Some((epoch, end));
+        }
+        Ok(())
+    }
+
+    /// Returns a leader epoch if the coordinator first has to know where its records end in the log.
+    async fn send_log(
+        &self,
+        group: &GroupName,
+        log: PartitionLog,
+        ended: Option<(LeaderEpoch, Offset)>,
+    ) -> Result<Option<LeaderEpoch>, BrokerError> {
+        let Some(coordinator) = self.coordinator_elsewhere(group).await? else {
+            return self.broker.groups().log_grew(group.clone(), log, ended).await;
+        };
+        let ended = ended.map(|(epoch, end)| v1::EpochEnd { epoch: epoch.0, end: end.0 });
+        let group = group.as_str().to_owned();
+        let request = v1::LogGrewRequest { group, log: Some(messages::write_log(log)), ended };
+        let call = |mut client: Client, request| async move { client.log_grew(request).await };
+        let v1::LogGrewResponse { ended_epoch } =
+            self.call(&coordinator, Duration::ZERO, request, call).await?;
+        Ok(ended_epoch.map(LeaderEpoch))
+    }
+
+    /// Returns the coordinator of a group if it is another node. First creates the shards for groups if the
+    /// cluster has none yet.
+    async fn coordinator_elsewhere(&self, group: &GroupName) -> Result<Option<Coordinator>, BrokerError> {
+        self.broker.groups().ensure_shards().await?;
+        let found = self.broker.groups().coordinator_elsewhere(group).await?;
+        Ok(found.map(|node| Coordinator { node, group: group.clone() }))
+    }
+
+    async fn call<M, A, F>(
+        &self,
+        Coordinator { node, group }: &Coordinator,
+        wait: Duration,
+        message: M,
+        call: impl FnOnce(Client, Request<M>) -> F,
+    ) -> Result<A, BrokerError>
+    where
+        F: Future<Output = Result<Response<A>, Status>>,
+    {
+        let PooledClient { client, slot: _slot } = self.forwarding.share_groups(node)?;
+        let within = Duration::from_millis(GROUP_CALL_TIMEOUT_MS).saturating_add(wait);
+        let call = call(client, self.forwarding.request(message));
+        tokio::select! {
+            biased;
+            answer = await_response(node, CallKind::Write, deadline_after(within), call) => answer,
+            // A coordinator that has lost its power never answers. Its successor waits only for a short time until the
+            // consumers report which records they hold.
+            () = self.broker.groups().coordinator_changed(group, node.node) => {
+                Err(response_lost(node, CallKind::Write, "another node has become the coordinator"))
+            }
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The last step before a client gets a message: its rights, its quota, and whether the message is still alive.
+
+use std::sync::Arc;
+
+use highwater_access::Transfer;
+use highwater_broker::{BrokerError, QueueOnTopic};
+use highwater_gateway::quotas::Meter;
+use highwater_gateway::to;
+use highwater_records::Record;
+
+use crate::dead_letters::DeadLetters;
+use crate::expiry::death_before_delivery;
+use crate::message::{PublishedMessage, content_bytes, read_stored};
+use crate::settler::Held;
+use crate::{Message, QueueGrant, QueueSession};
+
+/// Opens the messages for the consumers of one client.
+pub struct Deliverer {
+    queues: QueueSession,
+    /// The caller must drive these, so that they are stored.
+    pub dead_letters: DeadLetters,
+    /// While it is not ready, the caller should take no messages, so that other consumers get them.
+    pub meter: Meter,
+}
+
+/// A message that the client may receive.
+pub struct Delivery {
+    /// The message as it is stored.
+    pub record: Record,
+    /// The message as it was published.
+    pub message: PublishedMessage,
+    /// Number of times that the message was returned to the queue.
+    pub returns: u32,
+    /// Whether a consumer may have received the message before.
+    pub is_redelivered: bool,
+    /// Reports the outcome.
+    pub held: Held,
+}
+
+impl QueueSession {
+    /// Returns a deliverer for this client.
+    pub fn deliverer(&self) -> Deliverer {
+        let dead_letters = DeadLetters::new(Arc::clone(&self.broker), self.engine.clone());
+        Deliverer { queues: self.clone(), dead_letters, meter: self.session.meter(Transfer::Consume) }
+    }
+}
+
+impl Deliverer {
+    /// Opens a message of a queue, and counts it toward the quota. Removes it as a dead letter instead if it has expired or
+    /// exceeds the delivery limit. `has_waited` states whether no consumer was waiting for the message.
+    ///
+    /// # Errors
+    /// Returns an error if the client has lost access to the queue, or if the node is stopping.
+    pub async fn open(
+        &mut self,
+        queue: &QueueGrant<to::Consume>,
+        message: Message,
+        has_waited: bool,
+    ) -> Result<Option<Delivery>, BrokerError> {
+        let QueueOnTopic { queue, topic_name } = &queue.found;
+        self.queues.rights().require(to::Consume, topic_name.as_str())?;
+        let Message { record, returns, is_redelivered, held } = message;
+        let (message, now) = (read_stored(&record, &queue.name), self.queues.broker.clock().now());
+        if let Some(death) =
+            death_before_delivery(queue, &record, &message.content.properties, returns, has_waited, now)
+        {
+            return self.dead_letters.add(queue, message, Some(held), death).await.map(|()| None);
+        }
+        self.meter.count(content_bytes(&message.content));
+        Ok(Some(Delivery { record, message, returns, is_redelivered, held }))
+    }
+}

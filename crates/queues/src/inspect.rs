@@ -1,0 +1,52 @@
+//! What administrators see of a queue: its length, its oldest message, and who holds what. Changes nothing.
+
+use highwater_broker::BrokerError;
+use highwater_consumer_groups::share::{PartitionLog, ShareBacklog, ShareDescription};
+use highwater_types::{ErrorCode, TimestampMs};
+
+use crate::{QueueEngine, QueueTopic};
+
+/// State of a queue.
+#[derive(Debug)]
+pub(crate) struct Inspected {
+    pub(crate) backlog: ShareBacklog,
+    /// Timestamp of the oldest message. `None` if the queue is empty.
+    pub(crate) oldest: Option<TimestampMs>,
+    log: PartitionLog,
+}
+
+impl QueueEngine {
+    /// Counts the messages of a queue, and finds the oldest one.
+    ///
+    /// # Errors
+    /// Returns an error if the queue was deleted or has no leader at the moment.
+    pub(crate) async fn inspect(&self, queue: &QueueTopic) -> Result<Inspected, BrokerError> {
+        let log = self.find_ends(queue).await?;
+        let backlog = self.0.calls.count(&queue.name, log, None).await?;
+        let oldest = match backlog.waiting + backlog.held {
+            0 => None,
+            _ => {
+                // With this limit, the leader returns only the first record.
+                let found = match self.read_at_most(queue, backlog.floor.unwrap_or(log.start), 1).await {
+                    // The message was finished and deleted a moment ago.
+                    Err(error) if error.code == ErrorCode::OffsetOutOfRange => Vec::new(),
+                    found => found?,
+                };
+                found.first().and_then(|record| record.timestamp_ms).map(TimestampMs)
+            }
+        };
+        Ok(Inspected { backlog, oldest, log })
+    }
+
+    /// Describes the consumers of a queue, and the messages that they hold or have returned.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`QueueEngine::inspect`].
+    pub(crate) async fn describe(
+        &self,
+        queue: &QueueTopic,
+        inspected: &Inspected,
+    ) -> Result<ShareDescription, BrokerError> {
+        self.0.calls.describe(&queue.name, inspected.log).await
+    }
+}

@@ -1,0 +1,81 @@
+//! Queues: topics whose records are delivered one at a time to consumers, which acknowledge each of them.
+//!
+//! ```text
+//! Publisher ───────▶ produce stream ────────────▶ leader of the queue's partition
+//! Consumer ◀─ messages ◀─ QueueLog ◀─ fetches ◀────────┘
+//!     │                       └─ "the log grew" ─▶ coordinator of the queue's share group
+//!     └─ join, take, settle ──────────────────────▶ (it decides who gets which record)
+//! ```
+//!
+//! A queue is a topic with one partition, and a share group with the topic's name. This crate decides what
+//! happens to a message, whichever protocol its clients use. It keeps the properties of a message in AMQP's encoding.
+//!
+//! Invariant: a front end reaches a queue only through a [`QueueSession`] or a [`share_consumer`], which check the
+//! client's rights and apply its quotas.
+
+pub mod api_messages;
+pub mod blocking;
+pub mod calls;
+pub mod carbon_copies;
+mod cleanup;
+pub mod confirms;
+mod consumer;
+mod coordinator_calls;
+mod coordinator_service;
+mod copies;
+mod dead_letters;
+mod death_header;
+mod declarations;
+mod delayed;
+mod deliverer;
+mod engine;
+mod expiry;
+mod growth_reports;
+mod inspect;
+mod length_limit;
+pub mod message;
+mod message_sizes;
+mod oldest_messages;
+mod places;
+mod publication;
+mod publisher;
+pub mod publishing;
+mod queue_log;
+mod queue_topic;
+mod recent_records;
+mod release_delayed;
+mod replies;
+mod retry;
+mod rights;
+mod rules_by_offset;
+mod session;
+mod settler;
+pub mod share_consumer;
+mod stragglers;
+mod unsent;
+mod upkeep;
+mod withdrawal;
+
+pub use self::consumer::{Consumer, ConsumerOptions, Message};
+pub use self::coordinator_service::add_coordinator_service;
+pub use self::dead_letters::DeadLetters;
+pub(crate) use self::delayed::{Delay, may_wait_until};
+pub use self::deliverer::{Deliverer, Delivery};
+pub use self::engine::QueueEngine;
+pub(crate) use self::inspect::Inspected;
+pub(crate) use self::length_limit::Reservation;
+pub(crate) use self::message_sizes::MessageSizes;
+pub(crate) use self::oldest_messages::OldestMessage;
+pub use self::oldest_messages::OldestMessages;
+pub use self::places::SharedPlaces;
+pub use self::publication::{MissingExchange, Publication};
+pub use self::publisher::Published;
+pub(crate) use self::publisher::{PublishResults, Publisher};
+pub(crate) use self::queue_log::{read_records, stored};
+pub(crate) use self::queue_topic::QueueTopic;
+pub(crate) use self::retry::retry;
+pub(crate) use self::rules_by_offset::RulesByOffset;
+pub use self::session::{QueueGrant, QueueSession};
+pub use self::settler::{Confirmation, Held};
+pub(crate) use self::stragglers::read_straggler;
+pub(crate) use self::withdrawal::Withdrawal;

@@ -1,0 +1,128 @@
+//! The records of a queue that this node has read recently, in chunks of consecutive records.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use highwater_records::Record;
+use highwater_types::Offset;
+
+/// Maximum number of chunks.
+const CHUNKS_MAX: usize = 8;
+/// Size up to which a chunk gets further records, in bytes.
+const CHUNK_BYTES: usize = 256 << 10;
+/// Approximate memory that a record needs in addition to its key and value, in bytes.
+const RECORD_OVERHEAD_BYTES: usize = 200;
+
+/// Recently read records.
+#[derive(Default)]
+pub(crate) struct RecentRecords {
+    /// The newest chunk comes first.
+    chunks: VecDeque<Chunk>,
+}
+
+/// Consecutive records, at least one.
+struct Chunk {
+    records: Vec<Record>,
+    bytes: usize,
+    /// Whether a consumer has needed one of the records.
+    is_used: bool,
+}
+
+impl Chunk {
+    /// Returns a record. Offsets have no gaps.
+    fn get(&self, offset: Offset) -> Option<&Record> {
+        let place = usize::try_from(offset.0 - self.records.first()?.offset.0).ok()?;
+        self.records.get(place).filter(|record| record.offset == offset)
+    }
+
+    /// Returns the offset after the last record.
+    fn end(&self) -> Option<Offset> {
+        self.records.last().map(|last| last.offset.next())
+    }
+}
+
+impl RecentRecords {
+    /// Adds consecutive records.
+    pub(crate) fn add(&mut self, records: Vec<Record>) {
+        let Some(first) = records.first().map(|first| first.offset) else { return };
+        let bytes: usize = records.iter().map(size).sum();
+        // New records often arrive a few at a time. In chunks of their own, they would soon displace those that consumers
+        // need next.
+        let before = self
+            .chunks
+            .iter_mut()
+            .find(|chunk| chunk.end() == Some(first) && chunk.bytes + bytes <= CHUNK_BYTES);
+        if let Some(chunk) = before {
+            chunk.records.extend(records);
+            (chunk.bytes, chunk.is_used) = (chunk.bytes + bytes, false);
+            return;
+        }
+        self.chunks.truncate(CHUNKS_MAX - 1);
+        self.chunks.push_front(Chunk { records, bytes, is_used: false });
+    }
+
+    /// Returns whether the record is here.
+    pub(crate) fn contains(&self, offset: Offset) -> bool {
+        self.chunks.iter().any(|chunk| chunk.get(offset).is_some())
+    }
+
+    /// Returns a record. If it is the first one of its chunk that a consumer needs, also returns the offset after the chunk,
+    /// unless the record there is here too.
+    pub(crate) fn find(&mut self, offset: Offset) -> Option<(Record, Option<Offset>)> {
+        let (record, chunk) =
+            self.chunks.iter_mut().find_map(|chunk| Some((chunk.get(offset)?.clone(), chunk)))?;
+        let is_first = !std::mem::replace(&mut chunk.is_used, true);
+        let next = chunk.end().filter(|_| is_first);
+        Some((record, next.filter(|next| !self.contains(*next))))
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.chunks.clear();
+    }
+}
+
+fn size(record: &Record) -> usize {
+    let bytes = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
+    bytes(&record.key) + bytes(&record.value) + RECORD_OVERHEAD_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_types::TimestampMs;
+
+    use super::*;
+
+    fn records(offsets: std::ops::Range<i64>) -> Vec<Record> {
+        let record = |offset| Record {
+            offset: Offset(offset),
+            timestamp: TimestampMs::NONE,
+            key: None,
+            value: None,
+            headers: Vec::new(),
+        };
+        offsets.map(record).collect()
+    }
+
+    #[test]
+    fn new_records_do_not_displace_the_ones_that_a_slow_consumer_needs() {
+        let mut recent = RecentRecords::default();
+        recent.add(records(0..50));
+        for offset in 1000..1100 {
+            recent.add(records(offset..offset + 1));
+        }
+        assert!([0, 49, 1000, 1099].into_iter().all(|offset| recent.contains(Offset(offset))));
+        assert!([50, 999, 1100].into_iter().all(|offset| !recent.contains(Offset(offset))));
+    }
+
+    #[test]
+    fn the_records_after_a_chunk_are_needed_once_a_consumer_has_reached_it() {
+        let mut recent = RecentRecords::default();
+        recent.add(records(0..10));
+        let mut next = |offset| recent.find(Offset(offset)).expect("it was read").1;
+        assert_eq!([next(3), next(4)], [Some(Offset(10)), None]);
+        recent.add(records(2000..2010));
+        recent.add(records(2010..4000));
+        assert_eq!(recent.find(Offset(2000)).expect("it was read").1, None, "they are here already");
+        assert!(recent.find(Offset(10)).is_none());
+    }
+}

@@ -1,0 +1,112 @@
+//! The rules of a queue, for consumers that know their messages by offset and report the outcomes themselves: the
+//! members of Kafka's share groups.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_broker::BrokerError;
+use highwater_consumer_groups::GroupName;
+use highwater_consumer_groups::share::Outcome;
+use highwater_proto::v1;
+use highwater_records::Record;
+use highwater_routing::Queue;
+use highwater_types::{ErrorCode, Offset, PartitionId};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use crate::dead_letters::{DeadLetters, RETRY_AFTER};
+use crate::death_header::Death;
+use crate::expiry::death_before_delivery;
+use crate::message::{read_record, read_stored};
+use crate::{Confirmation, QueueEngine, QueueTopic};
+
+/// Maximum time to store dead letters. The consumer sends no heartbeats in the meantime, so this is well below its
+/// session timeout.
+const STORE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The current rules of one queue.
+pub(crate) struct RulesByOffset {
+    engine: QueueEngine,
+    queue: Arc<Queue>,
+    topic: QueueTopic,
+}
+
+impl QueueEngine {
+    /// Returns `None` if a share group that reads this partition is not that of a queue. Another group can read a
+    /// queue's topic too, but it removes nothing from the queue.
+    pub(crate) fn rules_by_offset(&self, group: &GroupName, partition: PartitionId) -> Option<RulesByOffset> {
+        let found = self.0.broker.queues().queue_of_topic(partition.topic)?;
+        let (queue, topic) = (Arc::clone(&found.queue), QueueTopic::from(found));
+        let is_of_queue = topic.name.as_str() == group.as_str() && topic.partition_id() == partition;
+        is_of_queue.then(|| RulesByOffset { engine: self.clone(), queue, topic })
+    }
+}
+
+impl RulesByOffset {
+    /// Returns whether the queue has a dead-letter exchange.
+    pub(crate) fn keeps_dead_letters(&self) -> bool {
+        self.queue.properties.options.dead_letter_exchange.is_some()
+    }
+
+    /// Returns why a message must not be delivered, or `None` if it may be.
+    pub(crate) fn death_before_delivery(&self, record: &Record, returns: u32) -> Option<Death> {
+        let properties = read_stored(record, &self.queue.name).content.properties;
+        death_before_delivery(
+            &self.queue,
+            record,
+            &properties,
+            returns,
+            false,
+            self.engine.0.broker.clock().now(),
+        )
+    }
+
+    /// Stores the dead letters of messages, which must be in ascending order. Returns the outcome that the consumer must
+    /// report for each. A message is finished only if its dead letters are durable. Otherwise, it is delivered again.
+    pub(crate) async fn store_dead_letters(&self, deaths: &[(Offset, Death)]) -> Vec<Outcome> {
+        if !self.keeps_dead_letters() {
+            return vec![Outcome::Finished; deaths.len()];
+        }
+        let (results, mut stored) = mpsc::unbounded_channel();
+        if let Ok(Err(error)) = timeout(STORE_TIMEOUT, self.publish(deaths, &results)).await {
+            tracing::debug!(queue = %self.queue.name, %error, "dead letters are not stored yet");
+        }
+        let mut outcomes = vec![Outcome::Returned { delay: RETRY_AFTER }; deaths.len()];
+        while let Ok((index, is_stored)) = stored.try_recv() {
+            if is_stored {
+                outcomes[index as usize] = Outcome::Finished;
+            }
+        }
+        outcomes
+    }
+
+    /// Sends the index of each message to `results`, and whether its dead letters are durable.
+    async fn publish(
+        &self,
+        deaths: &[(Offset, Death)],
+        results: &mpsc::UnboundedSender<(u64, bool)>,
+    ) -> Result<(), BrokerError> {
+        let mut dead_letters = DeadLetters::new(Arc::clone(&self.engine.0.broker), self.engine.clone());
+        let mut records: VecDeque<v1::Record> = VecDeque::new();
+        for (id, (offset, death)) in (0..).zip(deaths.iter().copied()) {
+            let confirmation = Confirmation { id, results: results.clone() };
+            while records.pop_front_if(|record| record.offset < Some(offset.0)).is_some() {}
+            if records.is_empty() {
+                match self.engine.read_from(&self.topic, offset).await {
+                    // Retention has deleted the message, so there is nothing to keep.
+                    Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
+                        confirmation.send(true);
+                        continue;
+                    }
+                    read => records = read?.into(),
+                }
+            }
+            // A new leader may not serve the message yet.
+            let Some(record) = records.pop_front_if(|record| record.offset == Some(offset.0)) else { continue };
+            let message = read_record(record, &self.queue.name);
+            dead_letters.publish(&self.queue, message, None, death, Some(confirmation)).await?;
+        }
+        dead_letters.flush().await
+    }
+}

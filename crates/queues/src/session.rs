@@ -1,0 +1,225 @@
+//! A client's way to the queues: finds those that it may use, and consumes, counts, purges and deletes them.
+
+use std::marker::PhantomData;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use highwater_broker::{Broker, BrokerError, QueueError, QueueOnTopic, REPLY_ADDRESS_PREFIX, ReplyMailbox};
+use highwater_consumer_groups::share::ShareBacklog;
+use highwater_gateway::access::Rights;
+use highwater_gateway::{Action, Session, to};
+use highwater_routing::{ConnectionId, Queue, RoutingError};
+use tokio::sync::watch;
+use tokio_util::task::TaskTracker;
+
+use crate::consumer::{Consumer, ConsumerOptions};
+use crate::rights::{check_found_queue, check_queue};
+use crate::{Message, QueueEngine, QueueTopic};
+
+/// Acts on queues with the rights of one client. Clones are cheap.
+#[derive(Clone)]
+pub struct QueueSession {
+    pub(crate) broker: Arc<Broker>,
+    pub(crate) engine: QueueEngine,
+    pub(crate) session: Session,
+    /// The connection that owns the client's exclusive queues. `None` if its protocol has none.
+    pub(crate) connection: Option<ConnectionId>,
+}
+
+/// A queue on which the client may perform the action `A`.
+#[derive(Clone)]
+pub struct QueueGrant<A> {
+    pub(crate) found: QueueOnTopic,
+    action: PhantomData<A>,
+}
+
+impl<A> QueueGrant<A> {
+    /// Returns the name and the settings of the queue.
+    pub fn queue(&self) -> &Arc<Queue> {
+        &self.found.queue
+    }
+
+    pub(crate) fn topic(&self) -> QueueTopic {
+        self.found.clone().into()
+    }
+
+    /// The caller must have checked the right.
+    pub(crate) fn checked(found: QueueOnTopic) -> Self {
+        Self { found, action: PhantomData }
+    }
+}
+
+impl QueueEngine {
+    /// Opens the queues to the sender of a session.
+    pub fn session(&self, session: Session) -> QueueSession {
+        QueueSession { broker: Arc::clone(&self.0.broker), engine: self.clone(), session, connection: None }
+    }
+
+    /// Like [`QueueEngine::session`], for a client that can have exclusive queues until [`QueueSession::close`].
+    pub fn connect(&self, session: Session) -> QueueSession {
+        QueueSession { connection: Some(self.0.broker.queues().open_connection()), ..self.session(session) }
+    }
+}
+
+impl QueueSession {
+    /// Returns the client's rights.
+    pub fn rights(&self) -> &Rights {
+        self.session.rights()
+    }
+
+    /// Returns the id under which the client owns its exclusive queues.
+    pub fn connection(&self) -> Option<ConnectionId> {
+        self.connection
+    }
+
+    /// Deletes the client's exclusive queues.
+    pub fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(connection) = self.connection {
+                self.broker.queues().close_connection(connection).await;
+            }
+        })
+    }
+
+    /// Returns a session whose consumers bear the name and the address of their client, so that administrators can see
+    /// who holds a message.
+    pub fn named(&self, client: &str, address: Option<SocketAddr>) -> Self {
+        Self { engine: self.engine.on_behalf_of(client, address), ..self.clone() }
+    }
+
+    /// Returns a session whose consumers are tracked until they have left their queues.
+    pub fn tracked_by(self, consumers: &TaskTracker) -> Self {
+        Self { engine: self.engine.tracked_by(consumers), ..self }
+    }
+
+    /// Finds a queue on which the client may perform an action, unless it is exclusive to another connection.
+    pub async fn find<A: Action>(&self, action: A, name: &str) -> Result<QueueGrant<A>, QueueError> {
+        let found = self.find_any(action, name).await?;
+        match found.queue.properties.exclusive_to {
+            owner @ Some(_) if owner != self.connection => {
+                Err(RoutingError::Locked { name: name.into(), owner }.into())
+            }
+            _ => Ok(QueueGrant::checked(found)),
+        }
+    }
+
+    /// Like [`QueueSession::find`], but a client without a connection also finds exclusive queues.
+    pub(crate) async fn find_any(&self, action: impl Action, name: &str) -> Result<QueueOnTopic, QueueError> {
+        // Check the rights even if there is no such queue. Otherwise, users without rights could find out which queues exist.
+        self.check_queue(action, name)?;
+        self.find_existing(action, name).await
+    }
+
+    /// Like [`QueueSession::find_any`], but needs the right only if the queue exists.
+    pub(crate) async fn find_existing(
+        &self,
+        action: impl Action,
+        name: &str,
+    ) -> Result<QueueOnTopic, QueueError> {
+        let found = self.look_up(name).await?;
+        check_found_queue(self.rights(), action, &found)?;
+        Ok(found)
+    }
+
+    fn look_up<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<QueueOnTopic, QueueError>> {
+        Box::pin(async move {
+            match self.connection {
+                Some(connection) => self.broker.queues().queue(name, connection).await,
+                None => self.broker.queues().any_queue(name).await,
+            }
+        })
+    }
+
+    pub(crate) fn check_queue(&self, action: impl Action, name: &str) -> Result<(), BrokerError> {
+        check_queue(self.rights(), &self.broker, action, name)
+    }
+
+    /// Returns a channel that is notified when the settings of any queue may have changed.
+    pub fn watch(&self) -> watch::Receiver<u64> {
+        self.broker.queues().watch()
+    }
+
+    /// Updates the settings of a queue.
+    pub fn refresh<A>(&self, queue: &mut QueueGrant<A>) {
+        queue.found.queue = self.broker.queues().refreshed(queue.queue());
+    }
+
+    /// Adds a consumer to a queue. A [`Deliverer`](crate::Deliverer) opens its messages.
+    ///
+    /// # Errors
+    /// Returns an error if the queue was deleted, or if another consumer has exclusive access to it.
+    pub async fn consume(
+        &self,
+        queue: &QueueGrant<to::Consume>,
+        options: ConsumerOptions,
+    ) -> Result<Consumer, BrokerError> {
+        self.engine.consume(&queue.topic(), options).await
+    }
+
+    /// Takes one message from a queue, if one is available.
+    pub async fn take_one(&self, queue: &QueueGrant<to::Consume>) -> Result<Option<Message>, BrokerError> {
+        self.engine.take_one(&queue.topic(), &queue.queue().properties.options).await
+    }
+
+    /// Deletes an auto-delete queue if its last consumer has left. If that fails, the queue's upkeep does it later.
+    pub fn delete_if_abandoned<'a>(&'a self, queue: &'a QueueGrant<to::Consume>) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if queue.queue().properties.is_auto_delete
+                && self.count(queue).await.is_ok_and(|backlog| backlog.has_lost_consumers())
+                && let Err(error) = self.broker.queues().delete_queue(queue.queue()).await
+            {
+                tracing::debug!(queue = %queue.queue().name, %error, "an auto-delete queue is not deleted yet");
+            }
+        })
+    }
+
+    /// Notes that the client uses a queue without consuming it, so that the queue does not expire yet.
+    pub async fn note_use<A>(&self, queue: &QueueGrant<A>) {
+        // Ignore the error: if a consumer has exclusive access, the queue is in use anyway.
+        let _ = self.engine.note_use(&queue.topic()).await;
+    }
+
+    /// Counts the messages and consumers of a queue.
+    pub async fn count<A>(&self, queue: &QueueGrant<A>) -> Result<ShareBacklog, BrokerError> {
+        self.engine.count(&queue.topic()).await
+    }
+
+    /// Like [`QueueSession::count`], but waits until all consumers have had time to join a new coordinator.
+    pub async fn count_with_all_consumers<A>(
+        &self,
+        queue: &QueueGrant<A>,
+    ) -> Result<ShareBacklog, BrokerError> {
+        self.engine.count_with_all_consumers(&queue.topic()).await
+    }
+
+    /// Removes all messages that no consumer holds, and returns their number.
+    pub fn purge<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<u64, QueueError>> {
+        Box::pin(
+            async move { Ok(self.engine.purge(&self.find(to::DeleteRecords, name).await?.topic()).await?) },
+        )
+    }
+
+    /// Deletes a queue with its messages.
+    pub fn delete<'a>(
+        &'a self,
+        queue: &'a QueueGrant<to::DeleteTopic>,
+    ) -> BoxFuture<'a, Result<(), QueueError>> {
+        Box::pin(async move { self.broker.queues().delete_queue(queue.queue()).await })
+    }
+
+    /// Opens an address for direct replies. Replies need no right, because only those who got the request know the address.
+    pub fn open_mailbox(&self, channel: u16) -> ReplyMailbox {
+        self.broker.queues().open_mailbox(self.some_connection(), channel)
+    }
+
+    /// Returns whether a client waits for direct replies at this address.
+    pub async fn has_mailbox(&self, address: &str) -> bool {
+        address.starts_with(REPLY_ADDRESS_PREFIX) && self.engine.reply(address, None).await
+    }
+
+    /// Returns the client's connection, or a new one that owns nothing.
+    pub(crate) fn some_connection(&self) -> ConnectionId {
+        self.connection.unwrap_or_else(|| self.broker.queues().open_connection())
+    }
+}

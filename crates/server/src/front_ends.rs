@@ -1,0 +1,125 @@
+//! Puts the gateway, the queue engine and the three front ends on top of a running broker.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use highwater_broker::{Broker, KafkaListener};
+use highwater_gateway::Gateway;
+use highwater_gateway::access::Access;
+use highwater_gateway::forward::Forwarding;
+use highwater_grpc_api::{CallStats, Grpc};
+use highwater_kafka_api::{KafkaOptions, NodeSettings, RequestStats};
+use highwater_listener::connection_limit::Slots;
+use highwater_listener::{Budgets, Incoming};
+use highwater_queues::{QueueEngine, add_coordinator_service};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use crate::bootstrap::Bootstrap;
+use crate::cluster_service::Cluster;
+use crate::config::{KAFKA_PORT, NodeConfig};
+use crate::error::StartError;
+use crate::metrics::ListenerStats;
+
+/// What the front ends of a node share.
+pub(crate) struct FrontEnds {
+    broker: Arc<Broker>,
+    pub(crate) gateway: Gateway,
+    pub(crate) engine: QueueEngine,
+    budgets: Budgets,
+    grpc_stats: Arc<CallStats>,
+    kafka_stats: Arc<RequestStats>,
+    stopping: CancellationToken,
+}
+
+impl FrontEnds {
+    pub(crate) fn new(
+        broker: Arc<Broker>,
+        forwarding: Forwarding,
+        config: &NodeConfig,
+        stopping: CancellationToken,
+    ) -> Self {
+        let (oidc, audience_claim) = (config.oidc.clone(), config.oidc_audience_claim.clone());
+        let access = Access::new(Arc::clone(&broker), config.login(), oidc, audience_claim, stopping.clone());
+        let gateway = Gateway::new(Arc::clone(&broker), access, forwarding.clone());
+        let engine = QueueEngine::new(Arc::clone(&broker), gateway.clone(), forwarding, stopping.clone());
+        let (grpc_stats, kafka_stats) = (CallStats::new(config.node, config.slow_call), Arc::default());
+        Self { broker, gateway, engine, budgets: Budgets::default(), grpc_stats, kafka_stats, stopping }
+    }
+
+    /// Builds the gRPC server, with the services for clients and for other nodes.
+    pub(crate) async fn grpc(&self, bootstrap: Arc<Bootstrap>) -> Result<Grpc, StartError> {
+        let Self { broker, gateway, engine, budgets, grpc_stats, stopping, .. } = self;
+        let cluster = Cluster { broker: Some(Arc::clone(broker)), bootstrap, stopping: stopping.clone() };
+        let for_nodes = add_coordinator_service(cluster.into_routes(), Arc::clone(broker));
+        let (stats, stopping) = (Arc::clone(grpc_stats), stopping.clone());
+        Ok(Grpc::build(gateway.clone(), engine.clone(), for_nodes, budgets.clone(), stats, stopping).await?)
+    }
+
+    /// Serves Kafka's clients on one listener. `listening` is the address of the usual listener.
+    pub(crate) fn serve_kafka(
+        &self,
+        config: &NodeConfig,
+        listener: KafkaListener,
+        listening: SocketAddr,
+        incoming: Incoming,
+    ) -> JoinHandle<()> {
+        let Self { gateway, engine, budgets, kafka_stats, stopping, .. } = self;
+        let defaults =
+            kafka_settings(&NodeConfig::local(PathBuf::new()), (Ipv4Addr::UNSPECIFIED, KAFKA_PORT).into());
+        let options = KafkaOptions::new(listener, &kafka_settings(config, listening), &defaults);
+        let (gateway, engine, stats) = (gateway.clone(), engine.clone(), Arc::clone(kafka_stats));
+        tokio::spawn(highwater_kafka_api::serve(
+            gateway,
+            engine,
+            options,
+            budgets.clone(),
+            stats,
+            incoming,
+            stopping.clone(),
+        ))
+    }
+
+    pub(crate) fn serve_amqp(&self, incoming: Incoming) -> JoinHandle<()> {
+        let (gateway, engine, inbound) =
+            (self.gateway.clone(), self.engine.clone(), self.budgets.inbound.clone());
+        tokio::spawn(highwater_amqp_api::serve(gateway, engine, inbound, incoming, self.stopping.clone()))
+    }
+
+    /// Returns the counters for the metrics. `connections` contains the slots of each listener.
+    pub(crate) fn stats(&self, connections: Vec<(&'static str, Slots)>) -> ListenerStats {
+        let (access, Budgets { inbound, outbound }) = (self.gateway.access(), self.budgets.clone());
+        let (calls, kafka) = (Arc::clone(&self.grpc_stats), Arc::clone(&self.kafka_stats));
+        ListenerStats {
+            calls,
+            kafka,
+            quotas: access.quotas().stats(),
+            logins: access.stats(),
+            inbound,
+            outbound,
+            connections,
+        }
+    }
+}
+
+fn kafka_settings(config: &NodeConfig, listening: SocketAddr) -> NodeSettings {
+    NodeSettings {
+        node: config.node,
+        listening,
+        advertised_kafka: config.advertised_kafka.clone(),
+        kafka_external: config.kafka_external,
+        advertised_kafka_external: config.advertised_kafka_external.clone(),
+        has_certificate: config.tls.certificate.is_some(),
+        data: config.data.clone(),
+        rack: config.rack.clone(),
+        auto_create_topics: config.auto_create_topics,
+        allows_plaintext_passwords: config.allows_plaintext_passwords,
+        broker_ids_from_zero: config.broker_ids_from_zero,
+        connections_max: config.connections_max,
+        default_partitions: config.default_partitions,
+        default_replication_factor: config.default_replication_factor,
+        group_shards: config.group_shards,
+        groups: config.groups.clone(),
+    }
+}
