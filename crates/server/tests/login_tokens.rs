@@ -104,7 +104,8 @@ async fn a_stream_whose_token_expires_ends_with_an_error_that_clients_retry() {
         }
     };
     assert!(error.retriable && error.message.contains("token has expired"), "{error:?}");
-    assert_eq!(answers.message().await.expect_err("the stream ends").code(), Code::Unavailable);
+    let end = support::soon("the stream ends", answers.message()).await;
+    assert_eq!(end.expect_err("with an error").code(), Code::Unavailable);
 }
 
 #[tokio::test]

@@ -170,13 +170,14 @@ impl ProduceStream {
             let error = BrokerError::invalid_request("the field 'request' is not set");
             return self.answer(Answer { correlation_id, result: Err(broker_error::detail(error)) }).await;
         };
+        let allowed =
+            if self.upstreams.delays_messages(&request) { Ok(()) } else { request.authorize(&self.session) };
+        // Check the login second. If it expired between the two checks, the request would fail without ending the stream.
         if let Err(error) = self.session.rights.check_login() {
             self.intake = Intake::Ended(Some(error.clone()));
             return self.answer(Answer { correlation_id, result: Err(broker_error::detail(error)) }).await;
         }
-        if !self.upstreams.delays_messages(&request)
-            && let Err(error) = request.authorize(&self.session)
-        {
+        if let Err(error) = allowed {
             return self.answer(Answer { correlation_id, result: Err(broker_error::detail(error)) }).await;
         }
         let key = (Arc::from(request.topic.as_str()), request.partition);
