@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import random
 import re
+import shutil
 import socket
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
 PATIENCE_SECONDS = 180
@@ -16,6 +18,7 @@ STOP_SECONDS = 20
 # therefore finds its port free when it is started again.
 PORTS = range(30_100, 32_000)
 ERROR = re.compile(r"\bERROR\b|[Ee]rror:|Exception\b")
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "highwater"
 
 
 class Failure(Exception):
@@ -112,6 +115,23 @@ def install(command: Sequence[object], folder: Path) -> str:
         reason = next((line for line in lines if ERROR.search(line)), lines[-1])
         raise Unavailable(f"{Path(str(command[0])).name} failed: {reason.strip()}")
     return done.stdout.strip()
+
+
+def installed(name: str, files: Sequence[Path], commands: Callable[[Path], Iterable[Sequence[object]]]) -> Path:
+    """Returns a folder in the cache with copies of the files, in which the commands have succeeded.
+
+    Another name or a changed file leads to a new folder. After a failure, the next call runs all commands again.
+    """
+    digest = hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
+    folder = CACHE / (f"{name}-{digest[:12]}" if files else name)
+    if not (folder / "installed").exists():
+        folder.mkdir(parents=True, exist_ok=True)
+        for file in files:
+            shutil.copy(file, folder)
+        for command in commands(folder):
+            install(command, folder)
+        (folder / "installed").touch()
+    return folder
 
 
 def free_ports(count: int) -> list[int]:
