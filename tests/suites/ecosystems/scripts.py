@@ -1,0 +1,37 @@
+"""Shell scripts that tests call, such as those of a Kafka distribution."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from pathlib import Path
+
+from runner.cluster import ROOT
+from runner.suite import KAFKA_VERSION
+from tool_runs.program import CACHE, install
+
+KAFKA_TOOLS = {
+    "kafka-acls.sh": "org.apache.kafka.tools.AclCommand",
+    "kafka-configs.sh": "kafka.admin.ConfigCommand",
+    "kafka-run-class.sh": "",  # The caller names the class.
+    "kafka-topics.sh": "org.apache.kafka.tools.TopicCommand",
+}
+
+
+def add_kafka_tools(folder: Path) -> str:
+    """Writes Kafka's scripts to `kafka/bin` in the folder, and returns the class path of Kafka's jars."""
+    jars = Path(os.environ.get("HIGHWATER_KAFKA_LIB") or CACHE / f"suites/kafka-{KAFKA_VERSION}").absolute()
+    install(["env", f"HIGHWATER_KAFKA_LIB={jars}", ROOT / "tests/kafka/fetch-jars.sh"], folder)
+    class_path = f"{jars}/*"
+    # The JVM starts with less CPU time without its optimizing compiler.
+    java = f'java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp {shlex.quote(class_path)}:"$CLASSPATH"'
+    for script, tool in KAFKA_TOOLS.items():
+        write_script(folder / "kafka/bin" / script, f'{java} {tool} "$@"')
+    return class_path
+
+
+def write_script(path: Path, command: str) -> None:
+    """Writes an executable script that consists of one command."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(f"#!/bin/sh\nexec {command}\n")
+    path.chmod(0o755)

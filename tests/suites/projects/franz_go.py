@@ -1,0 +1,37 @@
+"""The tests of franz-go's client package, from the files that use a broker."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from ecosystems import go
+from runner.cluster import BOOTSTRAP, Cluster
+from runner.suite import NEEDS_TRANSACTIONS, Stage, Suite
+from tool_runs.program import installed
+
+MODULE, VERSION = "github.com/twmb/franz-go", "1.22.3"
+FAILURES = {
+    r"^Test(ConsumeRegex|ConsumeRegexShareSkipsInternal|848RegexBrokerResolves)$": "expects the topic `__consumer_offsets`",
+}
+LEFT_OUT = {r"^TestTxnEtl$": f"{NEEDS_TRANSACTIONS}, and does not end without them"}
+FILES = ["client", "consumer", "group", "produce_request", "share", "txn"]
+USER, PASSWORD = "tester", "password-of-tester"
+ENVIRONMENT = {
+    "KGO_SEEDS": BOOTSTRAP,
+    "KGO_TEST_SCRAM_SEEDS": BOOTSTRAP,
+    "KGO_TEST_SCRAM": f"{USER}:{PASSWORD}",
+    # By default, each pipeline copies 500,000 records through several topics, which is too much for a small machine.
+    "KGO_TEST_RECORDS": "20000",
+}
+
+
+def install() -> Path:
+    return installed(f"suites/franz-go-{VERSION}", [], lambda folder: go.build(folder, MODULE, VERSION, "./pkg/kgo"))
+
+
+def stages(folder: Path) -> list[Stage]:
+    jobs = go.jobs(folder, [folder / f"source/pkg/kgo/{name}_test.go" for name in FILES], ENVIRONMENT, seconds_max=600)
+    return [Stage(Cluster({}, [9092, 9093, 9094]), jobs, jobs_at_once=3, prepare=lambda nodes: nodes.create_user(USER, PASSWORD))]
+
+
+SUITE = Suite("franz-go", VERSION, install, stages, FAILURES, LEFT_OUT)

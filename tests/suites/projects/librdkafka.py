@@ -1,0 +1,102 @@
+"""The tests of librdkafka that use a broker."""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from pathlib import Path
+
+from ecosystems import c_library
+from ecosystems.scripts import add_kafka_tools
+from runner.cluster import BOOTSTRAP, Cluster
+from runner.job import Job, Results, Verdict
+from runner.suite import KAFKA_VERSION, NEEDS_COMPACTION, NEEDS_TRANSACTIONS, TINY_SEGMENTS, Stage, Suite
+from tool_runs.program import installed
+
+FAILURES = {
+    r"^(0055|0061|0098|0103|0129|0137)_": NEEDS_TRANSACTIONS,
+    r"^0077_": f"{NEEDS_COMPACTION}, and {TINY_SEGMENTS}",
+}
+SETTINGS = {
+    "topic.partitions": "4",
+    "groups.classic_session_timeout_min": "1s",
+    # Tests that count rebalances need Kafka's default.
+    "groups.initial_rebalance_delay": "3s",
+    # Test 0052 writes timestamps from 1970, so retention would delete its records before it reads them.
+    "maintenance.interval": "1h",
+}
+USER, PASSWORD = "tester", "password-of-tester"
+# The other tests run without a login, because their ACLs are for the user ANONYMOUS.
+TESTS_WITH_LOGIN = {"0135"}
+# These take several minutes, so they start first.
+LONG_TESTS = ("0081", "0109", "0113", "0119")
+# This one allows only 90 ms for a fetch, so it runs alone.
+TIMED_TEST = "0127"
+CONFIGURATION = f"bootstrap.servers={BOOTSTRAP}\ntest.timeout.multiplier=3\n"
+LOGIN = f"security.protocol=SASL_PLAINTEXT\nsasl.mechanisms=SCRAM-SHA-256\nsasl.username={USER}\nsasl.password={PASSWORD}\n"
+
+
+def install() -> Path:
+    tests = c_library.library() / "source/tests"
+    folder = installed(f"suites/librdkafka-{c_library.VERSION}/tests", [], lambda _: [[*c_library.MAKE, "-C", tests, "build"]])
+    (folder / "anonymous.conf").write_text(CONFIGURATION)
+    (folder / "login.conf").write_text(CONFIGURATION + LOGIN)
+    class_path = add_kafka_tools(folder)
+    # Test 0098 writes its transactions with a Java program.
+    installed(f"suites/librdkafka-{c_library.VERSION}/java", [], lambda _: [
+        ["javac", "-proc:none", "-cp", class_path, tests / "java/TransactionProducerCli.java"],
+    ])
+    return folder
+
+
+def stages(folder: Path) -> list[Stage]:
+    default = sorted(jobs(folder, "default"), key=lambda job: not job.name.startswith(LONG_TESTS))
+    timed = [job for job in default if job.name.startswith(TIMED_TEST)]
+    return [
+        stage([job for job in default if job not in timed]),
+        stage(jobs(folder, "noautocreate"), auto_create="false"),
+        stage(timed),
+    ]
+
+
+def stage(chosen: list[Job], auto_create: str = "true") -> Stage:
+    """Runs the jobs on three nodes. Test 0101 expects these names of racks."""
+    cluster = Cluster(SETTINGS | {"topic.auto_create": auto_create}, [9092, 9093, 9094], lambda node: {"node.rack": f"RACK{node}"})
+    return Stage(cluster, chosen, jobs_at_once=8, prepare=lambda nodes: nodes.create_user(USER, PASSWORD))
+
+
+def jobs(folder: Path, scenario: str) -> list[Job]:
+    """Returns a job for each number, because the suite's runner selects tests only by their number."""
+    tests = c_library.library() / "source/tests"
+    command = ["./test-runner", "-L", "-p1", "-V", KAFKA_VERSION, "-s", scenario]
+    found = []
+    for number, names in names_by_number(tests / "test.c", scenario).items():
+        environment = c_library.environment() | {
+            "BROKERS": BOOTSTRAP,
+            "KAFKA_PATH": str(folder / "kafka"),
+            "RDKAFKA_TEST_CONF": str(folder / ("login.conf" if number in TESTS_WITH_LOGIN else "anonymous.conf")),
+            "TESTS": number,
+        }
+        found.append(Job(names[0], command, tests, environment, partial(parse, names), seconds_max=1200))
+    return found
+
+
+def names_by_number(runner: Path, scenario: str) -> dict[str, list[str]]:
+    """Reads the runner's list of tests. Its entries look like `_TEST(0107_topic_recreate, 0, .scenario = "noautocreate")`."""
+    entries = runner.read_text().partition("struct test tests[]")[2].partition("{NULL}")[0].split("_TEST(")[1:]
+    names: dict[str, list[str]] = {}
+    for entry in entries:
+        name = entry.partition(",")[0].strip()
+        scenarios = entry.partition(".scenario")[2] or "default"
+        if scenario in scenarios and not re.search(r"TEST_F_LOCAL|TEST_F_MANUAL|_mock,", entry):
+            names.setdefault(name[:4], []).append(name)
+    return names
+
+
+def parse(names: list[str], output: str) -> Results:
+    """Reads the runner's summary. A test that it lacks has failed."""
+    states = dict(re.findall(r"(\d{4}_\w+) +\| +(PASSED|SKIPPED) \|", output))
+    return [(name, Verdict[states.get(name, "FAILED")]) for name in names]
+
+
+SUITE = Suite("librdkafka", c_library.VERSION, install, stages, FAILURES)

@@ -1,0 +1,71 @@
+"""The end-to-end tests of node-rdkafka, from its npm package."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from functools import partial
+from pathlib import Path
+
+from ecosystems import c_library, npm
+from runner.cluster import BOOTSTRAP, Cluster
+from runner.job import Job, Results, Verdict
+from runner.suite import FAILS_ON_KAFKA, NEEDS_TRANSACTIONS, Commands, Stage, Suite
+from tool_runs.program import install as output_of
+from tool_runs.program import installed
+
+VERSION = "3.6.1"
+FAILURES = {
+    r"^producer-transaction": NEEDS_TRANSACTIONS,
+    r"empty (buffer )?key and empty value|empty payload and empty key": FAILS_ON_KAFKA,
+}
+PACKAGE = "node_modules/node-rdkafka"
+MOCHA = ["node_modules/.bin/mocha", "--exit", "--timeout=30s", "--reporter=json-stream"]
+TOPICS = ["test", "test2", "test3", "test4", "test5", "test6"]
+
+
+def install() -> Path:
+    c_library.library()
+    return installed(f"suites/node-rdkafka-{VERSION}", [], build)
+
+
+def build(_: Path) -> Commands:
+    library = c_library.library()
+    yield npm.add(f"node-rdkafka@{VERSION}", "mocha@10.8.2", "bluebird@3.7.2")
+    yield [
+        "env", "BUILD_LIBRDKAFKA=0", "CXXFLAGS=-O0", f"CPPFLAGS=-iquote {library}/include/librdkafka", f"LDFLAGS=-L{library}/lib",
+        "npm", "rebuild", "node-rdkafka",
+    ]
+
+
+def stages(folder: Path) -> list[Stage]:
+    """Runs one file at a time, because they share topics."""
+    environment = c_library.environment() | {"KAFKA_HOST": BOOTSTRAP}
+    variables = [f"{name}={value}" for name, value in environment.items()]
+    jobs = []
+    for file in sorted(folder.glob(f"{PACKAGE}/e2e/*.spec.js")):
+        name = file.name.removesuffix(".spec.js")
+        planned = titles("pass", output_of(["env", *variables, *MOCHA, "--dry-run", file], folder))
+        jobs.append(Job(name, [*MOCHA, file], folder, environment, partial(parse, name, planned), seconds_max=300))
+    return [Stage(Cluster({"groups.initial_rebalance_delay": "0s"}), jobs, prepare=create_topics)]
+
+
+def create_topics(cluster: Cluster) -> None:
+    for topic in TOPICS:
+        cluster.run("topic", "create", topic)
+
+
+def parse(file: str, planned: Counter[str], output: str) -> Results:
+    """Counts a planned test as failed unless it passed: Mocha reports nothing about the tests after a failed hook."""
+    passed = titles("pass", output) - titles("fail", output)
+    outcomes = {Verdict.PASSED: passed, Verdict.FAILED: planned - passed}
+    return [(f"{file}: {title}", verdict) for verdict, tests in outcomes.items() for title in tests.elements()]
+
+
+def titles(event: str, output: str) -> Counter[str]:
+    """Returns the tests for which Mocha reported the event."""
+    return Counter(json.loads(line)[1]["fullTitle"] for line in re.findall(rf'^\["{event}",.*\]$', output, re.MULTILINE))
+
+
+SUITE = Suite("node-rdkafka", VERSION, install, stages, FAILURES)

@@ -1,0 +1,52 @@
+"""How a file in projects/ describes its suite: a suite has stages, a stage has jobs, and a job reports tests."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from .cluster import Cluster
+from .job import Job
+
+# The suites choose their tests by the broker's version.
+KAFKA_VERSION = "4.2.0"
+
+NEEDS_TRANSACTIONS = "needs transactions"
+NEEDS_COMPACTION = "needs compaction"
+TINY_SEGMENTS = "a `segment.bytes` so low that Apache Kafka 4.2 rejects it too"
+FAILS_ON_KAFKA = "fails on Apache Kafka 4 too"
+
+# The commands of an installation. Each has ended before the generator continues.
+Commands = Iterator[Sequence[object]]
+
+
+@dataclass(frozen=True)
+class Suite:
+    """The tests of another project. The keys of `failures` and `left_out` are regular expressions for names, the values reasons."""
+
+    name: str
+    version: str
+    # Installs the suite unless it is in the cache, and returns its folder. Only this step can reach the network.
+    install: Callable[[], Path]
+    stages: Callable[[Path], Sequence[Stage]]
+    failures: Mapping[str, str]
+    # Jobs that are not started.
+    left_out: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Stage:
+    """Jobs that share a new cluster."""
+
+    cluster: Cluster
+    jobs: Sequence[Job]
+    jobs_at_once: int = 1
+    # Creates what the tests expect to find in the running cluster.
+    prepare: Callable[[Cluster], None] = lambda _: None
+
+
+def reason_for(name: str, reasons: Mapping[str, str]) -> str | None:
+    """Returns the first reason whose expression matches a part of the name."""
+    return next((reason for expression, reason in reasons.items() if re.search(expression, name)), None)
