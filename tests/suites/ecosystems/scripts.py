@@ -18,8 +18,8 @@ KAFKA_TOOLS = {
 }
 
 
-def add_kafka_tools(folder: Path) -> str:
-    """Writes Kafka's scripts to `kafka/bin` in the folder, and returns the class path of Kafka's jars."""
+def add_kafka_tools(folder: Path) -> None:
+    """Creates `kafka` in the folder, with `bin` and `libs` as in a Kafka distribution."""
     jars = Path(os.environ.get("HIGHWATER_KAFKA_LIB") or CACHE / f"suites/kafka-{KAFKA_VERSION}").absolute()
     install(["env", f"HIGHWATER_KAFKA_LIB={jars}", ROOT / "tests/kafka/fetch-jars.sh"], folder)
     class_path = f"{jars}/*"
@@ -27,7 +27,8 @@ def add_kafka_tools(folder: Path) -> str:
     java = f'java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp {shlex.quote(class_path)}:"$CLASSPATH"'
     for script, tool in KAFKA_TOOLS.items():
         write_script(folder / "kafka/bin" / script, f'{java} {tool} "$@"')
-    return class_path
+    (folder / "kafka/libs").unlink(missing_ok=True)
+    (folder / "kafka/libs").symlink_to(jars)
 
 
 def write_script(path: Path, command: str) -> None:

@@ -16,6 +16,7 @@ from tool_runs.program import installed
 FAILURES = {
     r"^(0055|0061|0098|0103|0129|0137)_": NEEDS_TRANSACTIONS,
     r"^0077_": f"{NEEDS_COMPACTION}, and {TINY_SEGMENTS}",
+    r"^0091_": "a gap in Highwater, in some runs: the balancer moves the group's coordinator, and a session of 6 seconds expires",
 }
 SETTINGS = {
     "topic.partitions": "4",
@@ -41,11 +42,7 @@ def install() -> Path:
     folder = installed(f"suites/librdkafka-{c_library.VERSION}/tests", [], lambda _: [[*c_library.MAKE, "-C", tests, "build"]])
     (folder / "anonymous.conf").write_text(CONFIGURATION)
     (folder / "login.conf").write_text(CONFIGURATION + LOGIN)
-    class_path = add_kafka_tools(folder)
-    # Test 0098 writes its transactions with a Java program.
-    installed(f"suites/librdkafka-{c_library.VERSION}/java", [], lambda _: [
-        ["javac", "-proc:none", "-cp", class_path, tests / "java/TransactionProducerCli.java"],
-    ])
+    add_kafka_tools(folder)
     return folder
 
 

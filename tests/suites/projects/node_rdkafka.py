@@ -18,10 +18,14 @@ from tool_runs.program import installed
 VERSION = "3.6.1"
 FAILURES = {
     r"^producer-transaction": NEEDS_TRANSACTIONS,
+    # MessageWorker::WorkMessage goes on with the next record after disconnect() has deleted its callback.
+    r"^groups: ": "a bug in the client: it crashes if a handler disconnects while more records wait",
+    r'"after each" hook .*consumeLoop': "a bug in the client: it can hang when it disconnects from a consume loop",
     r"empty (buffer )?key and empty value|empty payload and empty key": FAILS_ON_KAFKA,
 }
 PACKAGE = "node_modules/node-rdkafka"
 MOCHA = ["node_modules/.bin/mocha", "--exit", "--timeout=30s", "--reporter=json-stream"]
+CONSUME_LOOP = "consumeLoop"
 TOPICS = ["test", "test2", "test3", "test4", "test5", "test6"]
 
 
@@ -40,14 +44,21 @@ def build(_: Path) -> Commands:
 
 
 def stages(folder: Path) -> list[Stage]:
-    """Runs one file at a time, because they share topics."""
+    """Runs one job at a time, because they share topics."""
     environment = c_library.environment() | {"KAFKA_HOST": BOOTSTRAP}
     variables = [f"{name}={value}" for name, value in environment.items()]
     jobs = []
     for file in sorted(folder.glob(f"{PACKAGE}/e2e/*.spec.js")):
         name = file.name.removesuffix(".spec.js")
         planned = titles("pass", output_of(["env", *variables, *MOCHA, "--dry-run", file], folder))
-        jobs.append(Job(name, [*MOCHA, file], folder, environment, partial(parse, name, planned), seconds_max=300))
+        # A consume loop can hang its process at the end, so each such test gets its own.
+        loops = Counter({title: count for title, count in planned.items() if CONSUME_LOOP in title})
+        others = [*MOCHA, "--invert", "--fgrep", CONSUME_LOOP, file]
+        jobs.append(Job(name, others, folder, environment, partial(parse, name, planned - loops)))
+        for title, count in loops.items():
+            command = [*MOCHA, "--grep", f"^{re.escape(title)}$", file]
+            read = partial(parse, name, Counter({title: count}))
+            jobs.append(Job(f"{name}: {title}", command, folder, environment, read, seconds_max=45))
     return [Stage(Cluster({"groups.initial_rebalance_delay": "0s"}), jobs, prepare=create_topics)]
 
 
@@ -57,9 +68,9 @@ def create_topics(cluster: Cluster) -> None:
 
 
 def parse(file: str, planned: Counter[str], output: str) -> Results:
-    """Counts a planned test as failed unless it passed: Mocha reports nothing about the tests after a failed hook."""
+    """Counts a failed hook as a failed test, and also the tests after it, about which Mocha reports nothing."""
     passed = titles("pass", output) - titles("fail", output)
-    outcomes = {Verdict.PASSED: passed, Verdict.FAILED: planned - passed}
+    outcomes = {Verdict.PASSED: passed, Verdict.FAILED: (planned - passed) | titles("fail", output)}
     return [(f"{file}: {title}", verdict) for verdict, tests in outcomes.items() for title in tests.elements()]
 
 
