@@ -1,7 +1,8 @@
 //! Tests Kafka requests for several topics, of which the user may use only some.
 
 use highwater_kafka::messages::{
-    alter_share_group_offsets as alter, delete_topics, fetch, metadata, offset_commit, offset_fetch,
+    alter_configs, alter_share_group_offsets as alter, create_partitions, delete_topics, fetch, metadata,
+    offset_commit, offset_fetch,
 };
 use highwater_kafka::{Api, ErrorCode as Kafka};
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
@@ -134,4 +135,21 @@ async fn an_overlong_name_is_not_repeated_for_each_partition() {
     let last = &answer.responses[0].partitions[99];
     assert_eq!(last.error_code, Kafka::TopicAuthorizationFailed.code());
     assert!(last.error_message.as_ref().is_some_and(|message| message.len() < 400));
+}
+
+#[tokio::test]
+async fn changing_a_topic_with_an_overlong_name_fails_and_keeps_the_connection() {
+    let node = SecureNode::start(&[]).await;
+    let (mut admin, name) = (KafkaClient::connect_as(&node, ADMIN).await, "n".repeat(1000));
+    let topics =
+        vec![create_partitions::CreatePartitionsTopic { name: name.clone(), count: 2, assignments: None }];
+    let request = create_partitions::CreatePartitionsRequest { topics, ..Default::default() };
+    let answer: create_partitions::CreatePartitionsResponse = admin.call(Api::CreatePartitions, &request).await;
+    assert_ne!(answer.results[0].error_code, 0);
+
+    let topic =
+        alter_configs::AlterConfigsResource { resource_type: 2, resource_name: name, configs: Vec::new() };
+    let request = alter_configs::AlterConfigsRequest { resources: vec![topic], ..Default::default() };
+    let answer: alter_configs::AlterConfigsResponse = admin.call(Api::AlterConfigs, &request).await;
+    assert_ne!(answer.responses[0].error_code, 0);
 }

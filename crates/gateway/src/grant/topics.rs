@@ -3,7 +3,7 @@
 use futures_util::future::BoxFuture;
 use highwater_broker::{
     ActiveProducer, AddPartitions, AddedPartitions, AlterTopic, BrokerError, ChangedDefaults, CreateTopic,
-    CreatedTopic, DeleteRecords, ListedOffsets, OffsetLookup, TopicDescription, TopicRef,
+    CreatedTopic, DeleteRecords, ListedOffsets, OffsetLookup, TopicDescription, TopicRef, Topics,
 };
 use highwater_types::{LeaderEpoch, Offset, PartitionIndex, TopicConfig, TopicId};
 
@@ -15,6 +15,12 @@ type Outcome<'a, T> = BoxFuture<'a, Result<T, BrokerError>>;
 impl<A> Grant<'_, A> {
     fn topic(&self, id: Option<TopicId>) -> TopicRef {
         TopicRef { id, ..TopicRef::named(&self.name) }
+    }
+
+    /// Like [`Grant::broker_for`], for a reference in which an overlong name may have been cut.
+    fn topics_for(&self, topic: &TopicRef) -> &Topics {
+        assert_eq!(TopicRef::named(&topic.name).name, self.topic(None).name, "a grant is for one topic");
+        self.broker().topics()
     }
 
     fn description(&self) -> Result<TopicDescription, BrokerError> {
@@ -77,7 +83,7 @@ impl Grant<'_, to::AlterTopicSettings> {
 
     /// Changes the settings. Returns the metadata version that reflects it.
     pub fn alter(&self, request: AlterTopic) -> Outcome<'_, u64> {
-        Box::pin(self.broker_for(&request.topic.name).topics().alter(request))
+        Box::pin(self.topics_for(&request.topic).alter(request))
     }
 }
 
@@ -89,7 +95,7 @@ impl Grant<'_, to::AddPartitions> {
 
     /// Adds partitions to the topic.
     pub fn add_partitions(&self, request: AddPartitions) -> Outcome<'_, AddedPartitions> {
-        Box::pin(self.broker_for(&request.topic.name).topics().add_partitions(request))
+        Box::pin(self.topics_for(&request.topic).add_partitions(request))
     }
 }
 
