@@ -1,21 +1,15 @@
 //! Interface through which the rest of the node uses a shard of the cluster's consumer groups.
 
-use std::collections::BTreeSet;
-use std::ops::Range;
 use std::sync::Arc;
 
 use highwater_consumer_groups::classic::{
     ClassicHeartbeat, ClassicJoin, ClassicJoinAnswer, ClassicLeave, ClassicSync, SyncAnswer,
 };
-use highwater_consumer_groups::share::{
-    PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareJoin, ShareRank, ShareSettle, ShareTake,
-    ShareWithdraw, Unfinished, Withdrawn,
-};
 use highwater_consumer_groups::{
     CommitRequest, Coordinator, Decision, GroupName, GroupsConfig, GroupsError, GroupsState, HeartbeatRequest,
     JoinRequest, LeaveRequest, MemberAnswer, MemberId, Now, TopicCatalog, Wake,
 };
-use highwater_types::{Clock, LeaderEpoch, Offset, PartitionId, TopicId};
+use highwater_types::{Clock, Offset, PartitionId};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -182,177 +176,6 @@ impl<R: Replica> Shard<R> {
         self.submit(move |coordinator, now, topics| coordinator.delete_group(now, topics, &group)).await
     }
 
-    /// Adds a consumer to a share group, and returns its first records.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn join_share(&self, request: ShareJoin) -> Result<Vec<ShareDelivery>, CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.join_share(now, topics, &request)).await
-    }
-
-    /// Returns the next records for a consumer of a share group, or an empty list if there are none. To wait
-    /// for new records, use [`Shard::wait_for`].
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn take(&self, request: ShareTake) -> Result<Vec<ShareDelivery>, CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.take(now, topics, &request)).await
-    }
-
-    /// Stores the outcomes that a consumer of a share group reports for its records.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn settle(&self, request: ShareSettle) -> Result<(), CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.settle(now, topics, &request)).await
-    }
-
-    /// Stores the outcomes that a consumer of a share group reports for its records, and returns its next records.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn settle_and_take(
-        &self,
-        settle: ShareSettle,
-        take: ShareTake,
-    ) -> Result<Vec<ShareDelivery>, CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.settle_and_take(now, topics, &settle, &take))
-            .await
-    }
-
-    /// Removes a consumer from a share group. `received` is the number of the last delivery that it has received, if known.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn leave_share(
-        &self,
-        group: GroupName,
-        consumer: MemberId,
-        received: Option<u64>,
-    ) -> Result<(), CoordinatorError> {
-        self.submit(move |coordinator, now, topics| {
-            coordinator.leave_share(now, topics, &group, &consumer, received)
-        })
-        .await
-    }
-
-    /// Lets a share group without consumers begin again at these offsets.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn reset_share(
-        &self,
-        group: GroupName,
-        starts: Vec<(PartitionId, Offset)>,
-    ) -> Result<(), CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.reset_share(now, topics, &group, &starts)).await
-    }
-
-    /// Forgets the progress of a share group without consumers in some topics.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn forget_share(
-        &self,
-        group: GroupName,
-        forgotten: BTreeSet<TopicId>,
-    ) -> Result<(), CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.forget_share(now, topics, &group, &forgotten))
-            .await
-    }
-
-    /// Marks all records of a share group as finished, except those held by a consumer. Returns the number of
-    /// records marked.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn purge(&self, group: GroupName, logs: Vec<PartitionLog>) -> Result<u64, CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.purge(now, topics, &group, &logs)).await
-    }
-
-    /// Withdraws records from a queue before any consumer receives them.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn withdraw(&self, request: ShareWithdraw) -> Result<Withdrawn, CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.withdraw(now, topics, &request)).await
-    }
-
-    /// Sets the priorities of new records in a queue. Returns the offset of the next record whose priority is needed.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn rank(&self, request: ShareRank) -> Result<Option<Offset>, CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.rank(now, topics, &request)).await
-    }
-
-    /// Returns the unfinished records of a share group within a range, and where their copies are.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn unfinished(
-        &self,
-        group: GroupName,
-        partition: PartitionId,
-        offsets: Range<Offset>,
-    ) -> Result<Unfinished, CoordinatorError> {
-        self.submit(move |coordinator, now, topics| {
-            coordinator.unfinished(now, topics, &group, partition, offsets)
-        })
-        .await
-    }
-
-    /// Stores where the copies of unfinished records are.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn store_copies(&self, request: ShareCopies) -> Result<(), CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.store_copies(now, topics, &request)).await
-    }
-
-    /// Counts the records of a share group. If one of its members asks for this, that member is not woken.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn backlog(
-        &self,
-        group: GroupName,
-        logs: Vec<PartitionLog>,
-        asker: Option<MemberId>,
-    ) -> Result<ShareBacklog, CoordinatorError> {
-        self.submit(move |coordinator, now, topics| {
-            coordinator.backlog(now, topics, &group, &logs, asker.as_ref())
-        })
-        .await
-    }
-
-    /// Delivers new records to a share group's consumers. Call this after appending records to the group's
-    /// partitions.
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn logs_grew(&self, group: GroupName, logs: Vec<PartitionLog>) -> Result<(), CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.logs_grew(now, topics, &group, &logs)).await
-    }
-
-    /// Tells a share group where the records of the leader epoch `ended` end in a log that has a newer epoch
-    /// (exclusive). The coordinator asks for this with [`GroupsError::NewLeaderEpoch`].
-    ///
-    /// # Errors
-    /// See [`CoordinatorError`].
-    pub async fn end_epoch(
-        &self,
-        group: GroupName,
-        log: PartitionLog,
-        ended: LeaderEpoch,
-        end: Offset,
-    ) -> Result<(), CoordinatorError> {
-        self.submit(move |coordinator, now, topics| {
-            coordinator.end_epoch(now, topics, &group, &log, ended, end)
-        })
-        .await
-    }
-
     /// Reads the durable state of the groups. It reflects all requests that were answered before this call.
     ///
     /// # Errors
@@ -386,7 +209,11 @@ impl<R: Replica> Shard<R> {
         self.wakes.wait_for(Wake { group, member })
     }
 
-    async fn submit<T: Send + 'static>(
+    /// Lets the coordinator make any decision, and returns the answer once the decision is durable on a majority.
+    ///
+    /// # Errors
+    /// See [`CoordinatorError`].
+    pub async fn submit<T: Send + 'static>(
         &self,
         decide: impl FnOnce(&mut Coordinator, Now, &dyn TopicCatalog) -> Decision<T> + Send + 'static,
     ) -> Result<T, CoordinatorError> {

@@ -8,7 +8,7 @@ use highwater_consumer_groups::share::{
     PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareDescription, ShareJoin, ShareRank,
     ShareSettle, ShareTake, ShareWithdraw, Unfinished, Withdrawn, upkeep_member,
 };
-use highwater_consumer_groups::{GroupName, GroupsError, MemberId};
+use highwater_consumer_groups::{Coordinator, Decision, GroupName, GroupsError, MemberId, Now, TopicCatalog};
 use highwater_group_coordinator::{CoordinatorError, HeartbeatWakeup, Shard};
 use highwater_types::{LeaderEpoch, Offset, PartitionId};
 use tokio::time::sleep;
@@ -30,7 +30,7 @@ impl ConsumerGroups {
         if request.logs.iter().any(|log| self.cluster.image().topic(log.partition.topic).is_none()) {
             self.cluster.refresh().await?;
         }
-        shard.join_share(request).await.map_err(|error| self.explain(error))
+        self.decide(&shard, move |coordinator, now, topics| coordinator.join_share(now, topics, &request)).await
     }
 
     /// Returns the next records for a consumer. If there are none, waits for up to `wait_max`. Cancel-safe: if
@@ -45,7 +45,10 @@ impl ConsumerGroups {
     ) -> Result<Vec<ShareDelivery>, BrokerError> {
         let shard = self.share_shard(&request.group).await?;
         let woken = shard.wait_for(request.group.clone(), request.consumer.clone());
-        let taken = shard.take(request.clone()).await.map_err(|error| self.explain(error))?;
+        let take = |request: ShareTake| {
+            self.decide(&shard, move |coordinator, now, topics| coordinator.take(now, topics, &request))
+        };
+        let taken = take(request.clone()).await?;
         if !taken.is_empty() || wait_max.is_zero() {
             return Ok(taken);
         }
@@ -54,7 +57,7 @@ impl ConsumerGroups {
             () = sleep(wait_max.min(self.config.heartbeat_interval)) => return Ok(taken),
             () = self.stopping.cancelled() => return Err(BrokerError::stopping()),
         }
-        shard.take(request).await.map_err(|error| self.explain(error))
+        take(request).await
     }
 
     /// Stores the outcomes that a consumer reports. An outcome says whether a record was processed or must be
@@ -64,7 +67,7 @@ impl ConsumerGroups {
     /// After an error, the outcomes may or may not have been stored. The request is safe to retry.
     pub async fn settle(&self, request: ShareSettle) -> Result<(), BrokerError> {
         let shard = self.share_shard(&request.group).await?;
-        shard.settle(request).await.map_err(|error| self.explain(error))
+        self.decide(&shard, move |coordinator, now, topics| coordinator.settle(now, topics, &request)).await
     }
 
     /// Stores the outcomes that a consumer reports, like [`ConsumerGroups::settle`], and returns its next records.
@@ -77,7 +80,10 @@ impl ConsumerGroups {
         take: ShareTake,
     ) -> Result<Vec<ShareDelivery>, BrokerError> {
         let shard = self.share_shard(&take.group).await?;
-        shard.settle_and_take(settle, take).await.map_err(|error| self.explain(error))
+        self.decide(&shard, move |coordinator, now, topics| {
+            coordinator.settle_and_take(now, topics, &settle, &take)
+        })
+        .await
     }
 
     /// Removes a consumer. The records that it still holds are delivered to other consumers. `received` is the number of the
@@ -92,7 +98,10 @@ impl ConsumerGroups {
         received: Option<u64>,
     ) -> Result<(), BrokerError> {
         let shard = self.share_shard(&group).await?;
-        shard.leave_share(group, consumer, received).await.map_err(|error| self.explain(error))
+        self.decide(&shard, move |coordinator, now, topics| {
+            coordinator.leave_share(now, topics, &group, &consumer, received)
+        })
+        .await
     }
 
     /// Discards all records that no consumer holds, and returns their number.
@@ -101,7 +110,7 @@ impl ConsumerGroups {
     /// If this returns an error, the records may or may not have been discarded. The request is safe to retry.
     pub async fn purge(&self, group: GroupName, logs: Vec<PartitionLog>) -> Result<u64, BrokerError> {
         let shard = self.share_shard(&group).await?;
-        shard.purge(group, logs).await.map_err(|error| self.explain(error))
+        self.decide(&shard, move |coordinator, now, topics| coordinator.purge(now, topics, &group, &logs)).await
     }
 
     /// Returns the shards whose groups this node coordinates at the moment.
@@ -122,7 +131,7 @@ impl ConsumerGroups {
     /// If this returns an error, the records may or may not have been withdrawn. The request is safe to retry.
     pub async fn withdraw(&self, request: ShareWithdraw) -> Result<Withdrawn, BrokerError> {
         let shard = self.share_shard(&request.group).await?;
-        shard.withdraw(request).await.map_err(|error| self.explain(error))
+        self.decide(&shard, move |coordinator, now, topics| coordinator.withdraw(now, topics, &request)).await
     }
 
     /// Sets the priorities of new records in a queue that this node coordinates, so that they can be delivered. Returns
@@ -132,7 +141,7 @@ impl ConsumerGroups {
     /// Returns an error if another node coordinates the queue. The request is safe to retry.
     pub async fn rank(&self, request: ShareRank) -> Result<Option<Offset>, BrokerError> {
         let shard = self.share_shard(&request.group).await?;
-        shard.rank(request).await.map_err(|error| self.explain(error))
+        self.decide(&shard, move |coordinator, now, topics| coordinator.rank(now, topics, &request)).await
     }
 
     /// Returns the unfinished records of a share group within a range, and where their copies are. The other records in
@@ -147,7 +156,10 @@ impl ConsumerGroups {
         offsets: Range<Offset>,
     ) -> Result<Unfinished, BrokerError> {
         let shard = self.share_shard(&group).await?;
-        shard.unfinished(group, partition, offsets).await.map_err(|error| self.explain(error))
+        self.decide(&shard, move |coordinator, now, topics| {
+            coordinator.unfinished(now, topics, &group, partition, offsets)
+        })
+        .await
     }
 
     /// Stores where the copies of unfinished records are. On return, the originals can be deleted from the log.
@@ -156,7 +168,8 @@ impl ConsumerGroups {
     /// After an error, the originals are still needed. The request is safe to retry.
     pub async fn store_copies(&self, request: ShareCopies) -> Result<(), BrokerError> {
         let shard = self.share_shard(&request.group).await?;
-        shard.store_copies(request).await.map_err(|error| self.explain(error))
+        self.decide(&shard, move |coordinator, now, topics| coordinator.store_copies(now, topics, &request))
+            .await
     }
 
     /// Registers the upkeep of a queue that this node coordinates. It is woken when records have been withdrawn, and
@@ -179,7 +192,10 @@ impl ConsumerGroups {
         asker: Option<MemberId>,
     ) -> Result<ShareBacklog, BrokerError> {
         let shard = self.share_shard(&group).await?;
-        shard.backlog(group, logs, asker).await.map_err(|error| self.explain(error))
+        self.decide(&shard, move |coordinator, now, topics| {
+            coordinator.backlog(now, topics, &group, &logs, asker.as_ref())
+        })
+        .await
     }
 
     /// Describes the consumers of a share group, and its records in one partition.
@@ -214,13 +230,27 @@ impl ConsumerGroups {
     ) -> Result<Option<LeaderEpoch>, BrokerError> {
         let shard = self.share_shard(&group).await?;
         if let Some((epoch, end)) = ended {
-            let ended = shard.end_epoch(group.clone(), log, epoch, end).await;
-            ended.map_err(|error| self.explain(error))?;
+            let group = group.clone();
+            self.decide(&shard, move |coordinator, now, topics| {
+                coordinator.end_epoch(now, topics, &group, &log, epoch, end)
+            })
+            .await?;
         }
-        match shard.logs_grew(group, vec![log]).await {
+        let grown =
+            shard.submit(move |coordinator, now, topics| coordinator.logs_grew(now, topics, &group, &[log]));
+        match grown.await {
             Err(CoordinatorError::Refused(GroupsError::NewLeaderEpoch { known, .. })) => Ok(Some(known)),
             grown => grown.map(|()| None).map_err(|error| self.explain(error)),
         }
+    }
+
+    /// Returns the answer of a shard's coordinator once its decision is durable on a majority.
+    pub(super) async fn decide<T: Send + 'static>(
+        &self,
+        shard: &Shard<RaftGroup>,
+        decide: impl FnOnce(&mut Coordinator, Now, &dyn TopicCatalog) -> Decision<T> + Send + 'static,
+    ) -> Result<T, BrokerError> {
+        shard.submit(decide).await.map_err(|error| self.explain(error))
     }
 
     pub(super) async fn share_shard(&self, group: &GroupName) -> Result<Shard<RaftGroup>, BrokerError> {

@@ -29,7 +29,10 @@ impl ConsumerGroups {
             Ok(id.topic)
         });
         let results = results.collect();
-        shard.reset_share(group, known).await.map_err(|error| self.explain(error))?;
+        self.decide(&shard, move |coordinator, now, topics| {
+            coordinator.reset_share(now, topics, &group, &known)
+        })
+        .await?;
         Ok(results)
     }
 
@@ -46,7 +49,10 @@ impl ConsumerGroups {
         let image = self.cluster.image();
         let results: Results = topics.iter().map(|topic| Ok(find_topic(&image, topic)?.id)).collect();
         let known = results.iter().flatten().copied().collect();
-        shard.forget_share(group, known).await.map_err(|error| self.explain(error))?;
+        self.decide(&shard, move |coordinator, now, topics| {
+            coordinator.forget_share(now, topics, &group, &known)
+        })
+        .await?;
         Ok(results)
     }
 }
