@@ -213,7 +213,8 @@ impl Connections {
             let next_turn = tokio::time::sleep(HEDGE_AFTER);
             tokio::select! {
                 Some((address, answer)) = asked.next() => {
-                    if !answer.as_ref().is_err_and(is_out_of_service) { let longer = silent.iter().take_while(|asked| **asked != address);
+                    if !answer.as_ref().is_err_and(is_out_of_service) {
+                        let longer = silent.iter().take_while(|asked| **asked != address);
                         longer.for_each(|silent| self.mark_failed(silent));
                         self.set_current(&address);
                         return answer;

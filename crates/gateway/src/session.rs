@@ -1,4 +1,4 @@
-//! A sender's way to the cluster. Each method checks the rights that it needs, or returns only what the sender may see.
+//! Executes a sender's requests. Each method checks the rights that it needs, or returns only what the sender may see.
 
 use std::sync::Arc;
 

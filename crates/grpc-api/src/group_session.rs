@@ -36,10 +36,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt as _, Stream, StreamExt as _};
+use highwater_gateway::Session;
 use highwater_gateway::calls::authorize::Authorize as _;
-use highwater_gateway::convert::broker_error::{shutting_down, status};
+use highwater_gateway::convert::broker_error::shutting_down;
 use highwater_gateway::inbound_body::RequestAborted;
-use highwater_gateway::{BrokerError, Session};
 use highwater_proto::v1;
 use highwater_proto::v1::group_session_request::Message as RequestMessage;
 use highwater_types::Random;
@@ -113,11 +113,13 @@ where
     async fn start(&mut self) -> Result<SessionState, StreamEnd> {
         let start = match self.requests.next().await {
             Some(Ok(v1::GroupSessionRequest { message: Some(RequestMessage::Start(start)) })) => start,
-            Some(Ok(_)) => return Err(protocol("the first message of a session must be 'start'")),
+            Some(Ok(_)) => {
+                return Err(StreamEnd::invalid_request("the first message of a session must be 'start'"));
+            }
             Some(Err(broken)) => return Err(StreamEnd::Failed(broken)),
             None => return Err(StreamEnd::Ok),
         };
-        let options = SessionOptions::parse(start).map_err(|error| StreamEnd::Failed(status(error)))?;
+        let options = SessionOptions::parse(start)?;
         let SessionOptions { join, rebalance_timeout, read_options, credit_bytes } = options;
         join.authorize(&self.caller)?;
         let (caller, random, group) = (&self.caller, &self.random, join.group.clone());
@@ -132,7 +134,7 @@ where
         loop {
             let request = tokio::select! {
                 biased;
-                () = self.stopping.cancelled() => return Err(StreamEnd::Failed(status(shutting_down()))),
+                () = self.stopping.cancelled() => return Err(shutting_down().into()),
                 request = self.requests.next(), if session.has_room() => request,
                 worked = session.work() => {
                     worked?;
@@ -147,8 +149,4 @@ where
             }
         }
     }
-}
-
-fn protocol(message: &str) -> StreamEnd {
-    StreamEnd::Failed(status(BrokerError::invalid_request(message)))
 }

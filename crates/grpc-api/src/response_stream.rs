@@ -105,6 +105,13 @@ impl<M: Send + 'static> ResponseSender<M> {
     }
 }
 
+impl StreamEnd {
+    /// Ends a stream whose client has sent an invalid message.
+    pub(crate) fn invalid_request(message: &str) -> Self {
+        BrokerError::invalid_request(message).into()
+    }
+}
+
 impl From<BrokerError> for StreamEnd {
     fn from(error: BrokerError) -> Self {
         Self::Failed(status(error))

@@ -6,8 +6,8 @@
 //! for the channel) and the messages from other leaders that the gateway has received.
 
 use futures_util::{Stream, StreamExt as _};
-use highwater_gateway::convert::broker_error::{shutting_down, status};
-use highwater_gateway::{BrokerError, Session};
+use highwater_gateway::Session;
+use highwater_gateway::convert::broker_error::shutting_down;
 use highwater_proto::v1;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -41,7 +41,9 @@ where
             Some(Ok(v1::SubscribeRequest { message: Some(v1::subscribe_request::Message::Start(start)) })) => {
                 start
             }
-            Some(Ok(_)) => return Err(protocol("the first message of a subscription must be 'start'")),
+            Some(Ok(_)) => {
+                return Err(StreamEnd::invalid_request("the first message of a subscription must be 'start'"));
+            }
             Some(Err(broken)) => return Err(StreamEnd::Failed(broken)),
             None => return Ok(()),
         };
@@ -73,10 +75,6 @@ where
 fn credit(request: Result<v1::SubscribeRequest, Status>) -> Result<u64, StreamEnd> {
     match request.map_err(StreamEnd::Failed)?.message {
         Some(v1::subscribe_request::Message::Credit(credit)) => Ok(credit.bytes),
-        _ => Err(protocol("every message after the first must be 'credit'")),
+        _ => Err(StreamEnd::invalid_request("every message after the first must be 'credit'")),
     }
-}
-
-fn protocol(message: &str) -> StreamEnd {
-    StreamEnd::Failed(status(BrokerError::invalid_request(message)))
 }

@@ -111,7 +111,7 @@ impl Handler {
         sender: Sender<'_>,
         request: ConsumerGroupHeartbeatRequest,
     ) -> Result<ConsumerGroupHeartbeatResponse, Rejection> {
-        let invalid = |reason: &str| Rejection::new(Kafka::InvalidRequest, reason.to_owned());
+        let invalid = |reason: &str| Rejection::new(Kafka::InvalidRequest, reason);
         if request.topic_partitions.as_ref().is_some_and(|owned| !owned.is_empty()) {
             return Err(invalid("a member that joins owns no partitions"));
         }
@@ -156,7 +156,7 @@ impl Handler {
                 Some(topics) => members.insert(group.clone(), member.clone(), KnownMember::new(topics, None)),
                 None => {
                     let reason = "the first heartbeat on a connection must be complete";
-                    return Err(Rejection::new(INCOMPLETE, reason.to_owned()));
+                    return Err(Rejection::new(INCOMPLETE, reason));
                 }
             },
         };

@@ -48,7 +48,7 @@ impl Handler {
             GROUP => self.group_coordinator(call, &key).await,
             TRANSACTION => {
                 let reason = "transactions are not supported yet: produce without transactional.id";
-                Err(Rejection::new(NO_TRANSACTIONS, reason.to_owned()))
+                Err(Rejection::new(NO_TRANSACTIONS, reason))
             }
             other => Err(Rejection::new(
                 Kafka::InvalidRequest,

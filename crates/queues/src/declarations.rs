@@ -50,7 +50,7 @@ impl QueueSession {
     pub fn bind(&self, binding: Binding) -> BoxFuture<'_, Result<(), QueueError>> {
         Box::pin(async move {
             self.check_binding(&binding)?;
-            self.broker.queues().bind(binding, self.some_connection()).await
+            self.broker.queues().bind(binding, self.connection_or_new()).await
         })
     }
 
@@ -58,7 +58,7 @@ impl QueueSession {
     pub fn unbind(&self, binding: Binding) -> BoxFuture<'_, Result<(), QueueError>> {
         Box::pin(async move {
             self.check_binding(&binding)?;
-            self.broker.queues().unbind(binding, self.some_connection()).await
+            self.broker.queues().unbind(binding, self.connection_or_new()).await
         })
     }
 

@@ -1,4 +1,4 @@
-//! A client's way to the queues: finds those that it may use, and consumes, counts, purges and deletes them.
+//! Finds the queues that a client may use, and consumes, counts, purges and deletes them.
 
 use std::marker::PhantomData;
 use std::net::SocketAddr;
@@ -210,7 +210,7 @@ impl QueueSession {
 
     /// Opens an address for direct replies. Replies need no right, because only those who got the request know the address.
     pub fn open_mailbox(&self, channel: u16) -> ReplyMailbox {
-        self.broker.queues().open_mailbox(self.some_connection(), channel)
+        self.broker.queues().open_mailbox(self.connection_or_new(), channel)
     }
 
     /// Returns whether a client waits for direct replies at this address.
@@ -219,7 +219,7 @@ impl QueueSession {
     }
 
     /// Returns the client's connection, or a new one that owns nothing.
-    pub(crate) fn some_connection(&self) -> ConnectionId {
+    pub(crate) fn connection_or_new(&self) -> ConnectionId {
         self.connection.unwrap_or_else(|| self.broker.queues().open_connection())
     }
 }

@@ -48,7 +48,7 @@ impl<'a, A> Grant<'a, A> {
 }
 
 impl Grant<'_, to::JoinGroup> {
-    /// Checks that a member may subscribe to topics. Its right to read them is checked when it does so.
+    /// Checks that a member may subscribe to topics. Its right to read them is checked at each fetch.
     pub fn check_subscription(&self, topics: &[String]) -> Result<(), BrokerError> {
         topics.iter().try_for_each(|topic| self.session.rights.require(to::DescribeTopic, topic))
     }

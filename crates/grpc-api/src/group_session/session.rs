@@ -16,7 +16,6 @@ use highwater_types::PartitionId;
 use super::client_assignment::ClientAssignment;
 use super::commit_queue::{Commit, CommitQueue, Completed, NewOffset, QueuedRequest};
 use super::member::{MemberEvent, SessionMember};
-use super::protocol;
 use super::reader::{Push, Reader, Start};
 use crate::response_stream::{ResponseSender, StreamEnd};
 
@@ -191,9 +190,13 @@ impl SessionState {
                 self.commits.push(QueuedRequest::Release(released));
             }
             Some(RequestMessage::Start(_)) => {
-                return Err(protocol("only the first message of a session may be 'start'"));
+                return Err(StreamEnd::invalid_request("only the first message of a session may be 'start'"));
             }
-            None => return Err(protocol("a message is empty or of a kind that this version does not know")),
+            None => {
+                return Err(StreamEnd::invalid_request(
+                    "a message is empty or of a kind that this version does not know",
+                ));
+            }
         }
         Ok(())
     }

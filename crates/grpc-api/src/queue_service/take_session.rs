@@ -137,7 +137,9 @@ where
     ) -> Result<Option<Deliveries>, StreamEnd> {
         let start = match self.requests.next().await {
             Some(Ok(v1::TakeMessagesRequest { message: Some(RequestMessage::Start(start)) })) => start,
-            Some(Ok(_)) => return Err(protocol("the first message of the stream must be 'start'")),
+            Some(Ok(_)) => {
+                return Err(StreamEnd::invalid_request("the first message of the stream must be 'start'"));
+            }
             Some(Err(broken)) => return Err(StreamEnd::Failed(broken)),
             None => return Ok(None),
         };
@@ -269,9 +271,13 @@ where
                 deliveries.consumer.iter().for_each(|consumer| consumer.set_capacity(0));
             }
             Some(RequestMessage::Start(_)) => {
-                return Err(protocol("only the first message of the stream may be 'start'"));
+                return Err(StreamEnd::invalid_request("only the first message of the stream may be 'start'"));
             }
-            None => return Err(protocol("a message is empty or of a kind that this version does not know")),
+            None => {
+                return Err(StreamEnd::invalid_request(
+                    "a message is empty or of a kind that this version does not know",
+                ));
+            }
         }
         Ok(())
     }
@@ -286,7 +292,7 @@ impl Deliveries {
     fn take(&mut self, id: u64) -> Result<(Delivered, Confirmation), StreamEnd> {
         let Some(delivered) = self.held.remove(&id) else {
             let message = format!("delivery {id} does not exist or already has an outcome");
-            return Err(protocol(&message));
+            return Err(StreamEnd::invalid_request(&message));
         };
         self.unconfirmed += 1;
         Ok((delivered, Confirmation { id, results: self.results.clone() }))
@@ -304,8 +310,4 @@ async fn next_message(consumer: &mut Option<Consumer>) -> Result<Message, Broker
         Some(consumer) => consumer.next().await,
         None => std::future::pending().await,
     }
-}
-
-fn protocol(message: &str) -> StreamEnd {
-    BrokerError::invalid_request(message).into()
 }
