@@ -1,11 +1,12 @@
 //! The gRPC API, generated from `proto/highwater`, and conversions between errors and gRPC
 //! statuses.
 //!
-//! The messages are documented in the `.proto` files. `UPDATE_API=1 cargo test -p highwater-proto --test
-//! generated` updates the generated code.
+//! The messages are documented in the `.proto` files. `UPDATE_API=1 cargo test -p highwater-proto --test proto
+//! generated::` updates the generated code.
 
 mod error_detail;
 mod grpc_status_code;
+mod unary;
 
 /// Package `highwater.v1`: messages, clients and server traits.
 #[allow(missing_docs, unreachable_pub, clippy::all, rustdoc::all)]

@@ -18,6 +18,16 @@ const FILES: [&str; 9] = [
     "highwater/v1/queue_service.proto",
     "highwater/v1/records.proto",
 ];
+/// Occurs once in each method that tonic generates, before the call.
+const TYPED_CODEC: &str = "tonic_prost::ProstCodec::default()";
+/// tonic's unary call in a client and in a server, each with its replacement.
+const UNARY_CALLS: [(&str, &str); 2] = [
+    (
+        "self.inner.unary(req, path, codec).await",
+        "crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)",
+    ),
+    ("grpc.unary(method, req)", "grpc.unary(crate::unary::ErasedService::new(method), req)"),
+];
 
 /// Compiles the `.proto` files with protox, which does not require `protoc`. Returns the names and contents of
 /// the generated files.
@@ -28,10 +38,32 @@ fn generate() -> Vec<(PathBuf, Vec<u8>)> {
     compiler.open_files(FILES).unwrap();
     let descriptors = compiler.file_descriptor_set();
     let output = tempfile::tempdir().unwrap();
-    std::fs::write(output.path().join("descriptors.bin"), descriptors.encode_to_vec()).unwrap();
+    let mut files = vec![("descriptors.bin".into(), descriptors.encode_to_vec())];
     tonic_prost_build::configure().bytes(".").out_dir(output.path()).compile_fds(descriptors).unwrap();
-    let files = std::fs::read_dir(output.path()).unwrap().map(|entry| entry.unwrap().path());
-    files.map(|path| (path.file_name().unwrap().into(), std::fs::read(&path).unwrap())).collect()
+    for file in std::fs::read_dir(output.path()).unwrap().map(Result::unwrap) {
+        let code = std::fs::read_to_string(file.path()).unwrap();
+        files.push((file.file_name().into(), erase_unary_calls(&code).into_bytes()));
+    }
+    files
+}
+
+/// Lets unary methods use `src/unary.rs`. tonic's generator accepts another codec, but only one for the method's own types.
+fn erase_unary_calls(code: &str) -> String {
+    assert!(
+        UNARY_CALLS.iter().all(|(call, _)| code.contains(call)),
+        "tonic's code has changed: adapt UNARY_CALLS"
+    );
+    let mut methods = code.split(TYPED_CODEC);
+    let mut erased = methods.next().unwrap().to_owned();
+    for method in methods {
+        erased += &match UNARY_CALLS.iter().find(|(call, _)| method.contains(call)) {
+            Some((call, replacement)) => {
+                format!("crate::unary::ErasedCodec{}", method.replace(call, replacement))
+            }
+            None => format!("{TYPED_CODEC}{method}"),
+        };
+    }
+    erased
 }
 
 #[test]

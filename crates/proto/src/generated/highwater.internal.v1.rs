@@ -426,7 +426,7 @@ pub mod cluster_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ClusterService/Identify",
             );
@@ -435,7 +435,7 @@ pub mod cluster_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ClusterService", "Identify"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Permanently assigns a node without data to a cluster. The assignment is durable when the node responds.
         /// Repeating the call with the same cluster changes nothing.
@@ -451,7 +451,7 @@ pub mod cluster_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ClusterService/Birth",
             );
@@ -460,7 +460,7 @@ pub mod cluster_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ClusterService", "Birth"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Proposes a command to the metadata leader. Never forwarded: any other node responds with NOT_LEADER and a
         /// hint.
@@ -479,7 +479,7 @@ pub mod cluster_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ClusterService/Propose",
             );
@@ -488,7 +488,7 @@ pub mod cluster_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ClusterService", "Propose"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Allows a node with corrupt data to discard that data and rejoin as a new member. Succeeds only if every
         /// record and vote also exists on other nodes. Otherwise, the error describes what would be lost. Never
@@ -508,7 +508,7 @@ pub mod cluster_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ClusterService/SpareData",
             );
@@ -517,7 +517,7 @@ pub mod cluster_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ClusterService", "SpareData"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Tells a seed where the sender is now, and asks where the other nodes are. Nodes whose addresses have all
         /// changed need this before they can elect a leader and store the new ones.
@@ -536,7 +536,7 @@ pub mod cluster_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ClusterService/FindNodes",
             );
@@ -545,7 +545,7 @@ pub mod cluster_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ClusterService", "FindNodes"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Returns the state of the node and its replicas.
         pub async fn report_node(
@@ -563,7 +563,7 @@ pub mod cluster_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ClusterService/ReportNode",
             );
@@ -572,7 +572,7 @@ pub mod cluster_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ClusterService", "ReportNode"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Streams the partitions led by the node: first all of them, then every change.
         pub async fn follow_leaders(
@@ -620,7 +620,7 @@ pub mod cluster_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ClusterService/AwaitMetadata",
             );
@@ -632,7 +632,7 @@ pub mod cluster_service_client {
                         "AwaitMetadata",
                     ),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Returns how much of the metadata log each node has. Never forwarded: a node that does not lead the metadata
         /// responds with NOT_LEADER.
@@ -651,7 +651,7 @@ pub mod cluster_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ClusterService/DescribeMetadataQuorum",
             );
@@ -663,7 +663,7 @@ pub mod cluster_service_client {
                         "DescribeMetadataQuorum",
                     ),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
     }
 }
@@ -867,7 +867,7 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = IdentifySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -877,7 +877,7 @@ pub mod cluster_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -911,7 +911,7 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BirthSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -921,7 +921,7 @@ pub mod cluster_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -956,7 +956,7 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ProposeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -966,7 +966,7 @@ pub mod cluster_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -1001,7 +1001,7 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SpareDataSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1011,7 +1011,7 @@ pub mod cluster_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -1046,7 +1046,7 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FindNodesSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1056,7 +1056,7 @@ pub mod cluster_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -1091,7 +1091,7 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReportNodeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1101,7 +1101,7 @@ pub mod cluster_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -1182,7 +1182,7 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AwaitMetadataSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1192,7 +1192,7 @@ pub mod cluster_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -1231,7 +1231,7 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DescribeMetadataQuorumSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1241,7 +1241,7 @@ pub mod cluster_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -1781,7 +1781,7 @@ pub mod share_group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ShareGroupService/Join",
             );
@@ -1790,7 +1790,7 @@ pub mod share_group_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ShareGroupService", "Join"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Returns the next records for a consumer. Waits while there are none.
         pub async fn take(
@@ -1805,7 +1805,7 @@ pub mod share_group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ShareGroupService/Take",
             );
@@ -1814,7 +1814,7 @@ pub mod share_group_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ShareGroupService", "Take"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Stores the outcomes of records: whether they are finished or must be delivered again. Can also return the next
         /// records for the consumer.
@@ -1830,7 +1830,7 @@ pub mod share_group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ShareGroupService/Settle",
             );
@@ -1839,7 +1839,7 @@ pub mod share_group_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ShareGroupService", "Settle"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Removes a consumer from a group. The records that it still holds are delivered to other consumers.
         pub async fn leave(
@@ -1854,7 +1854,7 @@ pub mod share_group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ShareGroupService/Leave",
             );
@@ -1863,7 +1863,7 @@ pub mod share_group_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ShareGroupService", "Leave"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Counts the records of a group.
         pub async fn count(
@@ -1878,7 +1878,7 @@ pub mod share_group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ShareGroupService/Count",
             );
@@ -1887,7 +1887,7 @@ pub mod share_group_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ShareGroupService", "Count"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Finishes all records that are not held by a consumer.
         pub async fn purge(
@@ -1902,7 +1902,7 @@ pub mod share_group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ShareGroupService/Purge",
             );
@@ -1911,7 +1911,7 @@ pub mod share_group_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ShareGroupService", "Purge"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Describes the consumers of a group, and the records that they hold or have returned.
         pub async fn describe(
@@ -1929,7 +1929,7 @@ pub mod share_group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ShareGroupService/Describe",
             );
@@ -1941,7 +1941,7 @@ pub mod share_group_service_client {
                         "Describe",
                     ),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Reports new records in the partition that a group reads.
         pub async fn log_grew(
@@ -1959,7 +1959,7 @@ pub mod share_group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ShareGroupService/LogGrew",
             );
@@ -1968,7 +1968,7 @@ pub mod share_group_service_client {
                 .insert(
                     GrpcMethod::new("highwater.internal.v1.ShareGroupService", "LogGrew"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lists the unfinished records within a range, and their copies.
         pub async fn list_unfinished(
@@ -1986,7 +1986,7 @@ pub mod share_group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ShareGroupService/ListUnfinished",
             );
@@ -1998,7 +1998,7 @@ pub mod share_group_service_client {
                         "ListUnfinished",
                     ),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Stores where the copies of unfinished records are. The originals can then be deleted from the log.
         pub async fn store_copies(
@@ -2016,7 +2016,7 @@ pub mod share_group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.internal.v1.ShareGroupService/StoreCopies",
             );
@@ -2028,7 +2028,7 @@ pub mod share_group_service_client {
                         "StoreCopies",
                     ),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
     }
 }
@@ -2214,7 +2214,7 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = JoinSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2224,7 +2224,7 @@ pub mod share_group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2258,7 +2258,7 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TakeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2268,7 +2268,7 @@ pub mod share_group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2303,7 +2303,7 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SettleSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2313,7 +2313,7 @@ pub mod share_group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2347,7 +2347,7 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LeaveSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2357,7 +2357,7 @@ pub mod share_group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2391,7 +2391,7 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CountSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2401,7 +2401,7 @@ pub mod share_group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2435,7 +2435,7 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PurgeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2445,7 +2445,7 @@ pub mod share_group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2480,7 +2480,7 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DescribeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2490,7 +2490,7 @@ pub mod share_group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2525,7 +2525,7 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LogGrewSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2535,7 +2535,7 @@ pub mod share_group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2571,7 +2571,7 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListUnfinishedSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2581,7 +2581,7 @@ pub mod share_group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2617,7 +2617,7 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StoreCopiesSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2627,7 +2627,7 @@ pub mod share_group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

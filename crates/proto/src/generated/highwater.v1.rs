@@ -1531,14 +1531,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/CreateTopic",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "CreateTopic"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lists topics by name, page by page.
         pub async fn list_topics(
@@ -1556,14 +1556,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/ListTopics",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "ListTopics"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Describes topics: partitions, replicas, leaders, offsets and configs.
         pub async fn describe_topics(
@@ -1581,14 +1581,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/DescribeTopics",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DescribeTopics"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Sets configs of a topic or resets them to their defaults. Makes either all of the changes or none.
         pub async fn alter_topic_configs(
@@ -1606,7 +1606,7 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/AlterTopicConfigs",
             );
@@ -1615,7 +1615,7 @@ pub mod admin_service_client {
                 .insert(
                     GrpcMethod::new("highwater.v1.AdminService", "AlterTopicConfigs"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Adds partitions to a topic. Afterwards, producers may send records with the same key to a different
         /// partition than before.
@@ -1634,14 +1634,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/AddPartitions",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "AddPartitions"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Deletes a topic and all its records, unless it has deletion.protection=true. A topic created later under the
         /// same name has a different id.
@@ -1660,14 +1660,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/DeleteTopic",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DeleteTopic"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lists the deleted topics that can still be brought back.
         pub async fn list_deleted_topics(
@@ -1685,7 +1685,7 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/ListDeletedTopics",
             );
@@ -1694,7 +1694,7 @@ pub mod admin_service_client {
                 .insert(
                     GrpcMethod::new("highwater.v1.AdminService", "ListDeletedTopics"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Brings a deleted topic back, with its id, records and configs, and the offsets of its consumer groups.
         pub async fn undelete_topic(
@@ -1712,14 +1712,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/UndeleteTopic",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "UndeleteTopic"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Deletes the records below an offset in each given partition. They never reappear, even if nodes fail.
         pub async fn delete_records(
@@ -1737,14 +1737,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/DeleteRecords",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DeleteRecords"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Describes the cluster and its nodes based on the responding node's metadata. Does not query other nodes.
         pub async fn describe_cluster(
@@ -1762,14 +1762,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/DescribeCluster",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DescribeCluster"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Returns the health of the cluster. Queries all nodes concurrently and lists the partitions with problems.
         /// An unreachable node does not make the call fail. It is listed in the response, and delays the call by a few
@@ -1789,7 +1789,7 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/GetClusterStatus",
             );
@@ -1798,7 +1798,7 @@ pub mod admin_service_client {
                 .insert(
                     GrpcMethod::new("highwater.v1.AdminService", "GetClusterStatus"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Describes a node and the work remaining before its mode takes effect.
         pub async fn describe_node(
@@ -1816,14 +1816,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/DescribeNode",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DescribeNode"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Sets a node's mode: active, maintenance or draining. Unknown nodes are rejected with INVALID_REQUEST.
         pub async fn set_node_mode(
@@ -1841,14 +1841,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/SetNodeMode",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "SetNodeMode"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Permanently removes a node from the cluster: its data directory can never rejoin. If the node still has
         /// partitions, the call fails with INVALID_REQUEST and names some of them. In that case, drain the node first.
@@ -1869,14 +1869,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/RemoveNode",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "RemoveNode"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Makes a replica the preferred leader of its partition, and returns once the replica has taken over. If this
         /// takes longer than ten seconds, the call fails with TIMEOUT. The replica then still takes over as soon as it
@@ -1896,14 +1896,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/TransferLeader",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "TransferLeader"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Plans replica moves. Changes nothing.
         pub async fn plan_reassignment(
@@ -1921,7 +1921,7 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/PlanReassignment",
             );
@@ -1930,7 +1930,7 @@ pub mod admin_service_client {
                 .insert(
                     GrpcMethod::new("highwater.v1.AdminService", "PlanReassignment"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Starts either all moves of a plan or none. If the replicas of a partition have changed since the plan was
         /// made, the plan is rejected with INVALID_REQUEST. Partitions that already match the plan stay as they are,
@@ -1951,7 +1951,7 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/ApplyReassignment",
             );
@@ -1960,7 +1960,7 @@ pub mod admin_service_client {
                 .insert(
                     GrpcMethod::new("highwater.v1.AdminService", "ApplyReassignment"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lists the moves in progress.
         pub async fn list_reassignments(
@@ -1978,7 +1978,7 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/ListReassignments",
             );
@@ -1987,7 +1987,7 @@ pub mod admin_service_client {
                 .insert(
                     GrpcMethod::new("highwater.v1.AdminService", "ListReassignments"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Cancels moves and returns the partitions to their previous replicas. Ignores partitions that are not being
         /// moved.
@@ -2006,7 +2006,7 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/CancelReassignments",
             );
@@ -2015,7 +2015,7 @@ pub mod admin_service_client {
                 .insert(
                     GrpcMethod::new("highwater.v1.AdminService", "CancelReassignments"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lets the cluster move partitions again that an operator has placed: by a reassignment, its cancellation, a
         /// transfer of leadership, or an explicit assignment at their creation.
@@ -2034,14 +2034,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/UnpinPartitions",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "UnpinPartitions"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Gives up the data of a node that does not answer. A process with the node's id and an empty data directory
         /// may then join, even if records are lost by that.
@@ -2060,14 +2060,14 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/ReplaceNode",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "ReplaceNode"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Describes the settings of the cluster that can be changed while it runs.
         pub async fn describe_cluster_settings(
@@ -2085,7 +2085,7 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/DescribeClusterSettings",
             );
@@ -2097,7 +2097,7 @@ pub mod admin_service_client {
                         "DescribeClusterSettings",
                     ),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Sets such settings or resets them to their defaults. Makes either all of the changes or none.
         pub async fn alter_cluster_settings(
@@ -2115,7 +2115,7 @@ pub mod admin_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AdminService/AlterClusterSettings",
             );
@@ -2124,7 +2124,7 @@ pub mod admin_service_client {
                 .insert(
                     GrpcMethod::new("highwater.v1.AdminService", "AlterClusterSettings"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
     }
 }
@@ -2466,7 +2466,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CreateTopicSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2476,7 +2476,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2511,7 +2511,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListTopicsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2521,7 +2521,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2556,7 +2556,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DescribeTopicsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2566,7 +2566,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2602,7 +2602,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AlterTopicConfigsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2612,7 +2612,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2647,7 +2647,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AddPartitionsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2657,7 +2657,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2692,7 +2692,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteTopicSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2702,7 +2702,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2738,7 +2738,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListDeletedTopicsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2748,7 +2748,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2783,7 +2783,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UndeleteTopicSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2793,7 +2793,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2828,7 +2828,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteRecordsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2838,7 +2838,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2873,7 +2873,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DescribeClusterSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2883,7 +2883,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2919,7 +2919,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetClusterStatusSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2929,7 +2929,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -2964,7 +2964,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DescribeNodeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2974,7 +2974,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3009,7 +3009,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetNodeModeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3019,7 +3019,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3054,7 +3054,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RemoveNodeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3064,7 +3064,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3099,7 +3099,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TransferLeaderSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3109,7 +3109,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3145,7 +3145,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PlanReassignmentSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3155,7 +3155,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3191,7 +3191,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ApplyReassignmentSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3201,7 +3201,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3237,7 +3237,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListReassignmentsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3247,7 +3247,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3283,7 +3283,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CancelReassignmentsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3293,7 +3293,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3328,7 +3328,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UnpinPartitionsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3338,7 +3338,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3373,7 +3373,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReplaceNodeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3383,7 +3383,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3424,7 +3424,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DescribeClusterSettingsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3434,7 +3434,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3470,7 +3470,7 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AlterClusterSettingsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -3480,7 +3480,7 @@ pub mod admin_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3912,14 +3912,14 @@ pub mod access_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AccessService/SetUser",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AccessService", "SetUser"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Deletes a user. Open connections that were authenticated with the user's password lose their permissions.
         pub async fn delete_user(
@@ -3937,14 +3937,14 @@ pub mod access_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AccessService/DeleteUser",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AccessService", "DeleteUser"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lists the users that have a password.
         pub async fn list_users(
@@ -3962,14 +3962,14 @@ pub mod access_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AccessService/ListUsers",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AccessService", "ListUsers"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Adds and removes access rules.
         pub async fn change_access_rules(
@@ -3987,7 +3987,7 @@ pub mod access_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AccessService/ChangeAccessRules",
             );
@@ -3996,7 +3996,7 @@ pub mod access_service_client {
                 .insert(
                     GrpcMethod::new("highwater.v1.AccessService", "ChangeAccessRules"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lists all access rules.
         pub async fn list_access_rules(
@@ -4014,7 +4014,7 @@ pub mod access_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AccessService/ListAccessRules",
             );
@@ -4023,7 +4023,7 @@ pub mod access_service_client {
                 .insert(
                     GrpcMethod::new("highwater.v1.AccessService", "ListAccessRules"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Changes or removes a quota.
         pub async fn set_quota(
@@ -4041,14 +4041,14 @@ pub mod access_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AccessService/SetQuota",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AccessService", "SetQuota"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lists all quotas.
         pub async fn list_quotas(
@@ -4066,14 +4066,14 @@ pub mod access_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AccessService/ListQuotas",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.AccessService", "ListQuotas"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Revokes the certificates of a user. Open connections that were authenticated with them lose their
         /// permissions.
@@ -4092,7 +4092,7 @@ pub mod access_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.AccessService/RevokeCertificates",
             );
@@ -4101,7 +4101,7 @@ pub mod access_service_client {
                 .insert(
                     GrpcMethod::new("highwater.v1.AccessService", "RevokeCertificates"),
                 );
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
     }
 }
@@ -4291,7 +4291,7 @@ pub mod access_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetUserSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4301,7 +4301,7 @@ pub mod access_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -4336,7 +4336,7 @@ pub mod access_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteUserSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4346,7 +4346,7 @@ pub mod access_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -4381,7 +4381,7 @@ pub mod access_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListUsersSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4391,7 +4391,7 @@ pub mod access_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -4427,7 +4427,7 @@ pub mod access_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ChangeAccessRulesSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4437,7 +4437,7 @@ pub mod access_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -4473,7 +4473,7 @@ pub mod access_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListAccessRulesSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4483,7 +4483,7 @@ pub mod access_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -4518,7 +4518,7 @@ pub mod access_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetQuotaSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4528,7 +4528,7 @@ pub mod access_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -4563,7 +4563,7 @@ pub mod access_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListQuotasSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4573,7 +4573,7 @@ pub mod access_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -4609,7 +4609,7 @@ pub mod access_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RevokeCertificatesSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -4619,7 +4619,7 @@ pub mod access_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5378,14 +5378,14 @@ pub mod log_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.LogService/Produce",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.LogService", "Produce"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Appends batches without waiting for earlier responses (pipelining). The responses mean the same as those of
         /// Produce.
@@ -5450,14 +5450,14 @@ pub mod log_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.LogService/Fetch",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.LogService", "Fetch"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Reads partitions of a topic and pushes new records as they are committed, while the client has credit.
         ///
@@ -5519,14 +5519,14 @@ pub mod log_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.LogService/ListOffsets",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.LogService", "ListOffsets"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Returns a new producer id with epoch 0, for idempotent batches. The cluster never reuses an id. A producer
         /// that has lost track of its sequence numbers should request a new id.
@@ -5545,14 +5545,14 @@ pub mod log_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.LogService/InitProducer",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.LogService", "InitProducer"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
     }
 }
@@ -5790,7 +5790,7 @@ pub mod log_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ProduceSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5800,7 +5800,7 @@ pub mod log_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5881,7 +5881,7 @@ pub mod log_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FetchSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5891,7 +5891,7 @@ pub mod log_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -5974,7 +5974,7 @@ pub mod log_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListOffsetsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -5984,7 +5984,7 @@ pub mod log_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -6019,7 +6019,7 @@ pub mod log_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = InitProducerSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -6029,7 +6029,7 @@ pub mod log_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -7092,14 +7092,14 @@ pub mod group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.GroupService/JoinGroup",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.GroupService", "JoinGroup"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Reports that a member is alive and which partitions it owns. Returns the partitions that it should own.
         ///
@@ -7123,14 +7123,14 @@ pub mod group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.GroupService/Heartbeat",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.GroupService", "Heartbeat"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Leaves a group. The member must have stopped reading its partitions. Leaving twice is not an error.
         pub async fn leave_group(
@@ -7148,14 +7148,14 @@ pub mod group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.GroupService/LeaveGroup",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.GroupService", "LeaveGroup"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Commits offsets. They are durable on a majority of the replicas when the call returns.
         pub async fn commit_offsets(
@@ -7173,14 +7173,14 @@ pub mod group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.GroupService/CommitOffsets",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.GroupService", "CommitOffsets"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Commits offsets without waiting for earlier responses (pipelining). Intended for clients that commit
         /// often or for many members, for which a call per commit would cost more than the commit itself.
@@ -7236,14 +7236,14 @@ pub mod group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.GroupService/FetchOffsets",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.GroupService", "FetchOffsets"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Moves a group's committed offsets forward or backward. Groups with members are rejected with
         /// GROUP_NOT_EMPTY.
@@ -7262,14 +7262,14 @@ pub mod group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.GroupService/ResetOffsets",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.GroupService", "ResetOffsets"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Deletes committed offsets. Fails with GROUP_NOT_EMPTY for topics that a member subscribes to. Once all
         /// offsets of a topic have been deleted, the group treats the topic as new: even partitions that were added to
@@ -7289,14 +7289,14 @@ pub mod group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.GroupService/DeleteOffsets",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.GroupService", "DeleteOffsets"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lists the cluster's groups by name, page by page.
         pub async fn list_groups(
@@ -7314,14 +7314,14 @@ pub mod group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.GroupService/ListGroups",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.GroupService", "ListGroups"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Describes a group: its members, partitions, offsets and lag.
         pub async fn describe_group(
@@ -7339,14 +7339,14 @@ pub mod group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.GroupService/DescribeGroup",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.GroupService", "DescribeGroup"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Deletes a group and its offsets. Groups with members are rejected with GROUP_NOT_EMPTY.
         pub async fn delete_group(
@@ -7364,14 +7364,14 @@ pub mod group_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.GroupService/DeleteGroup",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.GroupService", "DeleteGroup"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
     }
 }
@@ -7725,7 +7725,7 @@ pub mod group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = JoinGroupSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7735,7 +7735,7 @@ pub mod group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -7770,7 +7770,7 @@ pub mod group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = HeartbeatSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7780,7 +7780,7 @@ pub mod group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -7815,7 +7815,7 @@ pub mod group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LeaveGroupSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7825,7 +7825,7 @@ pub mod group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -7860,7 +7860,7 @@ pub mod group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CommitOffsetsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7870,7 +7870,7 @@ pub mod group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -7953,7 +7953,7 @@ pub mod group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FetchOffsetsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -7963,7 +7963,7 @@ pub mod group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -7998,7 +7998,7 @@ pub mod group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ResetOffsetsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8008,7 +8008,7 @@ pub mod group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -8043,7 +8043,7 @@ pub mod group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteOffsetsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8053,7 +8053,7 @@ pub mod group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -8088,7 +8088,7 @@ pub mod group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListGroupsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8098,7 +8098,7 @@ pub mod group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -8133,7 +8133,7 @@ pub mod group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DescribeGroupSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8143,7 +8143,7 @@ pub mod group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -8178,7 +8178,7 @@ pub mod group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteGroupSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -8188,7 +8188,7 @@ pub mod group_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9052,14 +9052,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/CreateQueue",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "CreateQueue"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Changes settings of a queue. Its messages and consumers stay. The new settings also apply to the messages
         /// that are already in the queue, except for those that consumers hold.
@@ -9078,14 +9078,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/AlterQueue",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "AlterQueue"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Deletes a queue and its messages. If the queue's topic existed before the queue, the topic and its records
         /// stay.
@@ -9104,14 +9104,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/DeleteQueue",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "DeleteQueue"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lists the queues by name, page by page.
         pub async fn list_queues(
@@ -9129,14 +9129,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/ListQueues",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "ListQueues"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Describes a queue: its length and settings and, on request, who holds which message and why messages
         /// failed.
@@ -9155,14 +9155,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/DescribeQueue",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "DescribeQueue"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Puts messages into a queue, either all of them or none. They are durable on a majority of the replicas when
         /// the call returns. After TIMEOUT or a lost response, they may or may not be in the queue. A client that
@@ -9182,14 +9182,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/PutMessages",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "PutMessages"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// A consumer of a queue.
         ///
@@ -9242,14 +9242,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/PurgeQueue",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "PurgeQueue"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Moves dead letters back to the queues that they came from. Works for about two seconds; if "is_done" is
         /// false, the client repeats the call. If the response is lost, some messages may have been moved twice.
@@ -9268,14 +9268,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/RedriveQueue",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "RedriveQueue"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Publishes messages to an exchange. Each queue that is subscribed to the routing key gets a copy. The messages are
         /// durable in all these queues when the call returns. After an error or a lost response, some of the queues may have
@@ -9295,14 +9295,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/PublishMessages",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "PublishMessages"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Determines which messages of an exchange a queue gets. Creates the exchange if it does not exist, with the type
         /// "topic". Other nodes know the subscription a moment later.
@@ -9321,14 +9321,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/SubscribeQueue",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "SubscribeQueue"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Receives direct replies. The first response contains an address that is valid as long as the stream is open. Messages
         /// for this address are sent to the client, and never stored.
@@ -9372,14 +9372,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/SetPolicy",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "SetPolicy"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Deletes a policy. Its queues keep only their own settings.
         pub async fn delete_policy(
@@ -9397,14 +9397,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/DeletePolicy",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "DeletePolicy"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// Lists all policies.
         pub async fn list_policies(
@@ -9422,14 +9422,14 @@ pub mod queue_service_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::unary::ErasedCodec;
             let path = http::uri::PathAndQuery::from_static(
                 "/highwater.v1.QueueService/ListPolicies",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "ListPolicies"));
-            self.inner.unary(req, path, codec).await
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
     }
 }
@@ -9717,7 +9717,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CreateQueueSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9727,7 +9727,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9762,7 +9762,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AlterQueueSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9772,7 +9772,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9807,7 +9807,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteQueueSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9817,7 +9817,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9852,7 +9852,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListQueuesSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9862,7 +9862,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9897,7 +9897,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DescribeQueueSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9907,7 +9907,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -9942,7 +9942,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PutMessagesSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -9952,7 +9952,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -10035,7 +10035,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PurgeQueueSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10045,7 +10045,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -10080,7 +10080,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RedriveQueueSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10090,7 +10090,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -10125,7 +10125,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PublishMessagesSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10135,7 +10135,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -10170,7 +10170,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SubscribeQueueSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10180,7 +10180,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -10261,7 +10261,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetPolicySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10271,7 +10271,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -10306,7 +10306,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeletePolicySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10316,7 +10316,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -10351,7 +10351,7 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListPoliciesSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -10361,7 +10361,7 @@ pub mod queue_service_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.unary(method, req).await;
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
