@@ -57,6 +57,10 @@ class Program:
             )
         self._is_ending = False
 
+    @property
+    def pid(self) -> int:
+        return self._process.pid
+
     def kill(self) -> None:
         """Kills the program, like a crash. Does nothing if it has ended."""
         self._is_ending = True

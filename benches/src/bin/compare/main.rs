@@ -69,14 +69,13 @@ struct Arguments {
     /// A file with properties for Kafka's tools, to measure clusters with TLS
     #[arg(long, requires = "kafka_tools", value_name = "FILE")]
     kafka_config: Option<String>,
-    /// The addresses of a NATS cluster. It should run with `sync_interval: always`
+    /// The addresses of a NATS cluster. It syncs each message only with `sync_interval: always`
     #[arg(long, requires = "nats_tools", value_name = "HOST:PORT,…")]
     nats: Option<String>,
     /// The process ids of the NATS servers
     #[arg(long, value_delimiter = ',', value_name = "PID,…")]
     nats_pids: Vec<u32>,
-    /// A program that is called as `PROGRAM bench pub-async -server … -replicas … -size … -msgs … -pending …`
-    /// and prints `msg/s N`
+    /// The program `nats-load`, built from benches/load
     #[arg(long, value_name = "PROGRAM")]
     nats_tools: Option<PathBuf>,
     /// The sizes of the values, in bytes

@@ -1,21 +1,18 @@
-// Loads a broker that speaks AMQP 0-9-1, to compare Highwater's queues with RabbitMQ's. Three measurements:
+// Loads a broker that speaks AMQP 0-9-1, to compare Highwater's queues with RabbitMQ's. Prints the results as JSON:
 //
 //	queue-load -url … [-size 100] [-messages 100000]    publishes with confirms, then takes and acknowledges each message
 //	queue-load -url … -rate 2000 -seconds 10            publishes at a constant rate; the time until a consumer has each message
 //	queue-load -url … -declare 5000                     only declares queues, to measure what idle ones cost
-//
-// Build it outside of this folder:
-//
-//	mkdir queue-load && cp queue-load.go queue-load/main.go && cd queue-load
-//	go mod init queue-load && go get github.com/rabbitmq/amqp091-go && go build
 package main
 
 import (
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"log"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -68,7 +65,7 @@ func declareIdle(url string, queues int) {
 		})
 	}
 	connections.Wait()
-	fmt.Printf("declared %.0f/s\n", float64(queues)/time.Since(began).Seconds())
+	report(map[string]float64{"rate": float64(queues) / time.Since(began).Seconds()})
 }
 
 // measureRate publishes all messages, and then consumes them.
@@ -100,7 +97,7 @@ func measureRate(url string, channel *amqp.Channel, queue string, size, messages
 	}
 	consumed := time.Since(began)
 	perSecond := func(spent time.Duration) float64 { return float64(messages) / spent.Seconds() }
-	fmt.Printf("published %.0f/s, consumed %.0f/s\n", perSecond(published), perSecond(consumed))
+	report(map[string]float64{"records": float64(messages), "publish_rate": perSecond(published), "consume_rate": perSecond(consumed)})
 }
 
 // measureLatency publishes messages that contain the time at which they were due. A late message therefore counts with its
@@ -125,8 +122,12 @@ func measureLatency(url string, channel *amqp.Channel, queue string, size, rate,
 		check(delivery.Ack(false))
 	}
 	slices.Sort(latencies)
-	percentile := func(percent int) time.Duration { return latencies[(len(latencies)-1)*percent/100] }
-	fmt.Printf("p50 %v, p99 %v\n", percentile(50).Round(time.Microsecond), percentile(99).Round(time.Microsecond))
+	percentile := func(percent int) float64 { return latencies[(len(latencies)-1)*percent/100].Seconds() * 1000 }
+	report(map[string]float64{"records": float64(messages), "p50_ms": percentile(50), "p99_ms": percentile(99)})
+}
+
+func report(figures map[string]float64) {
+	check(json.NewEncoder(os.Stdout).Encode(figures))
 }
 
 func open(url string) *amqp.Channel {

@@ -1,0 +1,163 @@
+// Writes keyed records to many partitions in Kafka's protocol while a consumer group reads them, and prints the results
+// as JSON. Each partition gets only small batches, as it does from services. The client is franz-go: it needs much less CPU
+// time than Kafka's tools, so the brokers limit the rate.
+//
+//	kafka-load -brokers … -partitions 100 -create    creates the topic, and waits until each partition accepts a record
+//	kafka-load -brokers … [-size 1024] [-rate 1000]  loads it
+//	kafka-load -brokers … -delete                    deletes it
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	// The default of Kafka's own producer.
+	linger = 5 * time.Millisecond
+	// Unacknowledged bytes. A deeper backlog would make the batches large again.
+	backlogBytesMax = 16 << 20
+	// Each value starts with the time at which it was due.
+	dueTimeBytes = 8
+	// A run fails if it takes this much longer than planned.
+	patience = 3 * time.Minute
+)
+
+var (
+	brokers    = flag.String("brokers", "127.0.0.1:9092", "addresses of the brokers, separated by commas")
+	topic      = flag.String("topic", "load", "name of the topic")
+	create     = flag.Bool("create", false, "only create the topic")
+	remove     = flag.Bool("delete", false, "only delete the topic")
+	partitions = flag.Int("partitions", 100, "partitions of a new topic")
+	replicas   = flag.Int("replicas", 3, "replicas of a new topic")
+	size       = flag.Int("size", 1024, "size of a value, in bytes")
+	rate       = flag.Int("rate", 0, "records per second; 0 means as many as possible")
+	duration   = flag.Duration("for", 5*time.Second, "how long to produce")
+)
+
+func main() {
+	log.SetFlags(0)
+	flag.Parse()
+	if *size < dueTimeBytes || *duration <= 0 {
+		log.Fatalf("-size must be at least %d, and -for must be positive", dueTimeBytes)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), *duration+patience)
+	defer cancel()
+	switch {
+	case *create:
+		createTopic(ctx)
+	case *remove:
+		_, err := kadm.NewClient(connect()).DeleteTopic(ctx, *topic)
+		check(err)
+	default:
+		measure(ctx)
+	}
+}
+
+func createTopic(ctx context.Context) {
+	client := connect(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))
+	admin := kadm.NewClient(client)
+	admin.SetTimeoutMillis(int32(patience.Milliseconds()))
+	_, err := admin.CreateTopic(ctx, int32(*partitions), int16(*replicas), nil, *topic)
+	check(err)
+	probes := make([]*kgo.Record, *partitions)
+	for partition := range probes {
+		probes[partition] = &kgo.Record{Partition: int32(partition)}
+	}
+	check(client.ProduceSync(ctx, probes...).FirstErr())
+}
+
+// measure ends when the group has read every record, so the rate is that of the slower side.
+func measure(ctx context.Context) {
+	producer, consumer := connect(), joinAtEnd(ctx)
+	defer consumer.Close()
+	// One record makes the whole way first, so that connecting and joining do not count.
+	check(producer.ProduceSync(ctx, &kgo.Record{}).FirstErr())
+	for consumer.PollFetches(ctx).NumRecords() == 0 {
+		check(ctx.Err())
+	}
+
+	began, produced := time.Now(), make(chan int, 1)
+	producing, allAcknowledged := context.WithCancel(ctx)
+	go func() {
+		produced <- produce(ctx, producer, began)
+		allAcknowledged()
+	}()
+	var latencies []time.Duration
+	receive := func(record *kgo.Record) {
+		latencies = append(latencies, time.Since(began)-time.Duration(binary.LittleEndian.Uint64(record.Value)))
+	}
+	for producing.Err() == nil {
+		consumer.PollFetches(producing).EachRecord(receive)
+	}
+	for records := <-produced; len(latencies) < records; check(ctx.Err()) {
+		consumer.PollFetches(ctx).EachRecord(receive)
+	}
+	elapsed := time.Since(began)
+
+	slices.Sort(latencies)
+	check(json.NewEncoder(os.Stdout).Encode(map[string]float64{
+		"records": float64(len(latencies)),
+		"rate":    float64(len(latencies)) / elapsed.Seconds(),
+		"p50_ms":  latencies[len(latencies)/2].Seconds() * 1000,
+		"p99_ms":  latencies[len(latencies)*99/100].Seconds() * 1000,
+	}))
+}
+
+// joinAtEnd returns the member of a new group that skips the records of earlier runs.
+func joinAtEnd(ctx context.Context) *kgo.Client {
+	admin, group := kadm.NewClient(connect()), fmt.Sprintf("load-%d", time.Now().UnixNano())
+	defer admin.Close()
+	ends, err := admin.ListEndOffsets(ctx, *topic)
+	check(err)
+	check(ends.Error())
+	check(admin.CommitAllOffsets(ctx, group, ends.Offsets()))
+	return connect(kgo.ConsumerGroup(group), kgo.ConsumeTopics(*topic))
+}
+
+// produce returns the number of records once all are acknowledged. At a constant rate, a late record counts with its delay.
+func produce(ctx context.Context, producer *kgo.Client, began time.Time) (records int) {
+	for due := time.Duration(0); due < *duration; {
+		time.Sleep(due - time.Since(began))
+		record := kgo.KeySliceRecord(binary.AppendUvarint(nil, uint64(records)), make([]byte, *size))
+		binary.LittleEndian.PutUint64(record.Value, uint64(due))
+		producer.Produce(ctx, record, func(_ *kgo.Record, err error) { check(err) })
+		records++
+		if *rate > 0 {
+			due = time.Duration(records) * time.Second / time.Duration(*rate)
+		} else {
+			due = time.Since(began)
+		}
+	}
+	check(producer.Flush(ctx))
+	return records
+}
+
+func connect(options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(options,
+		kgo.SeedBrokers(strings.Split(*brokers, ",")...),
+		kgo.DefaultProduceTopic(*topic),
+		kgo.ProducerLinger(linger),
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.MaxBufferedRecords(max(backlogBytesMax / *size, 1)),
+	)...)
+	check(err)
+	return client
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}

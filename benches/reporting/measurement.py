@@ -1,0 +1,68 @@
+"""Loads two clusters in turns, and formats Highwater's figures and their ratios to the other system's."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Callable, Sequence
+from statistics import median
+
+from tool_runs.program import Failure
+
+from .servers import Cluster, Servers, joined
+from .tools import run
+
+
+class Turns:
+    """The results of a program of benches/load. `cpu_us` is the servers' CPU time for each record."""
+
+    def __init__(self, clusters: Sequence[Cluster], load: Callable[[Cluster], str], rounds: int, warm_ups: int = 1) -> None:
+        self._rounds = [[measure(cluster, load) for cluster in clusters] for _ in range(warm_ups + rounds)][warm_ups:]
+
+    def ours(self, figure: str) -> str:
+        return rounded(median(ours[figure] for ours, _ in self._rounds))
+
+    def ratio(self, figure: str) -> str:
+        ratios = [ours[figure] / theirs[figure] for ours, theirs in self._rounds]
+        return f"{median(ratios):.2f}x [{min(ratios):.2f} - {max(ratios):.2f}]"
+
+
+class Comparison:
+    """The results of `compare` for one workload and one size of values. Systems have the names that it prints."""
+
+    def __init__(self, servers: Servers, highwater: Cluster, rounds: int, *options: object) -> None:
+        self._output = run(
+            servers.programs / "compare", *cluster_options("highwater", highwater, "grpc"), "--replicas", len(highwater.pids),
+            "--rounds", rounds, "--directory", servers.folder, *options,
+        )
+
+    def rate(self, ours: str) -> str:
+        return rounded(float(self._find(rf"\d  {re.escape(ours)}: [a-z ]+(\d+)")[1]))
+
+    def ratio(self, ours: str, theirs: str, figure: str = "records/s") -> str:
+        found = self._find(rf"\d  {re.escape(ours)}: .* / {re.escape(theirs)}: .*\n.*{figure} ([\d.]+)( \[.*?\])?")
+        return f"{found[1]}x{found[2] or ''}"
+
+    def _find(self, pattern: str) -> re.Match[str]:
+        if found := re.search(pattern, self._output):
+            return found
+        raise Failure(f"the output of compare lacks {pattern}:\n{self._output}")
+
+
+def cluster_options(name: str, cluster: Cluster, protocol: str) -> list[object]:
+    """Returns the options that name a cluster to `compare`."""
+    return [f"--{name}", cluster.addresses(protocol), f"--{name}-pids", joined(cluster.pids)]
+
+
+def measure(cluster: Cluster, load: Callable[[Cluster], str]) -> dict[str, float]:
+    # What the other system has left in the page cache would slow down this run.
+    os.sync()
+    before = cluster.cpu_seconds()
+    figures: dict[str, float] = json.loads(load(cluster))
+    return figures | {"cpu_us": (cluster.cpu_seconds() - before) * 1e6 / figures["records"]}
+
+
+def rounded(number: float) -> str:
+    """Keeps two digits, because runs differ by more than that."""
+    return f"{float(f'{number:.2g}'):,.10g}"

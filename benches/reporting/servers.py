@@ -1,0 +1,181 @@
+"""Starts clusters of each system on 127.0.0.1. Apart from addresses and replicas, the systems have their default settings."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import socket
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from tool_runs.program import PATIENCE_SECONDS, Failure, Program, free_ports
+
+from .tools import kafka_tools, nats_server, rabbitmq_server, run
+
+# Any id will do.
+KAFKA_CLUSTER_ID = "aGlnaHdhdGVyLXJlcG9ydA"
+# The ports of `highwater dev`, relative to a node's first one.
+PORT_OFFSETS = {"grpc": 0, "kafka": 3, "amqp": 4}
+PORTS_PER_NODE = 10
+
+
+@dataclass(frozen=True)
+class Cluster:
+    """Running servers, with their ports for each protocol."""
+
+    pids: list[int]
+    ports: dict[str, list[int]]
+    profile: Path | None = None
+
+    def addresses(self, protocol: str) -> str:
+        return joined(f"127.0.0.1:{port}" for port in self.ports[protocol])
+
+    def cpu_seconds(self) -> float:
+        stats = [Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in self.pids]
+        return sum(int(stat[11]) + int(stat[12]) for stat in stats) / os.sysconf("SC_CLK_TCK")
+
+    def private_mebibytes(self) -> float:
+        statuses = "".join(Path(f"/proc/{pid}/status").read_text() for pid in self.pids)
+        return sum(map(int, re.findall(r"RssAnon:\s+(\d+)", statuses))) / 1024
+
+
+class Servers:
+    """The servers of one table. Their logs are in `folder`."""
+
+    def __init__(self, programs: Path, folder: Path) -> None:
+        self.programs = programs
+        self.folder = folder
+        self._data = folder / "data"
+        self._running: list[Program] = []
+
+    def highwater(self, nodes: int, tls: bool = False) -> Cluster:
+        binary, data = self.programs / "highwater", self._new_folder(f"highwater-{nodes}{'-tls' * tls}")
+        command = [binary, "dev", "--data", data]
+        if nodes == 1 and not tls:
+            ports = {protocol: [port] for protocol, port in zip(PORT_OFFSETS, free_ports(len(PORT_OFFSETS)))}
+            node = self._start(data, [*command, "--port=0", *(f"--{name}-port={port}" for name, [port] in ports.items())])
+            self._wait_for_line([node], "Ctrl-C")
+            cluster = Cluster([node.pid], ports)
+        else:
+            self._wait_for_line([self._start(data, [*command, "--port=0", "--nodes", nodes, *["--secure"] * tls])], "Ctrl-C")
+            first = json.loads((data / "cluster.json").read_text())["port"]
+            firsts = range(first, first + nodes * PORTS_PER_NODE, PORTS_PER_NODE)
+            cluster = Cluster(
+                [int(lock.read_text()) for lock in data.glob("node-*/lock")],
+                {protocol: [port + offset for port in firsts] for protocol, offset in PORT_OFFSETS.items()},
+                data / "secrets/admin.toml" if tls else None,
+            )
+        # The topics of earlier rows would otherwise stay on the disk.
+        access = f"--profile={cluster.profile}" if tls else f"--server={cluster.addresses('grpc')}"
+        run(binary, "cluster", "set", "topic.undelete.ms=0", access)
+        return cluster
+
+    def kafka(self, nodes: int) -> Cluster:
+        ports, pids = free_ports(2 * nodes), []
+        clients, controllers = ports[:nodes], ports[nodes:]
+        for node in range(nodes):
+            data = self._new_folder(f"kafka-{nodes}-{node}")
+            settings = write_settings(data / "server.properties", {
+                "node.id": node,
+                "process.roles": "broker,controller",
+                "listeners": f"PLAINTEXT://127.0.0.1:{clients[node]},CONTROLLER://127.0.0.1:{controllers[node]}",
+                "controller.listener.names": "CONTROLLER",
+                "controller.quorum.voters": joined(f"{voter}@127.0.0.1:{port}" for voter, port in enumerate(controllers)),
+                "log.dirs": data / "log",
+                "offsets.topic.replication.factor": nodes,
+                # Shortens only the time before a measurement.
+                "group.initial.rebalance.delay.ms": 0,
+            })
+            run(kafka_tools(), "format", "--cluster-id", KAFKA_CLUSTER_ID, "--config", settings)
+            pids.append(self._start(data, [kafka_tools(), "broker", settings]).pid)
+        self._wait("Kafka to listen", lambda: all(map(is_open, clients)))
+        return Cluster(pids, {"kafka": clients})
+
+    def nats(self, nodes: int) -> Cluster:
+        ports, started = free_ports(2 * nodes), []
+        routes = [f"nats://127.0.0.1:{port}" for port in ports[nodes:]]
+        for node in range(nodes):
+            data = self._new_folder(f"nats-{nodes}-{node}")
+            command = [nats_server(), "--jetstream", "--store_dir", data, "--addr", "127.0.0.1", "--port", ports[node]]
+            if nodes > 1:
+                command += ["--name", data.name, "--cluster_name", "report", "--cluster", routes[node], "--routes", joined(routes)]
+            started.append(self._start(data, command))
+        self._wait_for_line(started, "Server is ready" if nodes == 1 else "metadata leader")
+        return Cluster([server.pid for server in started], {"nats": ports[:nodes]})
+
+    def rabbitmq(self, nodes: int) -> Cluster:
+        server, home, pids = rabbitmq_server(), self._new_folder("epmd"), []
+        epmd_port, *ports = free_ports(1 + 2 * nodes)
+        # Erlang's name server. If RabbitMQ started it, it would outlive the report.
+        erlang = {"HOME": home, "ERL_EPMD_ADDRESS": "127.0.0.1", "ERL_EPMD_PORT": epmd_port}
+        self._start(home, ["epmd"], erlang)
+        names = [f"rabbitmq-{node}" for node in range(nodes)]
+        for node, name in enumerate(names):
+            data = self._new_folder(name)
+            settings = write_settings(data / "rabbitmq.conf", {
+                "listeners.tcp.1": f"127.0.0.1:{ports[node]}",
+                "distribution.listener.interface": "127.0.0.1",
+                **{f"cluster_formation.classic_config.nodes.{peer}": f"{names[peer]}@localhost" for peer in range(node + 1)},
+            })
+            variables = {
+                "NODENAME": f"{name}@localhost", "DIST_PORT": ports[nodes + node], "CONFIG_FILE": settings, "LOGS": "-",
+                "MNESIA_BASE": data, "LOG_BASE": data, "PID_FILE": data / "pid", "ENABLED_PLUGINS_FILE": data / "plugins",
+            }
+            started = self._start(data, [server], erlang | {f"RABBITMQ_{key}": value for key, value in variables.items()})
+            self._wait_for_line([started], "Server startup complete")
+            pids.append(int((data / "pid").read_text()))
+        # A node that finds no peers starts a cluster of its own, whose queues have a single replica.
+        for name in names[1:]:
+            self._wait_for_line([self._running[-nodes]], f"rabbit on node '{name}@localhost' up")
+        return Cluster(pids, {"amqp": ports[:nodes]})
+
+    def stop(self) -> None:
+        """Stops all servers, and deletes their data."""
+        while self._running:
+            program = self._running.pop()
+            # A Kafka broker cannot shut down once its controllers have no majority. The others have processes to stop.
+            if program.name.startswith("kafka"):
+                program.kill()
+            else:
+                program.stop()
+        shutil.rmtree(self._data, ignore_errors=True)
+
+    def _new_folder(self, name: str) -> Path:
+        (self._data / name).mkdir(parents=True)
+        return self._data / name
+
+    def _start(self, data: Path, command: Sequence[object], environment: Mapping[str, object] | None = None) -> Program:
+        variables = {name: str(value) for name, value in (environment or {}).items()}
+        self._running.append(Program(data.name, command, self.folder, variables))
+        return self._running[-1]
+
+    def _wait_for_line(self, programs: Sequence[Program], text: str) -> None:
+        for program in programs:
+            self._wait(f"{program.name} to print {text!r}", lambda: text in program.log.read_text(errors="replace"))
+
+    def _wait(self, what: str, has_happened: Callable[[], bool]) -> None:
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while not has_happened():
+            for program in self._running:
+                program.check()
+            if time.monotonic() > deadline:
+                raise Failure(f"waited {PATIENCE_SECONDS} s for {what}")
+            time.sleep(0.1)
+
+
+def joined(parts: Iterable[object]) -> str:
+    return ",".join(map(str, parts))
+
+
+def write_settings(path: Path, settings: Mapping[str, object]) -> Path:
+    path.write_text("".join(f"{name} = {value}\n" for name, value in settings.items()))
+    return path
+
+
+def is_open(port: int) -> bool:
+    with socket.socket() as client:
+        return client.connect_ex(("127.0.0.1", port)) == 0

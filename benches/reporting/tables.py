@@ -1,0 +1,147 @@
+"""The workloads of docs/performance.md. Each function yields the lines of its tables while it measures them."""
+
+from __future__ import annotations
+
+import functools
+import json
+import time
+from collections.abc import Callable, Iterator
+
+from .measurement import Comparison, Turns, cluster_options, rounded
+from .servers import Cluster, Servers
+from .tools import kafka_tools, load_generator, run
+
+SIZES = {100: "100 B", 1024: "1 KiB"}
+RUST, JAVA = "Highwater, fsync", "Highwater, fsync, Kafka's client"
+KAFKA, FLUSHING_KAFKA = "Kafka, acks=all", "Kafka, acks=all, flush.messages=1"
+CLIENTS = {JAVA: "Java", RUST: "Rust"}
+# A new Kafka broker gets faster for about a minute, while the JVM compiles its code.
+KAFKA_WARM_UP = "60s"
+IDLE_QUEUES, SETTLE_SECONDS, IDLE_SECONDS = 5000, 20, 20
+
+
+def kafka(servers: Servers, rounds: int) -> Iterator[str]:
+    clusters = [servers.highwater(3), warmed_up(servers.kafka(3))]
+    yield from busy_partitions(clusters, rounds)
+    yield ""
+    yield heading("nodes", "workload", "client", "records/s", "to Kafka", "CPU time to Kafka", "to Kafka that syncs")
+    yield from one_partition(servers, clusters, rounds, "batches")
+    servers.stop()
+    clusters = [servers.highwater(1), warmed_up(servers.kafka(1))]
+    for workload in ["batches", "reading"]:
+        yield from one_partition(servers, clusters, rounds, workload)
+
+
+def kafka_load(topic: str, cluster: Cluster, *options: object) -> str:
+    target = ["-brokers", cluster.addresses("kafka"), "-topic", topic, "-replicas", len(cluster.pids)]
+    return run(load_generator("kafka-load"), *target, *options)
+
+
+def warmed_up(cluster: Cluster) -> Cluster:
+    for options in [["-create"], ["-size=100", "-rate=20000", f"-for={KAFKA_WARM_UP}"], ["-delete"]]:
+        kafka_load("warm-up", cluster, *options)
+    return cluster
+
+
+def busy_partitions(clusters: list[Cluster], rounds: int) -> Iterator[str]:
+    def measured(partitions: int, size: int, rate: int = 0) -> Turns:
+        load = functools.partial(kafka_load, f"busy-{partitions}-{size}-{rate}")
+        for cluster in clusters:
+            load(cluster, "-create", "-partitions", partitions)
+        turns = Turns(clusters, lambda cluster: load(cluster, "-size", size, "-rate", rate), rounds)
+        for cluster in clusters:
+            load(cluster, "-delete")
+        return turns
+
+    steady = measured(100, 1024, rate=1000)
+    yield heading("partitions", "values", "records/s", "to Kafka", "CPU time to Kafka")
+    for partitions, size in [(1, 1024), (100, 100), (100, 1024), (1000, 1024)]:
+        turns = measured(partitions, size)
+        yield row(f"{partitions:,}", SIZES[size], turns.ours("rate"), turns.ratio("rate"), turns.ratio("cpu_us"))
+    yield from latency("at 1,000 records/s over 100 partitions", "Kafka", steady)
+
+
+def one_partition(servers: Servers, clusters: list[Cluster], rounds: int, workload: str) -> Iterator[str]:
+    ours, theirs = clusters
+    result = Comparison(
+        servers, ours, rounds, *cluster_options("kafka", theirs, "kafka"), "--highwater-kafka", ours.addresses("kafka"),
+        "--kafka-tools", kafka_tools(), "--workloads", workload, "--sizes=1024", "--warm-ups=1", "--mebibytes=96",
+        "--read-mebibytes=512",
+    )
+    for system, client in CLIENTS.items():
+        action, synced = ("write", result.ratio(system, FLUSHING_KAFKA)) if workload == "batches" else ("read", "")
+        ratios = [result.ratio(system, KAFKA), result.ratio(system, KAFKA, "CPU"), synced]
+        yield row(len(ours.pids), action, client, result.rate(system), *ratios)
+
+
+def nats(servers: Servers, rounds: int) -> Iterator[str]:
+    yield heading("nodes", "clients", "`durability`", "messages/s", "to NATS", "CPU time to NATS")
+    for nodes in [1, 3]:
+        ours, theirs = servers.highwater(nodes), servers.nats(nodes)
+        for clients, messages in [(1, 2000), (16, 16_000)]:
+            result = Comparison(
+                servers, ours, rounds, *cluster_options("nats", theirs, "nats"), "--nats-tools", load_generator("nats-load"),
+                "--workloads=clients", "--sizes=100", "--warm-ups=1", "--durability=both", "--callers", clients,
+                "--singles", messages,
+            )
+            for durability in ["memory", "fsync"]:
+                system = f"Highwater, {durability}"
+                ratios = [result.ratio(system, "NATS"), result.ratio(system, "NATS", "CPU")]
+                yield row(nodes, clients, f"`{durability}`", result.rate(system), *ratios)
+        servers.stop()
+
+
+def queue_load(cluster: Cluster, *options: object) -> str:
+    return run(load_generator("queue-load"), f"-url=amqp://guest:guest@127.0.0.1:{cluster.ports['amqp'][0]}", *options)
+
+
+def queues(servers: Servers, rounds: int) -> Iterator[str]:
+    clusters = [servers.highwater(3), servers.rabbitmq(3)]
+    yield heading("messages", "published/s", "to RabbitMQ", "consumed/s", "to RabbitMQ", "CPU time to RabbitMQ")
+    for size, name in SIZES.items():
+        turns = Turns(clusters, lambda cluster: queue_load(cluster, "-size", size, "-messages=40000"), rounds)
+        rates = [cell for figure in ["publish_rate", "consume_rate"] for cell in [turns.ours(figure), turns.ratio(figure)]]
+        yield row(name, *rates, turns.ratio("cpu_us"))
+    steady = Turns(clusters, lambda cluster: queue_load(cluster, "-rate=2000", "-seconds=5"), rounds, warm_ups=0)
+    yield from latency("at 2,000 messages/s", "RabbitMQ", steady)
+
+
+def idle_queues(servers: Servers, _rounds: int) -> Iterator[str]:
+    cluster = servers.highwater(3)
+    declared = json.loads(queue_load(cluster, "-declare", IDLE_QUEUES))["rate"]
+    time.sleep(SETTLE_SECONDS)
+    before = cluster.cpu_seconds()
+    time.sleep(IDLE_SECONDS)
+    busy = (cluster.cpu_seconds() - before) / IDLE_SECONDS
+    yield heading("idle queues", "declared/s", "CPU time of three nodes", "their private memory")
+    yield row(f"{IDLE_QUEUES:,}", rounded(declared), f"{busy:.0%} of a core", f"{rounded(cluster.private_mebibytes())} MiB")
+
+
+def tls(servers: Servers, rounds: int) -> Iterator[str]:
+    secure, plain = servers.highwater(3, tls=True), servers.highwater(3)
+    result = Comparison(
+        servers, secure, rounds, "--profile", secure.profile, *cluster_options("baseline", plain, "grpc"),
+        "--workloads=batches", "--sizes=1024", "--warm-ups=1",
+    )
+    yield heading("records/s", "to Highwater without TLS", "CPU time to Highwater without TLS")
+    yield row(result.rate(RUST), *(result.ratio(RUST, "baseline, fsync", figure) for figure in ["records/s", "CPU"]))
+
+
+def latency(load: str, other: str, turns: Turns) -> Iterator[str]:
+    yield ""
+    yield heading(load, "Highwater", f"to {other}")
+    for name, figure, unit in [("median latency", "p50_ms", "ms"), ("99th percentile", "p99_ms", "ms"), ("CPU time", "cpu_us", "µs")]:
+        yield row(name, f"{turns.ours(figure)} {unit}", turns.ratio(figure))
+
+
+def heading(*names: str) -> str:
+    return f"{row(*names)}\n{row(*['---'] * len(names))}"
+
+
+def row(*cells: object) -> str:
+    return f"| {' | '.join(map(str, cells))} |"
+
+
+TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
+    "kafka": kafka, "nats": nats, "queues": queues, "idle-queues": idle_queues, "tls": tls,
+}
