@@ -1,4 +1,4 @@
-"""The workloads of docs/performance.md. Each function yields the lines of its tables while it measures them."""
+"""The workloads of the report. Each function yields the lines of its tables while it measures them."""
 
 from __future__ import annotations
 
