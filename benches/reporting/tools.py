@@ -8,10 +8,10 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from tool_runs.program import Failure, Unavailable, install
+from tool_runs.program import CACHE, Failure, Unavailable, install
 
 BENCHES = Path(__file__).resolve().parents[1]
-CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "highwater/benches"
+TOOLS = CACHE / "benches"
 KAFKA_VERSION = "4.4.0"
 NATS_VERSION = "2.15.3"
 
@@ -19,15 +19,15 @@ NATS_VERSION = "2.15.3"
 @functools.cache
 def kafka_tools() -> Path:
     """Returns the script that runs Kafka's programs, and sets the environment in which it finds the jars."""
-    os.environ.update(HIGHWATER_KAFKA_VERSION=KAFKA_VERSION, HIGHWATER_KAFKA_LIB=str(CACHE / f"kafka-{KAFKA_VERSION}"))
+    os.environ.update(HIGHWATER_KAFKA_VERSION=KAFKA_VERSION, HIGHWATER_KAFKA_LIB=str(TOOLS / f"kafka-{KAFKA_VERSION}"))
     install([BENCHES.parent / "tests/kafka/fetch-jars.sh"], BENCHES)
     return BENCHES / "kafka-tools"
 
 
 @functools.cache
 def nats_server() -> Path:
-    install(["env", f"GOBIN={CACHE}", "go", "install", f"github.com/nats-io/nats-server/v2@v{NATS_VERSION}"], BENCHES)
-    return CACHE / "nats-server"
+    install(["env", f"GOBIN={TOOLS}", "go", "install", f"github.com/nats-io/nats-server/v2@v{NATS_VERSION}"], BENCHES)
+    return TOOLS / "nats-server"
 
 
 def rabbitmq_server() -> str:
@@ -41,8 +41,8 @@ def rabbitmq_server() -> str:
 @functools.cache
 def load_generator(name: str) -> Path:
     """Builds a program of benches/load."""
-    install(["go", "build", "-buildvcs=false", "-o", CACHE / name, f"./{name}"], BENCHES / "load")
-    return CACHE / name
+    install(["go", "build", "-buildvcs=false", "-o", TOOLS / name, f"./{name}"], BENCHES / "load")
+    return TOOLS / name
 
 
 def run(program: Path, *arguments: object) -> str:
