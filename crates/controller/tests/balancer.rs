@@ -177,6 +177,26 @@ fn pinned_and_unhealthy_partitions_stay() {
 }
 
 #[test]
+fn coordinators_are_spread_once_and_stay_when_other_topics_are_uneven() {
+    let mut world = World::new(&[1, 2, 3], on_first_three(3));
+    accept(&mut world.state, &create_with(2, "__groups", on_first_three(6), &[]));
+    accept(&mut world.state, &ready(2, 0..6));
+    let coordinators = |world: &World| -> Vec<u64> {
+        (0..6).map(|index| record(&world.state, partition(2, index)).replicas[0].0).collect()
+    };
+    world.settle(1);
+    let before = coordinators(&world);
+    assert_eq!([1, 2, 3].map(|node| before.iter().filter(|leader| **leader == node).count()), [2; 3]);
+    accept(&mut world.state, &create_with(3, "pinned", vec![nodes(&[1]); 9], &[]));
+    accept(&mut world.state, &ready(3, 0..9));
+    let pin = MetadataCommand::PinPartitions { topic: topic_id(3), first: PartitionIndex(0), is_pinned: true };
+    accept(&mut world.state, &pin);
+    world.settle(2);
+    assert_eq!(coordinators(&world), before);
+    assert!((0..3).all(|index| record(&world.state, partition(1, index)).replicas[0] != NodeId(1)));
+}
+
+#[test]
 fn an_internal_topic_gets_three_replicas_once_there_are_three_nodes() {
     let mut world = World::new(&[1, 2], vec![nodes(&[1])]);
     accept(&mut world.state, &create_with(2, "__groups", vec![nodes(&[1]); 4], &[]));

@@ -10,6 +10,7 @@ mod date;
 pub mod dynamic_settings;
 pub mod error_code;
 pub mod exit_code;
+mod gather;
 pub mod histogram;
 pub mod ids;
 pub mod limits;
@@ -23,6 +24,7 @@ pub mod topic_name;
 pub use backoff::Backoff;
 pub use clock::{Clock, SystemClock, TimestampMs};
 pub use error_code::ErrorCode;
+pub use gather::Gather;
 pub use histogram::{Distribution, Histogram};
 pub use ids::{
     ClusterId, Incarnation, NodeId, PartitionId, PartitionIndex, ProcessEpoch, RaftGroupId, TopicId, draw_uuid,

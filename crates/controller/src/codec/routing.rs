@@ -6,7 +6,7 @@ use highwater_routing::{
     Argument, Binding, ConnectionId, Destination, Exchange, ExchangeKind, ExchangeProperties, NodeProcess,
     Overflow, Policy, PolicySettings, Queue, QueueOptions, QueueProperties, Routing, RoutingChange,
 };
-use highwater_types::{Incarnation, NodeId, ProcessEpoch, TimestampMs};
+use highwater_types::{Gather as _, Incarnation, NodeId, ProcessEpoch, TimestampMs};
 
 use super::wire::{self, ArgumentValue};
 use super::{Reader, read_ids, write_ids};
@@ -302,7 +302,7 @@ pub(super) fn write_binding(binding: &Binding) -> wire::Binding {
         routing_key: binding.routing_key.as_ref().to_owned(),
         destination: destination.as_ref().to_owned(),
         is_to_exchange,
-        arguments: arguments.collect(),
+        arguments: arguments.gather(),
     }
 }
 
@@ -316,7 +316,7 @@ fn read_binding(binding: wire::Binding) -> Binding {
         },
         exchange: binding.exchange.into(),
         routing_key: binding.routing_key.into(),
-        arguments: arguments.collect(),
+        arguments: arguments.gather(),
     }
 }
 

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_routing::Routing;
 use highwater_types::limits::RETIRED_INCARNATIONS_MAX;
-use highwater_types::{NodeId, ProducerId, TimestampMs, TopicConfig, TopicName};
+use highwater_types::{Gather as _, NodeId, ProducerId, TimestampMs, TopicConfig, TopicName};
 use prost::Message;
 
 use self::partition::{read_partition, write_partition};
@@ -307,7 +307,7 @@ fn read_deleted_topic(
     image: &MetadataImage,
     deleted_topic: wire::DeletedTopic,
 ) -> Result<DeletedTopic, MetadataError> {
-    let holders: BTreeSet<_> = deleted_topic.holders.iter().copied().map(NodeId).collect();
+    let holders: BTreeSet<_> = deleted_topic.holders.iter().copied().map(NodeId).gather();
     if holders.is_empty() {
         return Err(READER.malformed("no node holds data of a deleted topic"));
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use highwater_types::dynamic_settings::TOPIC_UNDELETE;
 use highwater_types::topic_config::FILE_DELETE_DELAY;
-use highwater_types::{NodeId, TimestampMs, TopicId};
+use highwater_types::{Gather as _, NodeId, TimestampMs, TopicId};
 
 use super::{Decision, Effect, routing, undelete_topic};
 use crate::cluster::FeatureLevel;
@@ -53,7 +53,7 @@ pub(super) fn deleted(topic: &TopicRecord, at: TimestampMs) -> DeletedTopic {
         partition_count: topic.partition_count(),
         deleted_at: at,
         data_kept_until: TimestampMs(at.0.saturating_add(topic.config.file_delete_delay_ms)),
-        holders: topic.partitions.iter().flat_map(PartitionRecord::holders).collect(),
+        holders: topic.partitions.iter().flat_map(PartitionRecord::holders).gather(),
         restorable: None,
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_types::limits::MOVES_PER_COMMAND_MAX;
-use highwater_types::{NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId};
+use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId};
 
 use super::{Decision, Effect, partitions};
 use crate::cluster::{FeatureLevel, MetadataVersion};
@@ -43,8 +43,8 @@ impl<'a> Changed<'a> {
         let since = self.image.version().next();
         let pins = reason.is_none() && self.image.has_level(FeatureLevel::SELF_CARE);
         let partition = self.partition(id)?;
-        let wanted: BTreeSet<NodeId> = replicas.iter().copied().collect();
-        let held: BTreeSet<NodeId> = partition.holders().collect();
+        let wanted: BTreeSet<NodeId> = replicas.iter().copied().gather();
+        let held: BTreeSet<NodeId> = partition.holders().gather();
         if partition.reassignment.is_some() || held != wanted {
             let before = Arc::clone(
                 partition.reassignment.as_ref().map_or(&partition.replicas, |moving| &moving.before),
@@ -178,7 +178,7 @@ pub(super) fn cancel(image: &MetadataImage, ids: &[PartitionId]) -> Result<Decis
     }
     let mut changed = Changed::new(image);
     let mut factors = BTreeMap::new();
-    for id in ids.iter().collect::<BTreeSet<_>>() {
+    for id in ids.iter().gather::<BTreeSet<_>>() {
         let topic = known_topic(image, *id)?;
         let current = topic.partition(id.index).ok_or_else(|| unknown_partition(*id, topic))?;
         let Some(moving) = &current.reassignment else { continue };

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use highwater_types::{NodeId, PartitionId};
+use highwater_types::{Gather as _, NodeId, PartitionId};
 
 use super::choose_target_node::Load;
 use crate::image::MetadataImage;
@@ -25,6 +25,10 @@ pub(super) struct Movable<'a> {
 impl<'a> Movable<'a> {
     pub(super) fn new(id: PartitionId, record: &'a PartitionRecord) -> Self {
         Self { id, before: &record.replicas, replicas: record.replicas.to_vec() }
+    }
+
+    pub(super) fn leader(&self) -> NodeId {
+        self.replicas[0]
     }
 
     /// Returns whether a move is planned.
@@ -67,7 +71,7 @@ pub(super) fn even_replicas(
     mut admit: impl FnMut(&Movable<'_>, NodeId) -> bool,
 ) {
     assert!(gap >= 2, "a replica would move back and forth between nodes that differ by {gap}");
-    let mut held: BTreeMap<NodeId, Vec<usize>> = load.serving().map(|(node, _)| (node, Vec::new())).collect();
+    let mut held: BTreeMap<NodeId, Vec<usize>> = load.serving().map(|(node, _)| (node, Vec::new())).gather();
     for (place, partition) in partitions.iter().enumerate() {
         for replica in &partition.replicas {
             if let Some(held) = held.get_mut(replica) {
@@ -76,7 +80,7 @@ pub(super) fn even_replicas(
         }
     }
     let mut by_count: BTreeSet<(u32, usize, NodeId)> =
-        load.serving().map(|(node, held)| (held.replicas, held.rank, node)).collect();
+        load.serving().map(|(node, held)| (held.replicas, held.rank, node)).gather();
     // For each pair (`from`, `to`): the position in the partition list of `from` at which the next search
     // starts. Partitions that did not fit `to` are not checked again, so planning time stays linear in the
     // length of the lists.
@@ -149,7 +153,7 @@ fn add_handovers(handovers: &mut Handovers, place: usize, replicas: &[NodeId]) {
 /// Evens out the number of partitions for which each node is the preferred leader. Continues as long as some
 /// chain of leader changes connects a node to one with at least two fewer partitions.
 pub(super) fn even_leaders(load: &mut Load, partitions: &mut [Movable<'_>]) {
-    let serving: BTreeSet<NodeId> = load.serving().map(|(node, _)| node).collect();
+    let serving: BTreeSet<NodeId> = load.serving().map(|(node, _)| node).gather();
     let mut handovers = Handovers::new();
     for (place, partition) in partitions.iter().enumerate() {
         add_handovers(&mut handovers, place, &partition.replicas);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_types::NodeId;
+use highwater_types::{Gather as _, NodeId};
 
 use crate::image::MetadataImage;
 use crate::node::NodeMode;
@@ -34,7 +34,7 @@ impl Load {
             let (replicas, leaders) = (node.replicas, node.leaders);
             (node.id, NodeLoad { rack: node.rack, mode: node.mode, replicas, leaders, rank })
         };
-        Self { nodes: nodes.into_iter().enumerate().map(load).collect() }
+        Self { nodes: nodes.into_iter().enumerate().map(load).gather() }
     }
 
     /// Returns the nodes that can receive replicas.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_types::NodeId;
+use highwater_types::{Gather as _, NodeId};
 
 use crate::error::MetadataError;
 use crate::image::MetadataImage;
@@ -82,7 +82,7 @@ pub fn plan_metadata_voters(
         node.mode != NodeMode::Draining && !alive.contains(&node.id) && !current.contains(&node.id)
     };
     let leaving = candidates.iter().filter(|candidate| !stays(candidate)).map(|(node, _)| *node);
-    let leaving: BTreeSet<NodeId> = leaving.collect();
+    let leaving: BTreeSet<NodeId> = leaving.gather();
     let away = image.nodes().filter(may_come).count();
     let waiting = leaving.len().min(away.max(with_replicas(image, &leaving)));
     let staying = candidates.iter().filter(stays).filter(|(node, _)| current.contains(node)).count();

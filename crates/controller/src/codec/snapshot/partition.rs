@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use highwater_types::{Incarnation, NodeId, TimestampMs};
+use highwater_types::{Gather as _, Incarnation, NodeId, TimestampMs};
 
 use super::READER;
 use crate::cluster::{FeatureLevel, MetadataVersion};
@@ -98,7 +98,7 @@ fn read_reassignment(moving: &wire::Reassignment, replicas: &[NodeId]) -> Result
     if before.is_empty() || before.iter().any(|node| !replicas.contains(node) && !leaving.contains(node)) {
         return Err(READER.malformed("the previous replicas of a moving partition are missing"));
     }
-    if before.iter().collect::<BTreeSet<_>>().len() != before.len() {
+    if before.iter().gather::<BTreeSet<_>>().len() != before.len() {
         return Err(READER.malformed("a previous replica of a moving partition is listed twice"));
     }
     if !leaving.is_sorted() {

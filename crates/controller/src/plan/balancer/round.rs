@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_types::dynamic_settings::{BALANCE_DEAD_NODE, BALANCE_DELAY, DISK_NEARLY_FULL};
 use highwater_types::limits::{DISK_RESERVE_BYTES, MOVES_AT_ONCE, MOVES_PER_COMMAND_MAX};
-use highwater_types::{NodeId, PartitionId, PartitionIndex};
+use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex};
 
 use super::{BalancerMoves, BalancerPlan, DISK_MARGIN_PERCENT, DiskUse, NodeCondition, Observations, Obstacle};
 use crate::image::MetadataImage;
@@ -65,7 +65,7 @@ impl<'a> Round<'a> {
             NodeCondition::Answers { disk, .. } => Some((*node, *disk)),
             NodeCondition::Silent { .. } => None,
         });
-        let (mut disks, mut load) = (Disks(disks.collect()), Load::of(image, seed));
+        let (mut disks, mut load) = (Disks(disks.gather()), Load::of(image, seed));
         for node in image.nodes().filter(|node| node.trouble.is_some() || !disks.0.contains_key(&node.id)) {
             load.node_mut(node.id).mode = NodeMode::Maintenance;
         }
@@ -293,10 +293,22 @@ impl<'a> Round<'a> {
         with_reason(MoveReason::ReplicaCount, moves_of(movable))
     }
 
+    /// Evens out the leaders of internal topics among themselves, and then the total with the other topics alone. A new
+    /// coordinator interrupts its consumer groups, which must not happen each time that somebody creates or deletes a topic.
     fn even_leaders(&mut self, partitions: &[(PartitionId, &PartitionRecord)]) -> Option<BalancerMoves> {
-        let mut movable = movable(partitions);
-        even_leaders(&mut self.load, &mut movable);
-        let mut moves = moves_of(movable);
+        let (mut internal, mut others): (Vec<_>, Vec<_>) =
+            movable(partitions).into_iter().partition(|partition| {
+                self.image.topic(partition.id.topic).is_some_and(|topic| topic.name.is_internal())
+            });
+        let mut internal_load = self.load.clone();
+        self.image.nodes().for_each(|node| internal_load.node_mut(node.id).leaders = 0);
+        internal.iter().for_each(|partition| internal_load.node_mut(partition.leader()).leaders += 1);
+        even_leaders(&mut internal_load, &mut internal);
+        let mut moves = moves_of(internal);
+        if moves.is_empty() {
+            even_leaders(&mut self.load, &mut others);
+            moves = moves_of(others);
+        }
         moves.truncate(MOVES_PER_COMMAND_MAX);
         with_reason(MoveReason::LeaderCount, moves)
     }
