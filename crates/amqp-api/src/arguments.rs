@@ -6,6 +6,7 @@ use highwater_amqp::methods::ExchangeDeclare;
 use highwater_amqp::{ReplyCode, Table, Value};
 use highwater_queues::message::argument;
 use highwater_routing::{Arguments, ExchangeKind, ExchangeProperties, Overflow, QueueOptions};
+use highwater_types::Gather as _;
 
 use crate::exception::Exception;
 
@@ -112,7 +113,7 @@ pub(crate) fn consumer_priority(arguments: &Table) -> Result<i32, Exception> {
 pub(crate) fn binding_arguments(arguments: &Table) -> Arguments {
     let argument =
         |(name, value): (&[u8], Value<'_>)| (String::from_utf8_lossy(name).into_owned(), argument(&value));
-    arguments.fields().map(argument).collect()
+    arguments.fields().map(argument).gather()
 }
 
 fn number<T: TryFrom<i64>>(name: &str, value: &Value<'_>) -> Result<T, Exception> {

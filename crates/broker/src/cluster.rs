@@ -28,7 +28,7 @@ use std::sync::atomic::AtomicBool;
 use highwater_consensus::{RaftGroup, RaftHost};
 use highwater_controller::{FeatureLevel, MetadataCommand, MetadataImage, NodeMode, NodeRegistration};
 use highwater_routing::NodeProcess;
-use highwater_types::{Clock, ClusterId, Incarnation, NodeId, ProcessEpoch, TimestampMs, TopicId};
+use highwater_types::{Clock, ClusterId, Gather as _, Incarnation, NodeId, ProcessEpoch, TimestampMs, TopicId};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -136,12 +136,12 @@ impl Cluster {
     }
 
     /// Returns this node's newest metadata image.
-    pub(crate) fn image(&self) -> MetadataImage {
+    pub(crate) fn image(&self) -> Arc<MetadataImage> {
         self.metadata.image()
     }
 
     /// Returns a receiver for new images. A slow receiver may skip images, but always gets the latest one.
-    pub(crate) fn watch(&self) -> watch::Receiver<MetadataImage> {
+    pub(crate) fn watch(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.metadata.watch()
     }
 
@@ -211,7 +211,7 @@ fn own_registration(options: &BrokerOptions) -> NodeRegistration {
     NodeRegistration {
         id: options.node,
         incarnation: options.incarnation,
-        addresses: addresses.collect(),
+        addresses: addresses.gather(),
         rack: options.rack.clone(),
         feature_level_newest: FeatureLevel::NEWEST,
         registered_at: TimestampMs::NONE,

@@ -32,7 +32,8 @@ use highwater_controller::TopicRecord;
 use highwater_group_coordinator::{Shard, Topics};
 use highwater_partition::{Partition, Traffic, TrafficCounts};
 use highwater_types::{
-    Clock, ErrorCode, NodeId, Offset, PartitionId, PartitionIndex, RaftGroupId, TopicConfig, TopicId, limits,
+    Clock, ErrorCode, Gather as _, NodeId, Offset, PartitionId, PartitionIndex, RaftGroupId, TopicConfig,
+    TopicId, limits,
 };
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -292,7 +293,7 @@ impl LocalReplicas {
             let log_start = group.log().watermarks().log_start();
             group.log().segments()?.has_segment_before(log_start).then_some((id, log_start))
         });
-        found.collect()
+        found.gather()
     }
 
     /// Returns true if removed segments still occupy disk space that the next checkpoint can free.

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use highwater_types::ErrorCode;
+use highwater_types::{ErrorCode, Gather as _};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::{Response, Status};
@@ -152,7 +152,7 @@ impl Connections {
         external: impl IntoIterator<Item = (&'a String, &'a String)>,
     ) {
         let mut routes: BTreeMap<String, String> =
-            external.into_iter().map(|(usual, external)| (usual.clone(), external.clone())).collect();
+            external.into_iter().map(|(usual, external)| (usual.clone(), external.clone())).gather();
         if !routes
             .values()
             .any(|address| self.seeds.iter().any(|seed| seed.trim_start_matches("http://") == address))

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use highwater_types::NodeId;
+use highwater_types::{Gather as _, NodeId};
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 
@@ -57,7 +57,7 @@ impl RaftGroup {
             metrics.membership_config.membership().nodes().map(|(node, _)| *node).collect::<Vec<_>>()
         };
         let (rejoining, keeping_up) = (self.rejoining(), self.keeping_up(raft));
-        let voters: BTreeSet<NodeId> = status.all_voters().difference(&rejoining).copied().collect();
+        let voters: BTreeSet<NodeId> = status.all_voters().difference(&rejoining).copied().gather();
         let pending = self.pending_voters();
         let statuses = membership.into_iter().map(|id| {
             let node = NodeId(id);
@@ -69,7 +69,7 @@ impl RaftGroup {
             let is_pending = pending.contains(&node);
             (node, MemberStatus { is_voter, is_pending, is_reachable, is_following, lag_entries, keeps_up })
         });
-        Some(statuses.collect())
+        Some(statuses.gather())
     }
 
     /// Returns the new voters of a membership change whose last step is not known to be committed. Until then, an election
@@ -80,7 +80,7 @@ impl RaftGroup {
         let metrics = metrics.borrow_watched();
         let old = metrics.committed_membership_config.membership().get_joint_config().first();
         let voters = metrics.membership_config.membership().voter_ids();
-        voters.filter(|voter| old.is_some_and(|old| !old.contains(voter))).map(NodeId).collect()
+        voters.filter(|voter| old.is_some_and(|old| !old.contains(voter))).map(NodeId).gather()
     }
 
     /// Samples the lag of the other members, and returns those that keep up.
@@ -94,7 +94,7 @@ impl RaftGroup {
             let (member, stored) = (NodeId(**id), matching.as_ref().map_or(0, |last| last.index + 1));
             shared.lag.sample(member, (term, shared.liveness.support_from(member, Duration::ZERO)), stored, end)
         });
-        keeping_up.map(|(id, _)| *id).collect()
+        keeping_up.map(|(id, _)| *id).gather()
     }
 
     /// Returns whether a member acknowledges this leader's requests.

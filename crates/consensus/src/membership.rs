@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use bytes::Bytes;
-use highwater_types::Incarnation;
+use highwater_types::{Gather as _, Incarnation};
 use openraft::Membership;
 use prost::Message;
 
@@ -78,7 +78,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Membership<u64, MemberInfo>, io::Er
             "a membership of {nodes} nodes names {incarnations} incarnations"
         )));
     }
-    let configs = message.configs.into_iter().map(|voters| voters.nodes.into_iter().collect()).collect();
+    let configs = message.configs.into_iter().map(|voters| voters.nodes.into_iter().gather()).collect();
     let replicas = match message.replicas.len() {
         0 => vec![0; nodes],
         len if len == nodes => message.replicas,
@@ -88,7 +88,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Membership<u64, MemberInfo>, io::Er
         node_incarnation: Incarnation(incarnation),
         replica_incarnation: (replica != 0).then_some(Incarnation(replica)),
     });
-    let nodes: BTreeMap<u64, MemberInfo> = message.nodes.into_iter().zip(infos).collect();
+    let nodes: BTreeMap<u64, MemberInfo> = message.nodes.into_iter().zip(infos).gather();
     Membership::new(configs, nodes).map_err(|error| io::Error::other(error.to_string()))
 }
 

@@ -20,7 +20,7 @@ mod replica_move_steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_types::{NodeId, RaftIndex};
+use highwater_types::{Gather as _, NodeId, RaftIndex};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{Precondition, Raft};
@@ -79,7 +79,7 @@ impl RaftGroup {
             let metrics = raft.server_metrics();
             let metrics = metrics.borrow_watched();
             let membership = metrics.membership_config.membership();
-            let members = membership.nodes().map(|(node, info)| (*node, *info)).collect();
+            let members = membership.nodes().map(|(node, info)| (*node, *info)).gather();
             (
                 Actual { configs: membership.get_joint_config().clone(), members },
                 *metrics.membership_config.log_id(),
@@ -139,7 +139,7 @@ impl RaftGroup {
                 let stored = end(matching.as_ref().map(|id| convert::log_id(id).index));
                 (*node, last.saturating_sub(stored))
             })
-            .collect();
+            .gather();
         lag.insert(self.shared.node.0, 0);
         lag
     }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use highwater_storage::RaftLog;
-use highwater_types::{NodeId, ProcessEpoch, RaftGroupId, Term};
+use highwater_types::{Gather as _, NodeId, ProcessEpoch, RaftGroupId, Term};
 use openraft::Raft;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -67,7 +67,7 @@ impl RaftGroupStatus {
 
     /// Returns the union of the voter sets.
     pub fn all_voters(&self) -> BTreeSet<NodeId> {
-        self.voters.iter().flatten().copied().collect()
+        self.voters.iter().flatten().copied().gather()
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_storage::Store;
-use highwater_types::{Clock, NodeId, ProcessEpoch, RaftGroupId, Random};
+use highwater_types::{Clock, Gather as _, NodeId, ProcessEpoch, RaftGroupId, Random};
 use parking_lot::Mutex;
 pub use start_group::InitialState;
 use tokio::sync::watch;
@@ -233,7 +233,7 @@ impl RaftHost {
     /// # Errors
     /// Returns an error if the checkpoint fails. The next start then replays the journal.
     pub async fn shutdown(&self) -> Result<(), ConsensusError> {
-        let ids: BTreeSet<RaftGroupId> = self.groups.lock().keys().copied().collect();
+        let ids: BTreeSet<RaftGroupId> = self.groups.lock().keys().copied().gather();
         for id in ids {
             self.stop_group(id).await;
         }

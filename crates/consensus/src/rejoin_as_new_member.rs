@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_storage::RaftLogOptions;
-use highwater_types::{Incarnation, NodeId, RaftGroupId};
+use highwater_types::{Gather as _, Incarnation, NodeId, RaftGroupId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -125,7 +125,7 @@ impl RaftGroup {
                     && info.replica_incarnation < Some(rejoin.replica_incarnation)
             })
         };
-        asked.filter(is_new).map(|(node, _)| node).collect()
+        asked.filter(is_new).map(|(node, _)| node).gather()
     }
 
     /// Returns whether this replica might have lost acknowledged entries and has no vote floor yet. Until the
@@ -150,7 +150,7 @@ impl RaftGroup {
                 }
             }
         });
-        futures_util::future::join_all(asked).await.into_iter().flatten().collect()
+        futures_util::future::join_all(asked).await.into_iter().flatten().gather()
     }
 
     /// Returns whether a node that used to respond has gone silent. A request to such a node would only time

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use highwater_types::{NodeId, RaftGroupId, Term, mutant};
+use highwater_types::{Gather as _, NodeId, RaftGroupId, Term, mutant};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 use openraft::{Raft, ServerState};
@@ -84,7 +84,7 @@ fn status_of(metrics: &RaftServerMetrics<Types>, applied_term: Term) -> RaftGrou
     let is_leader = metrics.state == ServerState::Leader && metrics.current_leader == Some(metrics.id);
     let term = Term(metrics.vote.leader_id().term);
     let membership = metrics.membership_config.membership();
-    let set = |nodes: &BTreeSet<u64>| nodes.iter().copied().map(NodeId).collect();
+    let set = |nodes: &BTreeSet<u64>| nodes.iter().copied().map(NodeId).gather();
     RaftGroupStatus {
         leader: metrics.current_leader.map(NodeId),
         term,
@@ -92,6 +92,6 @@ fn status_of(metrics: &RaftServerMetrics<Types>, applied_term: Term) -> RaftGrou
         is_serving: is_leader && (applied_term == term || mutant!(EarlyLeader)),
         quarantined: None,
         voters: membership.get_joint_config().iter().map(set).collect(),
-        learners: Arc::new(membership.learner_ids().map(NodeId).collect()),
+        learners: Arc::new(membership.learner_ids().map(NodeId).gather()),
     }
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_storage::journal::JournalError;
 use highwater_storage::{LogId, NewEntry, NewPayload, Payload, RaftLog, Vote};
-use highwater_types::{NodeId, RaftIndex, Term};
+use highwater_types::{Gather as _, NodeId, RaftIndex, Term};
 use openraft::Membership;
 use tokio::sync::oneshot;
 
@@ -71,7 +71,7 @@ pub fn summarize_log(log: &RaftLog) -> Result<LogSummary, ConsensusError> {
     }
     if let Some(Payload::Membership(encoded)) = membership {
         let decoded = membership::decode(&encoded).map_err(failed)?;
-        let voters: BTreeSet<u64> = decoded.voter_ids().collect();
+        let voters: BTreeSet<u64> = decoded.voter_ids().gather();
         for (node, info) in decoded.nodes() {
             let member = Member { node: NodeId(*node), incarnation: info.node_incarnation };
             let set = if voters.contains(node) { &mut summary.voters } else { &mut summary.learners };

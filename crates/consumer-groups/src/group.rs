@@ -13,7 +13,7 @@ mod apply;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use highwater_types::{Offset, PartitionId, PartitionIndex, TopicId, TopicName};
+use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
 
 use crate::classic::{CONSUMER_PROTOCOL_TYPE, Generation, assigned_partitions};
 use crate::current_assignment::{CurrentAssignment, MemberState};
@@ -135,7 +135,7 @@ impl Group {
     /// consumers.
     pub fn classic_partitions(&self, member: &Member) -> Vec<PartitionId> {
         let topics: BTreeMap<&TopicName, TopicId> =
-            self.head.topics.iter().map(|(name, known)| (name, known.topic)).collect();
+            self.head.topics.iter().map(|(name, known)| (name, known.topic)).gather();
         let is_consumer =
             self.generation.as_ref().is_some_and(|found| found.protocol_type == CONSUMER_PROTOCOL_TYPE);
         let assigned =

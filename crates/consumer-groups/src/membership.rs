@@ -34,7 +34,7 @@ mod change;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use highwater_types::{ErrorCode, PartitionId, mutant};
+use highwater_types::{ErrorCode, Gather as _, PartitionId, mutant};
 
 pub use change::{Ask, Change, MemberRequest, Sent, Verdict};
 
@@ -265,7 +265,7 @@ impl Membership {
     /// The release must then finish first, because the application has already been told to stop processing the
     /// partition.
     fn assign(&mut self, assignment: &PartitionSet) -> Change {
-        let assigned: BTreeSet<PartitionId> = assignment.iter().collect();
+        let assigned: BTreeSet<PartitionId> = assignment.iter().gather();
         let begun = assigned.difference(&self.assigned).filter(|partition| !self.giving_up.contains(partition));
         let begun = begun.copied().collect();
         let gone: Vec<PartitionId> = self.assigned.difference(&assigned).copied().collect();

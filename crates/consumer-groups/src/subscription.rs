@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use highwater_types::TopicName;
 use highwater_types::limits::GROUP_SUBSCRIPTION_TOPICS_MAX;
+use highwater_types::{Gather as _, TopicName};
 
 use crate::error::GroupsError;
 
@@ -19,7 +19,7 @@ impl Subscription {
     /// # Errors
     /// Returns [`GroupsError::SubscriptionSize`] if there are no topics, or too many.
     pub fn new(names: impl IntoIterator<Item = TopicName>) -> Result<Self, GroupsError> {
-        let names: BTreeSet<_> = names.into_iter().collect();
+        let names: BTreeSet<_> = names.into_iter().gather();
         match names.len() {
             1..=GROUP_SUBSCRIPTION_TOPICS_MAX => Ok(Self(Arc::new(names))),
             topics => Err(GroupsError::SubscriptionSize { topics, max: GROUP_SUBSCRIPTION_TOPICS_MAX }),
@@ -32,7 +32,7 @@ impl Subscription {
     /// # Errors
     /// Returns [`GroupsError::SubscriptionSize`] if there are too many topics.
     pub fn matching(names: impl IntoIterator<Item = TopicName>) -> Result<Self, GroupsError> {
-        let names: BTreeSet<_> = names.into_iter().collect();
+        let names: BTreeSet<_> = names.into_iter().gather();
         match names.len() {
             0..=GROUP_SUBSCRIPTION_TOPICS_MAX => Ok(Self(Arc::new(names))),
             topics => Err(GroupsError::SubscriptionSize { topics, max: GROUP_SUBSCRIPTION_TOPICS_MAX }),
@@ -42,7 +42,7 @@ impl Subscription {
     /// Creates the subscription of a classic member. The subscription can be empty. Its size is limited only by
     /// the size of the member's metadata.
     pub(crate) fn of_classic(names: impl IntoIterator<Item = TopicName>) -> Self {
-        Self(Arc::new(names.into_iter().collect()))
+        Self(Arc::new(names.into_iter().gather()))
     }
 
     /// Returns true if the subscription contains no topics. For a classic member, this means that its topics

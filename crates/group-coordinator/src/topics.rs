@@ -8,7 +8,7 @@ use highwater_consumer_groups::share::QueueRules;
 use highwater_consumer_groups::{
     GroupName, GroupTimeouts, GroupsState, TopicCatalog, TopicPartitions, TopicsChange,
 };
-use highwater_types::{TopicId, TopicName};
+use highwater_types::{Gather as _, TopicId, TopicName};
 use tokio::sync::watch;
 
 use crate::error::CoordinatorError;
@@ -45,7 +45,7 @@ pub(crate) struct CatalogWithGroupTopics {
 impl CatalogWithGroupTopics {
     /// Combines a catalog with the topics recorded in the groups' state.
     pub(crate) fn new(state: &GroupsState, catalog: Catalog) -> Self {
-        let known = state.groups().flat_map(|(_, group)| group.head().topics.iter().cloned()).collect();
+        let known = state.groups().flat_map(|(_, group)| group.head().topics.iter().cloned()).gather();
         Self { known, catalog }
     }
 }
@@ -108,15 +108,15 @@ pub(crate) fn change(state: &GroupsState, catalog: &dyn TopicCatalog) -> TopicsC
     let mut deleted: BTreeSet<TopicId> = BTreeSet::new();
     for (_, group) in state.groups() {
         let named: BTreeSet<&TopicName> =
-            group.members().flat_map(|member| member.description.subscription.names()).collect();
+            group.members().flat_map(|member| member.description.subscription.names()).gather();
         let assigned: BTreeMap<&TopicName, TopicPartitions> =
-            group.head().topics.iter().map(|(name, partitions)| (name, *partitions)).collect();
+            group.head().topics.iter().map(|(name, partitions)| (name, *partitions)).gather();
         names.extend(
             named.into_iter().filter(|name| catalog.by_name(name) != assigned.get(name).copied()).cloned(),
         );
         let begun = group.first_counts().map(|first| first.topic);
         let topics: BTreeSet<TopicId> =
-            group.offsets().map(|(partition, _)| partition.topic).chain(begun).collect();
+            group.offsets().map(|(partition, _)| partition.topic).chain(begun).gather();
         deleted.extend(
             topics.into_iter().filter(|topic| catalog.by_id(*topic).is_none() && !catalog.may_return(*topic)),
         );

@@ -11,7 +11,7 @@ use highwater_gateway::{
 };
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_server::AdminService;
-use highwater_types::{NodeId, limits};
+use highwater_types::{Gather as _, NodeId, limits};
 use tonic::{Request, Response, Status};
 
 use crate::Api;
@@ -33,7 +33,7 @@ impl AdminService for Api {
             partitions: Some(request.partitions).filter(|&partitions| partitions != 0),
             replication_factor: Some(request.replication_factor).filter(|&replicas| replicas != 0),
             placement: None,
-            configs: request.configs.into_iter().collect(),
+            configs: request.configs.into_iter().gather(),
             validate_only: request.validate_only,
             wait_max,
         };
@@ -86,7 +86,7 @@ impl AdminService for Api {
         record_topic(&request.topic);
         let alter = AlterTopic {
             topic: convert::topic_ref(request.topic, &request.topic_id).map_err(status)?,
-            set: request.set.into_iter().collect(),
+            set: request.set.into_iter().gather(),
             reset: request.reset,
             validate_only: request.validate_only,
         };
@@ -272,7 +272,7 @@ impl AdminService for Api {
         let session = self.session(&request);
         let grant = session.grant(to::AlterClusterSettings, "AlterClusterSettings").map_err(status)?;
         let request = request.into_inner();
-        let changes = SettingChanges { set: request.set.into_iter().collect(), reset: request.reset };
+        let changes = SettingChanges { set: request.set.into_iter().gather(), reset: request.reset };
         let altered = grant.alter_settings(SettingsScope::Cluster, changes, false).await;
         Ok(Response::new(v1::AlterClusterSettingsResponse { metadata_version: altered.map_err(status)? }))
     }

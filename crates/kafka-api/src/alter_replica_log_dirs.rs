@@ -10,6 +10,7 @@ use highwater_kafka::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
     AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse,
 };
+use highwater_types::Gather as _;
 
 use crate::handler::{Call, Handler};
 use crate::metadata::wire_index;
@@ -25,7 +26,7 @@ impl Handler {
             Err(denied) => (Vec::new(), Some(denied.code)),
         };
         let held: BTreeSet<(&str, i32)> =
-            replicas.iter().map(|replica| (replica.topic.as_str(), wire_index(replica.partition.0))).collect();
+            replicas.iter().map(|replica| (replica.topic.as_str(), wire_index(replica.partition.0))).gather();
         let mut topics: BTreeMap<String, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
         for AlterReplicaLogDir { path, topics: moved } in request.dirs {
             let is_own = Path::new(&path) == self.options.data;

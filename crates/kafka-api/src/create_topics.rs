@@ -10,7 +10,7 @@ use highwater_kafka::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
 use highwater_types::limits::{KAFKA_CHANGES_AT_ONCE, PARTITIONS_PER_REQUEST_MAX};
-use highwater_types::{ConfigOverrides, NodeId};
+use highwater_types::{ConfigOverrides, Gather as _, NodeId};
 use uuid::Uuid;
 
 use crate::broker_ids::BrokerIds;
@@ -129,7 +129,7 @@ fn placement(
 ) -> Result<Vec<Vec<NodeId>>, Rejection> {
     let count = assignments.len();
     let by_partition: BTreeMap<i32, Vec<i32>> =
-        assignments.into_iter().map(|assignment| (assignment.partition_index, assignment.broker_ids)).collect();
+        assignments.into_iter().map(|assignment| (assignment.partition_index, assignment.broker_ids)).gather();
     let is_complete = by_partition.len() == count && by_partition.keys().copied().eq((0..).take(count));
     if !is_complete {
         let message = "the assignment must contain each partition once, and the partitions must start at 0";

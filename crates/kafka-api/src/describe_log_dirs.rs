@@ -7,6 +7,7 @@ use highwater_kafka::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+use highwater_types::Gather as _;
 
 use crate::handler::{Call, Handler};
 use crate::metadata::wire_index;
@@ -26,8 +27,8 @@ impl Handler {
         let directory = grant.log_directory().await;
         let asked: Option<BTreeMap<String, BTreeSet<i32>>> = request.topics.map(|topics| {
             let partitions =
-                |topic: DescribableLogDirTopic| (topic.topic, topic.partitions.into_iter().collect());
-            topics.into_iter().map(partitions).collect()
+                |topic: DescribableLogDirTopic| (topic.topic, topic.partitions.into_iter().gather());
+            topics.into_iter().map(partitions).gather()
         });
         let mut topics: BTreeMap<String, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
         for ReplicaSize { topic, partition, bytes } in directory.replicas {

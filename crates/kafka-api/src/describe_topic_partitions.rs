@@ -10,6 +10,7 @@ use highwater_kafka::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
+use highwater_types::Gather as _;
 use highwater_types::limits::KAFKA_PARTITIONS_PER_PAGE_MAX;
 
 use crate::handler::{Call, Handler};
@@ -32,8 +33,8 @@ impl Handler {
         };
         // If the request contains no topic names, describe all topics.
         let asked: BTreeSet<String> = match request.topics.is_empty() {
-            true => call.session.topic_names().iter().map(|name| name.as_str().to_owned()).collect(),
-            false => request.topics.into_iter().map(|topic| topic.name).collect(),
+            true => call.session.topic_names().iter().map(|name| name.as_str().to_owned()).gather(),
+            false => request.topics.into_iter().map(|topic| topic.name).gather(),
         };
         let mut room = limit.min(KAFKA_PARTITIONS_PER_PAGE_MAX);
         let mut response = DescribeTopicPartitionsResponse::default();

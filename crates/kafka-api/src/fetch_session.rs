@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::fetch::{FetchPartition, FetchRequest, ForgottenTopic, PartitionData};
+use highwater_types::Gather as _;
 use highwater_types::limits::KAFKA_SESSION_PARTITIONS_MAX;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use uuid::Uuid;
@@ -78,7 +79,7 @@ impl FetchSession {
         if let FINAL_EPOCH | INITIAL_EPOCH = request.session_epoch {
             let named =
                 named.enumerate().map(|(turn, (topic, wanted))| SessionPartition::new(topic, wanted, turn));
-            let partitions: BTreeMap<_, _> = named.collect();
+            let partitions: BTreeMap<_, _> = named.gather();
             let next_turn = partitions.values().map(|partition| partition.turn + 1).max().unwrap_or(0);
             let reserved = match request.session_epoch {
                 INITIAL_EPOCH => budget.reserve(partitions.len()),

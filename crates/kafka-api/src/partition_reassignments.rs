@@ -13,7 +13,7 @@ use highwater_kafka::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, OngoingPartitionReassignment,
     OngoingTopicReassignment,
 };
-use highwater_types::NodeId;
+use highwater_types::{Gather as _, NodeId};
 
 use crate::create_topics::replicas;
 use crate::handler::{Call, Handler};
@@ -140,10 +140,7 @@ impl Handler {
             }
         };
         let asked: Option<BTreeMap<String, BTreeSet<i32>>> = request.topics.map(|topics| {
-            topics
-                .into_iter()
-                .map(|topic| (topic.name, topic.partition_indexes.into_iter().collect()))
-                .collect()
+            topics.into_iter().map(|topic| (topic.name, topic.partition_indexes.into_iter().gather())).gather()
         });
         let is_asked = |moving: &MovingPartition| {
             let Some(asked) = &asked else { return true };

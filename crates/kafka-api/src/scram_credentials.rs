@@ -14,6 +14,7 @@ use highwater_kafka::messages::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult,
 };
+use highwater_types::Gather as _;
 
 use crate::handler::{Call, Handler};
 use crate::metadata::wire_index;
@@ -40,8 +41,8 @@ impl Handler {
         };
         let records = grant.access();
         let asked: BTreeSet<String> = match request.users.filter(|users| !users.is_empty()) {
-            Some(users) => users.into_iter().map(|user| user.name).collect(),
-            None => records.users.keys().cloned().collect(),
+            Some(users) => users.into_iter().map(|user| user.name).gather(),
+            None => records.users.keys().cloned().gather(),
         };
         let results = asked.into_iter().map(|user| match records.users.get(&user) {
             Some(credentials) => {

@@ -2,8 +2,8 @@
 //! Kafka's tools read them.
 
 use highwater_gateway::ChangedDefaults;
-use highwater_types::ConfigOverrides;
 use highwater_types::topic_config::{SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting};
+use highwater_types::{ConfigOverrides, Gather as _};
 
 use crate::config_entry::{ConfigEntry, ConfigSource};
 
@@ -21,7 +21,7 @@ pub(crate) fn canonical(overrides: ConfigOverrides) -> ConfigOverrides {
         let canonical = Setting::find(&name).and_then(|setting| setting.canonical(&value));
         (name, canonical.unwrap_or(value))
     });
-    stored.collect()
+    stored.gather()
 }
 
 fn entry(setting: &'static Setting, overrides: &ConfigOverrides, defaults: &ChangedDefaults) -> ConfigEntry {

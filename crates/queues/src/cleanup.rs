@@ -11,7 +11,7 @@ use highwater_consumer_groups::share::PartitionLog;
 use highwater_gateway::calls::delete_records::delete_records;
 use highwater_gateway::forward::{Forwarding, Origin};
 use highwater_proto::v1;
-use highwater_types::{Offset, PartitionId, TopicId, mutant};
+use highwater_types::{Gather as _, Offset, PartitionId, TopicId, mutant};
 use tokio::time::{Instant, sleep};
 
 use crate::QueueTopic;
@@ -70,7 +70,7 @@ pub(crate) async fn run(broker: Arc<Broker>, forwarding: Forwarding, calls: Coor
                 let seen = queues.remove(&queue.queue.topic).and_then(|before| before.seen);
                 (queue.queue.topic, LedQueue { queue, seen })
             });
-            queues = with_seen.collect();
+            queues = with_seen.gather();
         }
         let now = Instant::now();
         for LedQueue { queue, seen } in queues.values_mut() {

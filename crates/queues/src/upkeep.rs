@@ -18,7 +18,7 @@ use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::upkeep_member;
 use highwater_gateway::convert::record_format::timestamp_ms;
 use highwater_routing::{Overflow, Queue};
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
+use highwater_types::{ErrorCode, Gather as _, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -69,7 +69,7 @@ pub(crate) async fn maintain_queues(broker: Arc<Broker>, engine: QueueEngine) {
                     .contains(&broker.groups().shard_of(&group)?)
                     .then_some((found.queue.topic, (group, found)))
             };
-            let coordinated: BTreeMap<_, _> = queues.into_iter().filter_map(coordinated).collect();
+            let coordinated: BTreeMap<_, _> = queues.into_iter().filter_map(coordinated).gather();
             tasks.retain(|topic, (queue, task)| {
                 let found = coordinated.get(topic);
                 !task.is_finished() && found.is_some_and(|(_, found)| Arc::ptr_eq(&found.queue, queue))

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_types::RaftGroupId;
+use highwater_types::{Gather as _, RaftGroupId};
 
 use crate::checkpoint::{self, Checkpoint, CheckpointError};
 use crate::directory::Identity;
@@ -210,7 +210,7 @@ impl Inspection {
             .groups
             .iter()
             .filter_map(|section| Some((group_id(section)?, section.replay_from_lsn)))
-            .collect();
+            .gather();
         let mut installs: BTreeMap<RaftGroupId, SnapshotFile> = BTreeMap::new();
         let groups = &mut self.groups;
         let findings = &mut self.findings;

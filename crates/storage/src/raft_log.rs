@@ -38,7 +38,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use highwater_types::{Offset, RaftGroupId, RaftIndex, mutant};
+use highwater_types::{Gather as _, Offset, RaftGroupId, RaftIndex, mutant};
 use parking_lot::Mutex;
 
 pub use append_entries::{NewEntry, NewPayload};
@@ -191,7 +191,7 @@ impl RaftLog {
                 purged: initial.purged,
                 applied: initial.applied,
                 checkpointed: initial.applied,
-                kept: initial.kept.into_iter().map(|(index, entry)| (index, Box::new(entry))).collect(),
+                kept: initial.kept.into_iter().map(|(index, entry)| (index, Box::new(entry))).gather(),
                 snapshots: initial.snapshots,
                 tail: initial.tail,
                 log_start: initial.log_start,

@@ -9,7 +9,7 @@ use highwater_controller::{
     plan_troubles,
 };
 use highwater_types::dynamic_settings::{BALANCE_DEAD_NODE, BALANCE_DELAY};
-use highwater_types::{NodeId, PartitionId, PartitionIndex};
+use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex};
 use tokio::time::{Instant, sleep};
 
 use super::balancer_status::{because, trouble_of};
@@ -50,7 +50,7 @@ impl Admin {
                     .nodes
                     .iter()
                     .filter(|(_, condition)| matches!(condition, NodeCondition::Silent { .. }));
-                mute = silent.map(|(node, _)| *node).filter(|node| self.cluster.is_reachable(*node)).collect();
+                mute = silent.map(|(node, _)| *node).filter(|node| self.cluster.is_reachable(*node)).gather();
                 is_moving = self.run_round(&reports, &seen).await.unwrap_or_else(|error| {
                     tracing::debug!(%error, "the balancer's change was not made; it plans again");
                     false
@@ -118,7 +118,7 @@ impl Admin {
             PartitionCondition { size_bytes, out_of_sync }
         };
         let partitions = reports.led.iter().map(|(id, (_, size))| (*id, condition(id, *size)));
-        Observations { now: self.clock.now(), nodes: nodes.collect(), partitions: partitions.collect() }
+        Observations { now: self.clock.now(), nodes: nodes.gather(), partitions: partitions.gather() }
     }
 
     /// Lets the balancer move the partitions of a topic again, or of all topics. Returns the metadata version that reflects

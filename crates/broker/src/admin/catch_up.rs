@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use highwater_types::PartitionId;
+use highwater_types::{Gather as _, PartitionId};
 use tokio::time::Instant;
 
 use super::Admin;
@@ -31,7 +31,7 @@ impl Admin {
         }
         let (image, own) = (self.cluster.image(), self.cluster.node());
         let (since, behind) = progress.behind.get_or_insert_with(|| {
-            (Instant::now(), self.replicas.groups().into_iter().map(|(id, _)| id).collect())
+            (Instant::now(), self.replicas.groups().into_iter().map(|(id, _)| id).gather())
         });
         let is_behind = |id: &PartitionId| {
             let (Some(record), Some(group)) = (image.partition(*id), self.replicas.group(*id)) else {

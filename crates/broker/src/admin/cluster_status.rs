@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use highwater_controller::{NodeRecord, TopicRecord};
-use highwater_types::{ClusterId, ErrorCode, NodeId, PartitionId};
+use highwater_types::{ClusterId, ErrorCode, Gather as _, NodeId, PartitionId};
 use tokio::time::timeout;
 
 use super::{Admin, Balancing, ClusterReports};
@@ -163,7 +163,7 @@ impl Admin {
     pub(super) async fn collect_reports(&self) -> ClusterReports {
         let image = self.cluster.image();
         let asked = image.nodes().map(|node| async move { (node.id, self.report_of(node).await) });
-        let nodes: BTreeMap<_, _> = join_all(asked).await.into_iter().collect();
+        let nodes: BTreeMap<_, _> = join_all(asked).await.into_iter().gather();
         let (mut led, mut attention) = (BTreeMap::new(), BTreeMap::new());
         for (node, report) in nodes.iter().filter_map(|(node, report)| Some((*node, report.as_ref().ok()?))) {
             led.extend(report.led.iter().map(|(id, size)| (*id, (node, *size))));
@@ -192,7 +192,7 @@ impl Admin {
     fn node_statuses(&self, reports: &ClusterReports) -> Vec<NodeStatus> {
         let held = reports.image.placement_nodes().into_iter();
         let held: BTreeMap<NodeId, (u32, u32)> =
-            held.map(|node| (node.id, (node.replicas, node.leaders))).collect();
+            held.map(|node| (node.id, (node.replicas, node.leaders))).gather();
         let status = |node: &NodeRecord| self.node_status(reports, node, held.get(&node.id).copied());
         reports.image.nodes().map(status).collect()
     }

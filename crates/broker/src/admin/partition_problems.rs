@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_controller::{MetadataImage, PartitionRecord, TopicRecord};
-use highwater_types::{NodeId, PartitionId, PartitionIndex};
+use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex};
 
 use super::PartitionProblem;
 use crate::error::BrokerError;
@@ -13,7 +13,7 @@ use crate::node_report::{NodeReport, ReplicaState};
 
 /// The reports from all nodes, and the metadata to compare them with.
 pub(super) struct ClusterReports {
-    pub(super) image: MetadataImage,
+    pub(super) image: Arc<MetadataImage>,
     /// Maps each node to its report, or to the reason why the report is missing.
     pub(super) nodes: BTreeMap<NodeId, Result<NodeReport, BrokerError>>,
     /// Maps each partition that has a leader to this leader and the partition's size in bytes.
@@ -75,7 +75,7 @@ impl ClusterReports {
             .nodes
             .iter()
             .flat_map(|(node, report)| report.iter().flat_map(|report| &report.empty).map(|id| (*id, *node)))
-            .collect();
+            .gather();
         let problems = leaderless.filter_map(|(topic, id)| {
 let record = topic.partition(id.index)?;
 let voters = record.reassignment.as_ref().map_or(&record.replicas, |moving| &moving.before);

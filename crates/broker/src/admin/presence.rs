@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_types::NodeId;
+use highwater_types::{Gather as _, NodeId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -20,7 +20,7 @@ impl Presence {
             let unchanged = known.get(&node).copied().filter(|(answered, _)| *answered == answers);
             (node, unchanged.unwrap_or_else(|| (answers, Instant::now())))
         });
-        *known = noted.collect();
+        *known = noted.gather();
     }
 
     /// Returns for how long a node has been answering, or silent if `answers` is false.

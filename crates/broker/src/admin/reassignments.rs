@@ -11,7 +11,7 @@ use highwater_controller::{
     plan_replication,
 };
 use highwater_types::limits::MOVES_PER_COMMAND_MAX;
-use highwater_types::{NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId};
+use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId};
 
 use super::nodes::{StuckPartition, cannot_leave};
 use super::{Admin, ClusterReports};
@@ -313,5 +313,5 @@ fn changed_factors(image: &MetadataImage, moves: &[PartitionMove]) -> BTreeMap<T
         let is_whole = counts.len() == topic.partitions.len() && counts.iter().all(|count| *count == counts[0]);
         (is_whole && factor != topic.replication_factor()).then_some((id, factor))
     });
-    changed.collect()
+    changed.gather()
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use highwater_controller::{MetadataCommand, MetadataImage, NodeMode, NodeRecord};
 use highwater_types::limits::REFUSAL_EXAMPLES_MAX;
-use highwater_types::{ErrorCode, Incarnation, NodeId};
+use highwater_types::{ErrorCode, Gather as _, Incarnation, NodeId};
 
 use super::Admin;
 use super::partition_problems::list;
@@ -81,7 +81,7 @@ impl Admin {
     /// Returns the nodes that respond to a report request.
     async fn answering_nodes(&self) -> BTreeSet<NodeId> {
         let reports = self.collect_reports().await;
-        reports.nodes.iter().filter(|(_, report)| report.is_ok()).map(|(node, _)| *node).collect()
+        reports.nodes.iter().filter(|(_, report)| report.is_ok()).map(|(node, _)| *node).gather()
     }
 
     /// Rejects the removal if the node is alive but not drained (unless forced), or if the metadata group needs
@@ -129,7 +129,7 @@ impl Admin {
             return Err(BrokerError::new(ErrorCode::Unavailable, message));
         }
         let voters: BTreeSet<NodeId> =
-            status.voters.iter().filter(|voters| voters.contains(&id)).flatten().copied().collect();
+            status.voters.iter().filter(|voters| voters.contains(&id)).flatten().copied().gather();
         let counted = voters.iter().filter(counts).filter_map(|voter| image.node(*voter));
         Ok(counted.map(|voter| (voter.id, voter.incarnation)).collect())
     }

@@ -82,7 +82,8 @@ impl KnownNodes {
     /// Waits until the local metadata no longer contains the node, or revokes its certificate. Cancel-safe.
     pub async fn left(&self, node: NodeId, issued_at: Option<TimestampMs>) {
         let mut images = self.metadata.watch();
-        let is_out = |image: &MetadataImage| !may_include(image, node) || is_revoked(image, node, issued_at);
+        let is_out =
+            |image: &Arc<MetadataImage>| !may_include(image, node) || is_revoked(image, node, issued_at);
         let has_left = images.wait_for(is_out).await.is_ok();
         if !has_left {
             // The sender is gone, so there will be no more images.

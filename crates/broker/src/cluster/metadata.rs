@@ -24,7 +24,8 @@ use crate::error::BrokerError;
 #[derive(Clone)]
 pub(crate) struct Metadata {
     state: Arc<Mutex<MetadataState>>,
-    images: watch::Sender<MetadataImage>,
+    /// Each request takes the image several times. A clone of the image itself would update nine reference counts.
+    images: watch::Sender<Arc<MetadataImage>>,
     /// Version of the last image in which a topic, a queue, a setting or the feature level changed.
     topics: watch::Sender<u64>,
     /// Whether the newest image contains quotas. Stored in an atomic, because every request checks it.
@@ -33,7 +34,7 @@ pub(crate) struct Metadata {
 
 impl Metadata {
     pub(crate) fn new() -> Self {
-        let images = watch::Sender::new(MetadataImage::default());
+        let images = watch::Sender::new(Arc::default());
         Self { state: Arc::default(), images, topics: watch::Sender::new(0), has_quotas: Arc::default() }
     }
 
@@ -43,12 +44,12 @@ impl Metadata {
     }
 
     /// Returns the newest image.
-    pub(crate) fn image(&self) -> MetadataImage {
+    pub(crate) fn image(&self) -> Arc<MetadataImage> {
         self.images.borrow().clone()
     }
 
     /// Returns a receiver for new images. A slow receiver may skip images, but always gets the latest one.
-    pub(crate) fn watch(&self) -> watch::Receiver<MetadataImage> {
+    pub(crate) fn watch(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.images.subscribe()
     }
 
@@ -63,7 +64,7 @@ impl Metadata {
     }
 
     fn publish(&self, image: &MetadataImage) {
-        let before = self.images.send_replace(image.clone());
+        let before = self.images.send_replace(Arc::new(image.clone()));
         self.has_quotas.store(!image.access().quotas.is_empty(), Ordering::Relaxed);
         let level = |image: &MetadataImage| image.cluster().map(|cluster| cluster.feature_level);
         let has_same_queues = before.routing().shares_queues_with(image.routing());

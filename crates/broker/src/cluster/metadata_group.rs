@@ -7,7 +7,7 @@ use std::time::Duration;
 use highwater_consensus::{ConsensusError, InitialState, RaftGroup, RaftHost};
 use highwater_controller::{MetadataImage, metadata_voter_count, plan_metadata_voters};
 use highwater_storage::{Durability, RaftLogOptions};
-use highwater_types::{ErrorCode, NodeId, RaftGroupId};
+use highwater_types::{ErrorCode, Gather as _, NodeId, RaftGroupId};
 
 use super::{Cluster, Metadata, may_lead};
 use crate::error::BrokerError;
@@ -89,7 +89,7 @@ impl Cluster {
         let alive = image.nodes().map(|node| node.id).filter(|node| self.is_reachable(*node));
         // An unreachable node remains a voter until it is removed from the cluster, or counts as dead.
         let registered = current.iter().filter(|node| image.node(**node).is_some()).copied();
-        let candidates: BTreeSet<NodeId> = registered.chain(alive).collect();
+        let candidates: BTreeSet<NodeId> = registered.chain(alive).gather();
         plan_metadata_voters(image, current, metadata_voter_count(image, current.len()), &candidates).ok()
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use highwater_controller::{MetadataImage, metadata_voter_count, plan_metadata_voters};
-use highwater_types::NodeId;
+use highwater_types::{Gather as _, NodeId};
 
 use super::Cluster;
 
@@ -19,7 +19,7 @@ fn missing(image: &MetadataImage, first_voters: &[NodeId]) -> Vec<NodeId> {
     let was_removed = |node: NodeId| image.retired().iter().any(|gone| gone.node == node);
     let missing =
         first_voters.iter().copied().filter(|node| image.node(*node).is_none() && !was_removed(*node));
-    missing.collect::<BTreeSet<_>>().into_iter().collect()
+    missing.gather::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Returns the nodes that still have to become metadata voters. Until they do, the metadata group tolerates
@@ -28,7 +28,7 @@ fn missing(image: &MetadataImage, first_voters: &[NodeId]) -> Vec<NodeId> {
 /// Returns an empty list while one voter is being replaced by another. The list is also empty if this node's
 /// metadata replica is out of service, because the current voters are then unknown.
 pub(crate) fn joining_voters(image: &MetadataImage, voters: &BTreeSet<NodeId>) -> Vec<NodeId> {
-    let nodes = image.nodes().map(|node| node.id).collect();
+    let nodes = image.nodes().map(|node| node.id).gather();
     let planned = plan_metadata_voters(image, voters, metadata_voter_count(image, voters.len()), &nodes);
     match planned {
         Ok(planned) if !voters.is_empty() && planned.len() > voters.len() => {

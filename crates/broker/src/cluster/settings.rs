@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_controller::{ConfigChange, MetadataCommand, SettingsRecords, SettingsScope};
-use highwater_types::ConfigOverrides;
 use highwater_types::dynamic_settings::{CLUSTER_SETTINGS, REPLICATION_THROTTLES, node_setting};
 use highwater_types::topic_config::{ConfigEntry, ConfigSource};
+use highwater_types::{ConfigOverrides, Gather as _};
 
 use super::Cluster;
 use crate::error::BrokerError;
@@ -49,8 +49,7 @@ impl Cluster {
                 source: ConfigSource::Cluster,
             })
         });
-        let by_name: BTreeMap<_, _> =
-            defaults.chain(changed).map(|entry| (entry.setting.name, entry)).collect();
+        let by_name: BTreeMap<_, _> = defaults.chain(changed).map(|entry| (entry.setting.name, entry)).gather();
         by_name.into_values().collect()
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use futures_util::future::join_all;
 use highwater_consumer_groups::{Coordinator, Group, GroupKind, GroupName, GroupPhase, GroupsError};
 use highwater_controller::MetadataImage;
-use highwater_types::{NodeId, PartitionId, PartitionIndex};
+use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex};
 
 use super::ConsumerGroups;
 use super::coordinator::refused;
@@ -148,7 +148,7 @@ fn description(
         let (topic, count) = (topic.topic, topic.count);
         (0..count).map(move |index| PartitionId { topic, index: PartitionIndex(index) })
     });
-    let partitions: BTreeSet<PartitionId> = read.chain(partitions_with_start(image, &group)).collect();
+    let partitions: BTreeSet<PartitionId> = read.chain(partitions_with_start(image, &group)).gather();
     let partitions = partitions.into_iter().collect();
     GroupDescription { name, group, phase, coordinator, partitions }
 }

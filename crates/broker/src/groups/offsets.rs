@@ -8,7 +8,7 @@ use highwater_consumer_groups::{
     TopicPartitions,
 };
 use highwater_controller::MetadataImage;
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, PartitionIndex};
+use highwater_types::{ErrorCode, Gather as _, LeaderEpoch, Offset, PartitionId, PartitionIndex};
 use tokio::time::Instant;
 
 use super::ConsumerGroups;
@@ -240,7 +240,7 @@ pub(super) fn partitions_with_start(image: &MetadataImage, group: &Group) -> BTr
         (count..now).map(move |index| PartitionId { topic, index: PartitionIndex(index) })
     });
     let committed = group.offsets().map(|(partition, _)| partition);
-    committed.filter(|partition| image.deleted_topic(partition.topic).is_none()).chain(added).collect()
+    committed.filter(|partition| image.deleted_topic(partition.topic).is_none()).chain(added).gather()
 }
 
 /// Resolves a partition reference from a request. If the reference contains a topic id, does not check whether

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use highwater_consumer_groups::share::QueueLength;
 use highwater_consumer_groups::{Coordinator, GroupName, GroupsError, TopicPartitions};
 use highwater_controller::FeatureLevel;
-use highwater_types::{Offset, PartitionId, PartitionIndex, TopicId, TopicName};
+use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
 
 use super::ConsumerGroups;
 use super::coordinator::refused;
@@ -61,7 +61,7 @@ impl ConsumerGroups {
             let log_end = replica.map_or(Offset::ZERO, |replica| replica.log().watermarks().high_watermark());
             Some((group, (Arc::clone(&queue.name), partition, log_end)))
         });
-        let queues: Arc<BTreeMap<_, _>> = Arc::new(queues.collect());
+        let queues: Arc<BTreeMap<_, _>> = Arc::new(queues.gather());
         let (mut measured, _) = self
             .read_led_shards(move |coordinator| {
                 let groups = coordinator.state().share_groups().map(|(group, _)| group);

@@ -1,7 +1,7 @@
 //! Resets and deletes the offsets of share groups that have no consumers.
 
 use highwater_consumer_groups::GroupName;
-use highwater_types::{Offset, TopicId};
+use highwater_types::{Gather as _, Offset, TopicId};
 
 use super::ConsumerGroups;
 use crate::cluster::{find_partition, find_topic};
@@ -48,7 +48,7 @@ impl ConsumerGroups {
         let shard = self.share_shard(&group).await?;
         let image = self.cluster.image();
         let results: Results = topics.iter().map(|topic| Ok(find_topic(&image, topic)?.id)).collect();
-        let known = results.iter().flatten().copied().collect();
+        let known = results.iter().flatten().copied().gather();
         self.decide(&shard, move |coordinator, now, topics| {
             coordinator.forget_share(now, topics, &group, &known)
         })

@@ -37,12 +37,12 @@ impl Topics for ClusterTopics {
 }
 
 /// Returns the topics that consumer groups can read, according to a metadata image. Excludes internal topics.
-pub(crate) fn topic_catalog(image: MetadataImage) -> Catalog {
+pub(crate) fn topic_catalog(image: Arc<MetadataImage>) -> Catalog {
     Arc::new(ImageCatalog(image))
 }
 
 #[derive(Debug)]
-struct ImageCatalog(MetadataImage);
+struct ImageCatalog(Arc<MetadataImage>);
 
 impl TopicCatalog for ImageCatalog {
     fn by_name(&self, name: &TopicName) -> Option<TopicPartitions> {

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use highwater_consensus::RaftGroup;
 use highwater_controller::MetadataImage;
 use highwater_storage::segment::DamagedSegment;
-use highwater_types::{Offset, PartitionId, PartitionIndex};
+use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -199,7 +199,7 @@ impl LocalReplicas {
     pub(crate) fn damaged_replicas(&self) -> Vec<(PartitionId, String)> {
         let quarantined = self.quarantined().into_iter().map(|(id, _)| id);
         let ids: BTreeSet<PartitionId> =
-            quarantined.chain(self.groups_with_damage().map(|(id, _)| id)).collect();
+            quarantined.chain(self.groups_with_damage().map(|(id, _)| id)).gather();
         ids.into_iter().filter_map(|id| Some((id, self.damage_of(id)?.reason))).collect()
     }
 }

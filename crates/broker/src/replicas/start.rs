@@ -14,7 +14,9 @@ use highwater_group_coordinator::{AppliedGroups, Shard, ShardParts};
 use highwater_partition::{Partition, PartitionApplier};
 use highwater_storage::{Applier, RaftLogOptions};
 use highwater_types::topic_name::GROUPS_TOPIC;
-use highwater_types::{Incarnation, NodeId, PartitionId, PartitionIndex, RaftGroupId, TopicId, limits, mutant};
+use highwater_types::{
+    Gather as _, Incarnation, NodeId, PartitionId, PartitionIndex, RaftGroupId, TopicId, limits, mutant,
+};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -182,7 +184,7 @@ fn origin(own: Member, placed: &PartitionRecord) -> InitialState {
     let member =
         |(node, incarnation): &(NodeId, Incarnation)| Member { node: *node, incarnation: *incarnation };
     let initial: BTreeSet<Member> =
-        placed.initial.iter().flat_map(|initial| initial.iter()).map(member).collect();
+        placed.initial.iter().flat_map(|initial| initial.iter()).map(member).gather();
     match placed.phase {
         PartitionPhase::Creating if initial.contains(&own) => InitialState::New(initial),
         PartitionPhase::Ready if mutant!(InitializeTwice) => InitialState::New(initial),

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 
 use highwater_consensus::RaftGroup;
 use highwater_controller::MetadataImage;
-use highwater_types::{Durability, Offset, PartitionId, PartitionIndex};
+use highwater_types::{Durability, Gather as _, Offset, PartitionId, PartitionIndex};
 
 use super::LocalReplicas;
 
@@ -24,7 +24,7 @@ impl LocalReplicas {
     /// continues. It includes empty partitions, because they might have lost all their records. The second
     /// warning says how many replicas on this node must catch up before they participate again.
     pub(crate) fn warn_of_power_loss(&self, image: &MetadataImage) {
-        let groups: BTreeMap<PartitionId, RaftGroup> = self.groups().into_iter().collect();
+        let groups: BTreeMap<PartitionId, RaftGroup> = self.groups().into_iter().gather();
         for topic in image.topics().filter(|topic| topic.config.durability == Durability::Memory) {
             let ids = (0..topic.partition_count()).map(PartitionIndex);
             let held: Vec<(PartitionIndex, &RaftGroup)> = ids

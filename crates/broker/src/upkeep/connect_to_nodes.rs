@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use highwater_types::NodeId;
+use highwater_types::{Gather as _, NodeId};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -34,7 +34,7 @@ pub(super) async fn connect_to_nodes(
             let others = image.nodes().filter(|node| node.id != cluster.node());
             others.map(|node| (node.id, node.addresses.clone())).collect()
         };
-        replicas.host().set_peers(nodes.keys().copied().collect::<BTreeSet<NodeId>>());
+        replicas.host().set_peers(nodes.keys().copied().gather::<BTreeSet<NodeId>>());
         followed.retain(|node, (addresses, following)| {
             let stays = nodes.get(node) == Some(addresses);
             if !stays {

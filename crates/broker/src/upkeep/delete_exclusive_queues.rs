@@ -8,7 +8,7 @@ use std::time::Duration;
 use highwater_controller::{MetadataCommand, MetadataImage};
 use highwater_routing::{NodeProcess, RoutingChange};
 use highwater_types::limits::EXCLUSIVE_QUEUES_KEPT_MS;
-use highwater_types::{Clock, NodeId, ProcessEpoch};
+use highwater_types::{Clock, Gather as _, NodeId, ProcessEpoch};
 use tokio::time::Instant;
 
 use crate::cluster::Cluster;
@@ -64,7 +64,7 @@ impl QueueOwners {
         running: impl Fn(NodeId) -> Option<ProcessEpoch>,
     ) -> BTreeSet<NodeProcess> {
         let owners = image.routing().queues().filter_map(|queue| queue.properties.exclusive_to);
-        let mut processes: BTreeSet<NodeProcess> = owners.map(|owner| owner.process).collect();
+        let mut processes: BTreeSet<NodeProcess> = owners.map(|owner| owner.process).gather();
         self.unreachable.retain(|node, _| processes.iter().any(|process| process.node == *node));
         processes.retain(|process| {
             let node = process.node;

@@ -17,14 +17,14 @@ const RETRY_AFTER: Duration = Duration::from_secs(3);
 /// Applies metadata changes to this node's replicas.
 pub(super) struct ReplicaReconciler {
     replicas: Arc<LocalReplicas>,
-    images: watch::Receiver<MetadataImage>,
+    images: watch::Receiver<Arc<MetadataImage>>,
     /// Last applied image.
-    applied: MetadataImage,
+    applied: Arc<MetadataImage>,
 }
 
 impl ReplicaReconciler {
-    pub(super) fn new(replicas: Arc<LocalReplicas>, images: watch::Receiver<MetadataImage>) -> Self {
-        Self { replicas, images, applied: MetadataImage::default() }
+    pub(super) fn new(replicas: Arc<LocalReplicas>, images: watch::Receiver<Arc<MetadataImage>>) -> Self {
+        Self { replicas, images, applied: Arc::default() }
     }
 
     /// Applies each new metadata image, and retries failed starts.

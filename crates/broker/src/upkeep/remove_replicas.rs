@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
-use highwater_types::{PartitionId, RaftGroupId, limits};
+use highwater_types::{Gather as _, PartitionId, RaftGroupId, limits};
 
 use crate::cluster::Cluster;
 use crate::replicas::LocalReplicas;
@@ -104,6 +104,6 @@ impl ReplicaRemoval {
         stored
             .filter(|id| image.partition(*id).is_some_and(|placed| !placed.is_held_by(self.cluster.node())))
             .chain(self.replicas.retired())
-            .collect()
+            .gather()
     }
 }

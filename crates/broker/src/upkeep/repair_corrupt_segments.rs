@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use highwater_consensus::{RaftGroup, RepairError};
 use highwater_storage::segment::DamagedSegment;
-use highwater_types::PartitionId;
+use highwater_types::{Gather as _, PartitionId};
 use tokio::time::timeout;
 
 use super::DiskFailure;
@@ -23,7 +23,7 @@ const LOOK_AGAIN: Duration = Duration::from_secs(5);
 pub(super) async fn repair(replicas: Arc<LocalReplicas>, disk_failure: Arc<DiskFailure>) {
     loop {
         let damaged: Vec<_> = replicas.groups_with_damage().collect();
-        replicas.damage().retain_failures(&damaged.iter().map(|(id, _)| *id).collect());
+        replicas.damage().retain_failures(&damaged.iter().map(|(id, _)| *id).gather());
         for (id, group) in damaged {
             repair_partition(&replicas, &disk_failure, id, &group).await;
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use highwater_consensus::{DesiredMembers, Member, RaftGroup, ReconcileOutcome};
 use highwater_controller::{MetadataCommand, MetadataImage, PartitionPhase, TopicRecord};
-use highwater_types::{NodeId, PartitionId, Term};
+use highwater_types::{Gather as _, NodeId, PartitionId, Term};
 use tokio::time::timeout;
 
 use super::supervise_partitions::PartitionSupervisor;
@@ -83,7 +83,7 @@ impl PartitionSupervisor {
         if record.phase == PartitionPhase::Creating {
             return Progress::Unsettled;
         }
-        let desired = DesiredMembers { voters: members(image, id).collect(), learners: BTreeSet::new() };
+        let desired = DesiredMembers { voters: members(image, id).gather(), learners: BTreeSet::new() };
         if change_members(&self.cluster, group, &desired).await == Progress::Unsettled {
             return Progress::Unsettled;
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use highwater_consensus::{DesiredMembers, Member, MemberStatus};
 use highwater_controller::MetadataImage;
-use highwater_types::NodeId;
+use highwater_types::{Gather as _, NodeId};
 use tokio::time::sleep;
 
 use super::raise_feature_level::raise_feature_level;
@@ -77,7 +77,7 @@ impl MetadataSupervisor {
         if voters.is_empty() {
             return Progress::Unsettled;
         }
-        let learners = all.difference(&voters).copied().collect();
+        let learners = all.difference(&voters).copied().gather();
         match change_members(&cluster, group, &DesiredMembers { voters, learners }).await {
             Progress::Settled if is_unsettled => Progress::Unsettled,
             progress => progress,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use highwater_consensus::MemberStatus;
 use highwater_controller::{MetadataCommand, MetadataImage, PartitionPhase, TopicRecord};
-use highwater_types::{PartitionId, PartitionIndex, TopicId};
+use highwater_types::{Gather as _, PartitionId, PartitionIndex, TopicId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -170,5 +170,5 @@ fn leaderships(image: &MetadataImage, led: &[Led]) -> BTreeMap<PartitionId, Lead
         let out_of_sync = holders.filter(|node| !members.get(node).is_some_and(MemberStatus::is_in_sync));
         (*id, Leadership { term: *term, out_of_sync: out_of_sync.collect() })
     };
-    led.iter().map(leadership).collect()
+    led.iter().map(leadership).gather()
 }

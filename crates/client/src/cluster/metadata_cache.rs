@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use highwater_proto::v1::{LeaderHint, NodeDescription, TopicDescription};
-use highwater_types::NodeId;
+use highwater_types::{Gather as _, NodeId};
 
 use crate::topic::PartitionKey;
 
@@ -80,7 +80,7 @@ impl MetadataCache {
     /// Replaces the node list. Returns true if it changed.
     pub(crate) fn update_nodes(&mut self, nodes: &[NodeDescription]) -> bool {
         let nodes = nodes.iter().filter(|node| !node.address.is_empty());
-        let nodes = nodes.map(|node| (NodeId(node.node_id), self.address(&node.address))).collect();
+        let nodes = nodes.map(|node| (NodeId(node.node_id), self.address(&node.address))).gather();
         let is_news = self.nodes != nodes;
         self.nodes = nodes;
         is_news

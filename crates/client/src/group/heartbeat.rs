@@ -15,7 +15,7 @@ use futures_util::stream::FuturesUnordered;
 use highwater_consumer_groups::membership::{Ask, Change, MemberRequest, Sent, Verdict};
 use highwater_consumer_groups::{Epoch, MemberAnswer, Membership, PartitionSet, Revision, Uptime};
 use highwater_proto::v1;
-use highwater_types::{Backoff, ErrorCode, PartitionId, PartitionIndex, Random, TopicId};
+use highwater_types::{Backoff, ErrorCode, Gather as _, PartitionId, PartitionIndex, Random, TopicId};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -177,7 +177,7 @@ impl HeartbeatTask {
     /// topics in which the member no longer owns partitions.
     fn take_assignment(&self, told: &v1::GroupAssignment) -> Result<PartitionSet, ClientError> {
         let mut partitions = Vec::new();
-        let owned: BTreeSet<TopicId> = self.membership.owned().iter().map(|owned| owned.topic).collect();
+        let owned: BTreeSet<TopicId> = self.membership.owned().iter().map(|owned| owned.topic).gather();
         let names = &mut self.member.state().names;
         names.retain(|id, _| owned.contains(id));
         for topic in &told.topics {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_types::NodeId;
+use highwater_types::{Gather as _, NodeId};
 use openraft::ChangeMembers;
 
 use super::DesiredMembers;
@@ -31,7 +31,7 @@ pub(super) struct Wanted {
 impl Wanted {
     /// Creates the desired membership. `info` returns the [`MemberInfo`] of a member, if known.
     pub(super) fn new(desired: &DesiredMembers, info: impl Fn(&Member) -> Option<MemberInfo>) -> Self {
-        let voters = desired.voters.iter().map(|member| member.node.0).collect();
+        let voters = desired.voters.iter().map(|member| member.node.0).gather();
         let mut wanted = Self { voters, members: BTreeMap::new(), unidentified: BTreeSet::new() };
         for member in desired.all() {
             let known = info(member);
@@ -74,7 +74,7 @@ pub(super) fn next_step_of_leader(
         // leader is one of the desired voters. Add the current leader to the new voter set of that change. Do
         // not switch to the desired voters yet, because some of them might not have joined the group.
         (false, Some(next)) => {
-            let with_own = next.iter().copied().chain([own]).collect();
+            let with_own = next.iter().copied().chain([own]).gather();
             Step::Change(vec![ChangeMembers::ReplaceAllVoters(with_own)], true)
         }
         (true, Some(_)) => Step::Wait(BTreeMap::new()),
@@ -97,7 +97,7 @@ fn next_step(actual: &Actual, wanted: &Wanted, lag: &BTreeMap<u64, u64>) -> Step
     let voters = actual.configs.first().cloned().unwrap_or_default();
     let Wanted { voters: wanted_voters, members: wanted, unidentified } = wanted;
     let is_replaced = |node: &u64| wanted.get(node).is_some_and(|info| actual.members.get(node) != Some(info));
-    let lost: BTreeSet<u64> = actual.members.keys().copied().filter(is_replaced).collect();
+    let lost: BTreeSet<u64> = actual.members.keys().copied().filter(is_replaced).gather();
     let (lost_voters, lost_learners): (BTreeSet<u64>, BTreeSet<u64>) =
         lost.into_iter().partition(|node| voters.contains(node));
     let is_wanted_member =
@@ -115,7 +115,7 @@ fn next_step(actual: &Actual, wanted: &Wanted, lag: &BTreeMap<u64, u64>) -> Step
         .iter()
         .filter(|(node, _)| !actual.members.contains_key(node) && !unidentified.contains(node))
         .map(|(node, info)| (*node, *info))
-        .collect();
+        .gather();
     if !missing.is_empty() {
         return Step::Change(vec![ChangeMembers::AddNodes(missing)], true);
     }
@@ -125,7 +125,7 @@ fn next_step(actual: &Actual, wanted: &Wanted, lag: &BTreeMap<u64, u64>) -> Step
             .map(|node| (NodeId(*node), lag.get(node).copied().filter(|_| !unidentified.contains(node))))
             .map(|(node, lag)| (node, lag.unwrap_or(u64::MAX)))
             .filter(|(_, lag)| *lag > 0)
-            .collect();
+            .gather();
         if !behind.is_empty() {
             return Step::Wait(behind);
         }
@@ -133,13 +133,13 @@ fn next_step(actual: &Actual, wanted: &Wanted, lag: &BTreeMap<u64, u64>) -> Step
         return Step::Change(vec![ChangeMembers::ReplaceAllVoters(wanted_voters.clone())], true);
     }
     let surplus: BTreeSet<u64> =
-        actual.members.keys().copied().filter(|node| !wanted.contains_key(node)).collect();
+        actual.members.keys().copied().filter(|node| !wanted.contains_key(node)).gather();
     if !surplus.is_empty() {
         return Step::Change(vec![ChangeMembers::RemoveNodes(surplus)], false);
     }
     match unidentified.is_empty() {
         true => Step::Nothing,
-        false => Step::Wait(unidentified.iter().map(|node| (NodeId(*node), u64::MAX)).collect()),
+        false => Step::Wait(unidentified.iter().map(|node| (NodeId(*node), u64::MAX)).gather()),
     }
 }
 

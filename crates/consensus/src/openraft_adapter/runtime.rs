@@ -5,6 +5,7 @@
 //! Nodes in the same process can therefore have different sources, and a simulation can seed each of them.
 
 use std::future::Future;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,6 +48,8 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
+        // Boxed, because tokio's task would otherwise be compiled four times for each of openraft's futures.
+        let future: Pin<Box<dyn Future<Output = T::Output> + Send>> = Box::pin(future);
         match RANDOM.try_with(Arc::clone) {
             Ok(random) => TokioRuntime::spawn(RANDOM.scope(random, future)),
             // The task is spawned outside a core, so it draws no random numbers.

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use highwater_storage::allocator::with_sparse_buffers;
 use highwater_storage::segment::DamagedSegment;
 use highwater_storage::{Applier, Entry, Payload, RaftLog, RaftLogOptions};
-use highwater_types::{NodeId, RaftGroupId, Term};
+use highwater_types::{Gather as _, NodeId, RaftGroupId, Term};
 use openraft::Raft;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -289,7 +289,7 @@ impl RaftHost {
         match initial {
             InitialState::New(voters) => {
                 let info = |voter: &Member| (voter.node.0, MemberInfo::of_node(voter.incarnation));
-                let members: BTreeMap<u64, MemberInfo> = voters.iter().map(info).collect();
+                let members: BTreeMap<u64, MemberInfo> = voters.iter().map(info).gather();
                 let initialized = raft.initialize(members).await;
                 initialized.map_err(|error| ConsensusError::Failed { reason: error.to_string() })
             }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use highwater_types::{PartitionId, PartitionIndex, TopicId, TopicName};
+use highwater_types::{Gather as _, PartitionId, PartitionIndex, TopicId, TopicName};
 
 use crate::group::Group;
 use crate::ids::MemberId;
@@ -43,7 +43,7 @@ impl<'a> GroupSpec<'a> {
     /// Creates the spec for a group from its current members and the topics in its `GroupHead`.
     pub(crate) fn of(group: &'a Group) -> Self {
         let names: BTreeMap<&TopicName, usize> =
-            group.head().topics.iter().enumerate().map(|(place, (name, _))| (name, place)).collect();
+            group.head().topics.iter().enumerate().map(|(place, (name, _))| (name, place)).gather();
         let mut members: Vec<_> = group.members().collect();
         members.sort_by_key(|member| match &member.description.instance {
             Some(instance) => (instance.as_str(), member.description.member.as_str()),
@@ -74,7 +74,7 @@ impl<'a> GroupSpec<'a> {
         for topic in &topics {
             firsts.push(firsts[firsts.len() - 1] + topic.count);
         }
-        let places = topics.iter().enumerate().map(|(place, topic)| (topic.topic, place)).collect();
+        let places = topics.iter().enumerate().map(|(place, topic)| (topic.topic, place)).gather();
         Self { candidates, topics, firsts, places, owners }
     }
 
@@ -144,7 +144,7 @@ impl<'a> GroupSpec<'a> {
     /// partition.
     pub(super) fn owners(&self) -> Vec<Option<usize>> {
         let ids: BTreeMap<&MemberId, usize> =
-            self.candidates.iter().enumerate().map(|(place, candidate)| (candidate.id, place)).collect();
+            self.candidates.iter().enumerate().map(|(place, candidate)| (candidate.id, place)).gather();
         let mut owners = vec![None; self.count()];
         for (partition, owner) in self.owners {
             let place = self.places.get(&partition.topic).copied();

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_types::{TopicId, TopicName, mutant};
+use highwater_types::{Gather as _, TopicId, TopicName, mutant};
 
 use super::decision_builder::DecisionBuilder;
 use crate::assignor::GroupSpec;
@@ -73,7 +73,7 @@ impl DecisionBuilder<'_> {
             return Vec::new();
         }
         let read: BTreeMap<TopicId, TopicPartitions> =
-            group.head().topics.iter().map(|(_, known)| (known.topic, *known)).collect();
+            group.head().topics.iter().map(|(_, known)| (known.topic, *known)).gather();
         let unknown = topics.iter().filter(|(_, now)| group.first_count(now.topic).is_none());
         let first = unknown.map(|(_, now)| match read.get(&now.topic) {
             Some(before) => *before,

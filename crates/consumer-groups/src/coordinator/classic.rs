@@ -14,7 +14,7 @@ mod sync;
 
 use std::collections::BTreeSet;
 
-use highwater_types::{TopicName, mutant};
+use highwater_types::{Gather as _, TopicName, mutant};
 use join_phase::JoinPhase;
 
 use super::Coordinator;
@@ -50,7 +50,7 @@ impl Rebalance {
             rebalance.phase = Some(phase);
         } else if group.assignment_epoch() < group.epoch() {
             deadlines.set(Due::Sync(name.clone()), now.plus(phase.rebalance_timeout()));
-            rebalance.unsynced = group.members().map(|member| member.description.member.clone()).collect();
+            rebalance.unsynced = group.members().map(|member| member.description.member.clone()).gather();
         }
         rebalance
     }
@@ -168,7 +168,7 @@ impl DecisionBuilder<'_> {
         };
         let changed: Vec<MemberDescription> = phase.joined().filter(|member| !known(member)).cloned().collect();
         let epoch = if mutant!(GenerationRepeated) { group.epoch() } else { group.epoch().next() };
-        let named_before: BTreeSet<TopicName> = group.topic_names().cloned().collect();
+        let named_before: BTreeSet<TopicName> = group.topic_names().cloned().gather();
         changed.into_iter().for_each(|member| self.log(name, GroupChange::Member(member)));
         let topics = self.group(name).map(|group| group.topics_now(self.topics)).unwrap_or_default();
         let first_counts = self.classic_topics_begun(name, &topics, &named_before);
@@ -184,7 +184,7 @@ impl DecisionBuilder<'_> {
             self.renew_session(name, &member.member);
             self.wake(name, member.member.clone());
         }
-        self.rebalance(name).unsynced = phase.joined().map(|member| member.member.clone()).collect();
+        self.rebalance(name).unsynced = phase.joined().map(|member| member.member.clone()).gather();
         let sync_until = self.now.uptime.plus(phase.rebalance_timeout());
         self.coordinator.deadlines.set(Due::Sync(name.clone()), sync_until);
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use highwater_types::limits::{GROUP_OFFSETS_MAX, OFFSET_METADATA_BYTES_MAX};
-use highwater_types::{Offset, PartitionId, TopicId, mutant};
+use highwater_types::{Gather as _, Offset, PartitionId, TopicId, mutant};
 
 use super::decision_builder::DecisionBuilder;
 use crate::current_assignment::MemberState;
@@ -178,10 +178,10 @@ impl DecisionBuilder<'_> {
         };
         let results: Results = partitions.iter().map(check).collect();
         let wanted: BTreeSet<PartitionId> =
-            partitions.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(p, _)| *p).collect();
+            partitions.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(p, _)| *p).gather();
         let known: Vec<_> =
             wanted.iter().copied().filter(|partition| group.offset(*partition).is_some()).collect();
-        let topics: BTreeSet<TopicId> = wanted.iter().map(|partition| partition.topic).collect();
+        let topics: BTreeSet<TopicId> = wanted.iter().map(|partition| partition.topic).gather();
         known.into_iter().for_each(|partition| self.log(name, GroupChange::OffsetDeleted(partition)));
         topics.into_iter().for_each(|topic| self.forget_if_unused(name, topic));
         Ok(results)

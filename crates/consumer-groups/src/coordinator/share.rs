@@ -12,7 +12,7 @@ use highwater_types::limits::{
     GROUP_MEMBERS_MAX, GROUPS_MAX, SHARE_WINDOW_RECORDS, SHARE_WINDOW_RECORDS_IN_UPGRADE,
     SHARE_WITHDRAWN_RECORDS_MAX,
 };
-use highwater_types::{Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, TopicName};
+use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, TopicName};
 
 use super::Coordinator;
 use super::decision_builder::DecisionBuilder;
@@ -480,7 +480,7 @@ impl DecisionBuilder<'_> {
         // If a topic was deleted and recreated with the same name, the group might still have ledgers for the
         // old topic. Remove them.
         let ledgers = self.coordinator.state.share_group(group).into_iter().flat_map(|found| found.ledgers());
-        let topics: BTreeSet<TopicId> = ledgers.map(|(partition, _)| partition.topic).collect();
+        let topics: BTreeSet<TopicId> = ledgers.map(|(partition, _)| partition.topic).gather();
         let is_other = |topic: &TopicId| logs.iter().all(|log| log.partition.topic != *topic);
         for topic in topics.into_iter().filter(|topic| is_other(topic) && self.topics.by_id(*topic).is_none()) {
             self.forget_shared_topic_of(group, topic);

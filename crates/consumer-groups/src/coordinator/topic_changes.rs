@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use highwater_types::{TopicId, mutant};
+use highwater_types::{Gather as _, TopicId, mutant};
 
 use super::decision_builder::DecisionBuilder;
 use crate::group::Group;
@@ -35,7 +35,7 @@ impl DecisionBuilder<'_> {
         let topics_of = |group: &Group| -> BTreeSet<TopicId> {
             let read = group.head().topics.iter().map(|(_, known)| known.topic);
             let used = read.chain(group.offsets().map(|(partition, _)| partition.topic));
-            used.filter(|topic| group.first_count(*topic).is_none()).collect()
+            used.filter(|topic| group.first_count(*topic).is_none()).gather()
         };
         let groups = self.coordinator.state.groups().map(|(name, group)| (name.clone(), topics_of(group)));
         let older: Vec<_> = groups.filter(|(_, topics)| !topics.is_empty()).collect();
@@ -46,7 +46,7 @@ impl DecisionBuilder<'_> {
 
     fn groups_that(&self, is_concerned: impl Fn(&Group) -> bool) -> BTreeSet<GroupName> {
         let concerned = self.coordinator.state.groups().filter(|(_, group)| is_concerned(group));
-        concerned.map(|(name, _)| name.clone()).collect()
+        concerned.map(|(name, _)| name.clone()).gather()
     }
 }
 

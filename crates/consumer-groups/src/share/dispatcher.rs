@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use highwater_types::limits::{SHARE_REACH_STEP, SHARE_TAKE_RECORDS_MAX, SHARE_UNRECEIVED_RECORDS_MAX};
-use highwater_types::{Offset, PartitionId, mutant};
+use highwater_types::{Gather as _, Offset, PartitionId, mutant};
 
 use self::deliveries::Deliveries;
 use self::holdings::Holder;
@@ -97,7 +97,7 @@ impl Dispatcher {
     /// Creates the dispatcher of a new group.
     pub(crate) fn new(group: &ShareGroup) -> Self {
         let partitions = group.ledgers().map(|(partition, ledger)| (partition, Deliveries::take_over(ledger)));
-        Self { partitions: partitions.collect(), ..Self::default() }
+        Self { partitions: partitions.gather(), ..Self::default() }
     }
 
     /// Takes over a group from its previous coordinator. Until [`Dispatcher::end_claims`] is called, delivers

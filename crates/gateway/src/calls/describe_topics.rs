@@ -8,7 +8,7 @@ use futures_util::future::{BoxFuture, join_all};
 use highwater_broker::{Broker, BrokerError, LeaderHint};
 use highwater_proto::v1;
 use highwater_proto::v1::describe_topics_result::Result as Described;
-use highwater_types::{ErrorCode, NodeId, limits};
+use highwater_types::{ErrorCode, Gather as _, NodeId, limits};
 
 use super::authorize::Authorize as _;
 use crate::Session;
@@ -92,7 +92,7 @@ async fn add_remote_state(broker: &Broker, forwarding: &Forwarding, results: &mu
         let told = ask(forwarding, &node, asked).await;
         ((node.node.0, node.address), told)
     });
-    let told: BTreeMap<(u64, String), NodeAnswer> = join_all(asked).await.into_iter().collect();
+    let told: BTreeMap<(u64, String), NodeAnswer> = join_all(asked).await.into_iter().gather();
     for topic in topics(results) {
         for partition in &mut topic.partitions {
             if let Some(leader) = led_elsewhere(partition)
@@ -156,7 +156,7 @@ fn add_leader_state(partition: &mut v1::PartitionDescription, topic: &str, told:
 /// Replaces the replica states with those from the leader. Keeps this node's own `last_seen_ms` values.
 fn add_replicas(partition: &mut v1::PartitionDescription, told: &v1::PartitionDescription) {
     let seen: BTreeMap<u64, Option<u64>> =
-        partition.replicas.iter().map(|replica| (replica.node_id, replica.last_seen_ms)).collect();
+        partition.replicas.iter().map(|replica| (replica.node_id, replica.last_seen_ms)).gather();
     if !told.replicas.iter().any(|replica| replica.is_leader) {
         return;
     }
@@ -185,5 +185,5 @@ async fn ask(forwarding: &Forwarding, leader: &LeaderHint, asked: NodeQuery) -> 
             let name = topic.name;
             topic.partitions.into_iter().map(move |partition| ((name.clone(), partition.partition), partition))
         })
-        .collect())
+        .gather())
 }

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use highwater_records::BatchHeader;
 use highwater_types::limits::PRODUCERS_PER_PARTITION_MAX;
-use highwater_types::{Offset, ProducerId};
+use highwater_types::{Gather as _, Offset, ProducerId};
 
 use super::entry::{ProducerEntry, Written};
 use super::error::ProducerSnapshotError;
@@ -104,7 +104,7 @@ impl ProducerState {
     pub(super) fn restore_with(snapshot: &[u8], producers_max: usize) -> Result<Self, ProducerSnapshotError> {
         let (producers, forgotten) = snapshot::decode(snapshot)?;
         let age = |(id, entry): (&ProducerId, &ProducerEntry)| (entry.newest().base_offset, *id);
-        let by_age = producers.iter().map(age).collect();
+        let by_age = producers.iter().map(age).gather();
         Ok(Self { producers, by_age, forgotten, producers_max })
     }
 

@@ -9,6 +9,7 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use highwater_types::Gather as _;
 use parking_lot::Mutex;
 
 use super::file_name::{self, FileKind};
@@ -44,7 +45,7 @@ impl JournalFiles {
     /// Finds the spare files in `directory` and removes unfinished ones. `live` contains the generation and
     /// capacity of each live file.
     pub(super) fn read(disk: &dyn Disk, directory: &Path, live: &[(u64, u64)]) -> io::Result<Self> {
-        let mut files = Self { live: live.iter().copied().collect(), ..Self::default() };
+        let mut files = Self { live: live.iter().copied().gather(), ..Self::default() };
         for name in disk.list(directory)? {
             let path = directory.join(&name);
             match file_name::classify(&name) {

@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use highwater_types::{FilePosition, Offset};
+use highwater_types::{FilePosition, Gather as _, Offset};
 
 use super::damaged_segments::mark_damaged;
 use super::error::{Damage, SegmentError};
@@ -192,7 +192,7 @@ fn cut(dir: &Path, file: &dyn DiskFile, extent: &Extent) -> Result<(), SegmentEr
 /// Returns the file names in the partition's directory. Returns an empty set if the directory does not exist.
 pub(crate) fn list(disk: &dyn Disk, dir: &Path) -> Result<BTreeSet<String>, SegmentError> {
     match disk.list(dir) {
-        Ok(names) => Ok(names.into_iter().collect()),
+        Ok(names) => Ok(names.into_iter().gather()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeSet::new()),
         Err(source) => Err(SegmentError::io("list", dir, source)),
     }
@@ -234,7 +234,7 @@ fn remove_unlisted(
     names: &BTreeSet<String>,
     extents: &[Extent],
 ) -> Result<(), SegmentError> {
-    let listed: BTreeSet<Offset> = extents.iter().map(|extent| extent.base).collect();
+    let listed: BTreeSet<Offset> = extents.iter().map(|extent| extent.base).gather();
     for name in names {
         let is_left_over = is_repair_file(name);
         if is_left_over || parse_file_name(name).is_some_and(|(base, _)| !listed.contains(&base)) {

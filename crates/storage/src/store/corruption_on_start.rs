@@ -16,7 +16,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use highwater_types::{Offset, RaftGroupId, RaftIndex};
+use highwater_types::{Gather as _, Offset, RaftGroupId, RaftIndex};
 
 use super::OpenError;
 use super::raft_log_replay::{InstalledSnapshot, RaftLogReplay};
@@ -118,7 +118,7 @@ impl RaftLogReplay {
         installed: Option<&InstalledSnapshot>,
     ) -> Result<(), OpenError> {
         let listed = self.snapshots.iter().map(|snapshot| RaftIndex(snapshot.last.index));
-        let listed = listed.chain(installed.map(|installed| installed.file.last.index)).collect();
+        let listed = listed.chain(installed.map(|installed| installed.file.last.index)).gather();
         remove_unlisted(disk, directory, &listed).map_err(OpenError::io("removing leftover snapshots"))
     }
 }

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use highwater_types::{Histogram, Random, limits};
+use highwater_types::{Gather as _, Histogram, Random, limits};
 use parking_lot::{Mutex, RwLock};
 
 use super::group_lifecycle::delete_group_data;
@@ -101,7 +101,7 @@ impl Store {
             initial.quarantine.get_or_insert_with(|| reason.clone());
             (initial.id, RaftLog::open(initial, services.clone()))
         });
-        let groups = groups.collect();
+        let groups = groups.gather();
         Arc::new(Self {
             services,
             journal_id,
@@ -181,7 +181,7 @@ impl Store {
             journal_id: base.journal_id,
             quarantine: None,
             maps,
-            groups: RwLock::new(logs.into_iter().map(|log| (log.id(), log)).collect()),
+            groups: RwLock::new(logs.into_iter().map(|log| (log.id(), log)).gather()),
             removed: Mutex::default(),
             checkpoints: Arc::new(tokio::sync::Mutex::new(Checkpoints::new(checkpoint.sequence))),
             checkpoint_us: Histogram::new(CHECKPOINT_FIRST_US),

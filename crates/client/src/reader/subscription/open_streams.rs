@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_proto::v1::{RecordFormat, SubscribePartition, SubscribeStart};
+use highwater_types::Gather as _;
 use tokio::time::Instant;
 
 use super::Subscription;
@@ -121,7 +122,7 @@ impl Subscription {
         let id = StreamId(self.next_stream);
         self.next_stream += 1;
         let start = self.start_message(&ids);
-        let asked = ids.iter().filter_map(|id| Some((self.cursors.get(id)?.key.partition, *id))).collect();
+        let asked = ids.iter().filter_map(|id| Some((self.cursors.get(id)?.key.partition, *id))).gather();
         let ClientConfig { request_timeout, stall_timeout, .. } = self.cluster.config;
         let silence = Silence::new(stall_timeout, now);
         let stream = PushStream::start(id, server, start, asked, request_timeout, silence, self.sink.clone());

@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use highwater_types::{PartitionId, PartitionIndex, TopicName};
+use highwater_types::{Gather as _, PartitionId, PartitionIndex, TopicName};
 
 use super::super::decision_builder::{DecisionBuilder, has_news};
 use super::join::Place;
@@ -86,7 +86,7 @@ impl DecisionBuilder<'_> {
                     stated_epoch: head.epoch,
                     revision: member.current.revision.next(),
                     state: MemberState::Stable,
-                    held: partitions.iter().map(|partition| (partition, head.epoch)).collect(),
+                    held: partitions.iter().map(|partition| (partition, head.epoch)).gather(),
                     ..member.current.clone()
                 };
                 (member.description.member.clone(), partitions, current)

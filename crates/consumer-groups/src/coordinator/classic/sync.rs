@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use highwater_types::limits::CLASSIC_GROUP_BYTES_MAX;
-use highwater_types::mutant;
+use highwater_types::{Gather as _, mutant};
 
 use super::super::decision_builder::DecisionBuilder;
 use crate::classic::{ClassicHeartbeat, ClassicSync, SyncAnswer, SyncedGeneration};
@@ -115,7 +115,7 @@ impl DecisionBuilder<'_> {
         }
         let Some(group) = self.group(name) else { return Ok(()) };
         let epoch = group.epoch();
-        let stated: BTreeMap<&MemberId, &Bytes> = assignments.iter().map(|(id, bytes)| (id, bytes)).collect();
+        let stated: BTreeMap<&MemberId, &Bytes> = assignments.iter().map(|(id, bytes)| (id, bytes)).gather();
         let mut members = Vec::new();
         let mut changed = Vec::new();
         for member in group.members() {

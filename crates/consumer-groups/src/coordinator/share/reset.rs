@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_types::limits::{GROUPS_MAX, PEER_PAYLOAD_BYTES_MAX};
-use highwater_types::{Offset, PartitionId, TopicId};
+use highwater_types::{Gather as _, Offset, PartitionId, TopicId};
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::decision_builder::DecisionBuilder;
@@ -63,7 +63,7 @@ impl DecisionBuilder<'_> {
         let Some(found) = self.coordinator.state.share_group(group) else {
             return Err(GroupsError::UnknownGroup { group: group.clone() });
         };
-        let read: BTreeSet<TopicId> = found.ledgers().map(|(partition, _)| partition.topic).collect();
+        let read: BTreeSet<TopicId> = found.ledgers().map(|(partition, _)| partition.topic).gather();
         self.check_share_unused(group)?;
         self.coordinator.shares.remove(group);
         for topic in read.intersection(topics.unwrap_or(&read)) {
@@ -82,7 +82,7 @@ impl DecisionBuilder<'_> {
         new: BTreeMap<PartitionId, Ledger>,
     ) {
         let old = self.coordinator.state.share_group(group).into_iter().flat_map(|found| found.ledgers());
-        let mut ledgers: BTreeMap<PartitionId, &Ledger> = old.filter(|(id, _)| id.topic == topic).collect();
+        let mut ledgers: BTreeMap<PartitionId, &Ledger> = old.filter(|(id, _)| id.topic == topic).gather();
         ledgers.extend(new.iter().map(|(id, ledger)| (*id, ledger)));
         let changes =
             ledgers.into_iter().flat_map(|(id, ledger)| ledger.changes().map(move |change| (id, change)));

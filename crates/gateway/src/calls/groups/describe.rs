@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, GroupDescription};
 use highwater_consumer_groups::{Group, Member, MemberId, MemberState};
 use highwater_proto::v1;
-use highwater_types::PartitionId;
+use highwater_types::{Gather as _, PartitionId};
 
 use super::{Client, convert, lag};
 use crate::Session;
@@ -46,7 +46,7 @@ impl Session {
         let owners = group.members().map(owner).flat_map(|(partitions, member)| {
             partitions.into_iter().map(move |partition| (partition, member.clone()))
         });
-        let owners: BTreeMap<PartitionId, MemberId> = owners.collect();
+        let owners: BTreeMap<PartitionId, MemberId> = owners.gather();
         let owner = |id: &PartitionId| group.owner(*id).or_else(|| owners.get(id));
         let mut partitions: Vec<_> =
             partitions.iter().map(|id| self.partition(group, *id, owner(id))).collect();

@@ -9,7 +9,7 @@ use highwater_broker::BrokerError;
 use highwater_proto::v1;
 use highwater_proto::v1::offset_query::Query;
 use highwater_proto::v1::offset_result::Result as Found;
-use highwater_types::{ErrorCode, limits};
+use highwater_types::{ErrorCode, Gather as _, limits};
 use tokio::time::timeout;
 
 use crate::Session;
@@ -94,7 +94,7 @@ impl Session {
             }
             found.into_iter().map(|(index, bounds)| ((topic_id.to_owned(), index), bounds)).collect::<Vec<_>>()
         });
-        join_all(asked).await.into_iter().flatten().collect()
+        join_all(asked).await.into_iter().flatten().gather()
     }
 
     async fn bounds_of(&self, topic: &str, topic_id: &str, partitions: &[u32]) -> Vec<(u32, Bounds)> {

@@ -9,7 +9,7 @@ use highwater_consumer_groups::{Committer, Epoch, GroupName};
 use highwater_proto::v1;
 use highwater_proto::v1::offset_query::Query;
 use highwater_proto::v1::offset_result;
-use highwater_types::{ErrorCode, PartitionIndex};
+use highwater_types::{ErrorCode, Gather as _, PartitionIndex};
 use tokio::time::timeout;
 
 use super::{Client, convert};
@@ -168,7 +168,7 @@ impl Session {
                 |(place, end): (usize, v1::OffsetResult)| Some((place, refusal(&resets[place], end)?));
             places.into_iter().zip(listed).filter_map(refused).collect()
         });
-        join_all(asked).await.into_iter().flatten().collect()
+        join_all(asked).await.into_iter().flatten().gather()
     }
 
     /// Deletes committed offsets.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use highwater_broker::{Broker, BrokerError, Subscription, SubscriptionRead};
 use highwater_proto::v1;
-use highwater_types::limits;
+use highwater_types::{Gather as _, limits};
 
 use super::parse;
 use super::upstreams::{LeaderRequest, Upstreams};
@@ -116,7 +116,7 @@ fn split(broker: &Broker, origin: Origin, start: &v1::SubscribeStart) -> (Local,
     } else {
         start.partitions.clone()
     };
-    let distinct: BTreeSet<u32> = asked.iter().map(|asked| asked.partition).collect();
+    let distinct: BTreeSet<u32> = asked.iter().map(|asked| asked.partition).gather();
     if distinct.len() != asked.len() || asked.len() > limits::PARTITIONS_PER_REQUEST_MAX {
         return (Local::All, Vec::new());
     }

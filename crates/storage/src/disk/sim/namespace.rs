@@ -10,6 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use highwater_types::Gather as _;
+
 use super::random::SeededRandom;
 
 /// Identifies a file or directory independently of its names. Never reused.
@@ -191,13 +193,13 @@ impl Namespace {
             .flat_map(|directory| directory.cached.values().chain(directory.durable.values()));
         let pending =
             self.pending.iter().flat_map(|change| &change.edits).filter_map(|edit| edit.entry.as_ref());
-        entries.chain(pending).map(|(Entry::File(inode) | Entry::Directory(inode))| *inode).collect()
+        entries.chain(pending).map(|(Entry::File(inode) | Entry::Directory(inode))| *inode).gather()
     }
 
     /// Returns the inodes of all files that can be opened by name.
     pub(super) fn named_files(&self) -> BTreeSet<Inode> {
         let entries = self.directories.values().flat_map(|directory| directory.cached.values());
-        entries.filter_map(|entry| file(*entry).ok()).collect()
+        entries.filter_map(|entry| file(*entry).ok()).gather()
     }
 
     /// Returns the paths of all files, sorted. Uses the durable names if `durable` is true, and the visible
