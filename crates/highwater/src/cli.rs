@@ -1,24 +1,12 @@
 //! Command-line definition: the global options and top-level commands. Each command's module defines its
 //! arguments.
 
-use std::convert::Infallible;
-use std::path::PathBuf;
-
-use clap::parser::ValueSource;
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
-
-use highwater_client::{ClientConfig, ClientError, Profile};
-use highwater_server::GRPC_PORT;
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use highwater_cli::args::GlobalArgs;
+use highwater_cli::commands::{bench, consume, produce};
+use highwater_cli::examples;
 
 use crate::commands;
-
-/// Formats the examples at the end of a command's help, under a heading in clap's style.
-macro_rules! examples {
-    ($($line:literal),+ $(,)?) => {
-        concat!("\u{1b}[1m\u{1b}[4mExamples:\u{1b}[0m", $("\n  ", $line),+)
-    };
-}
-pub(crate) use examples;
 
 /// Highwater, a distributed commit log.
 #[derive(Debug, Parser)]
@@ -50,8 +38,7 @@ pub(crate) fn parse() -> Cli {
 
 fn from_matches(matches: &clap::ArgMatches) -> Result<Cli, clap::Error> {
     let mut cli = Cli::from_arg_matches(matches)?;
-    cli.global.server.retain(|server| !server.is_empty());
-    cli.global.is_server_given = matches.value_source("server") != Some(ValueSource::DefaultValue);
+    cli.global.complete(matches);
     Ok(cli)
 }
 
@@ -79,93 +66,6 @@ fn hide_option(command: clap::Command, option: &str) -> clap::Command {
         .fold(command, |command, name| command.mut_subcommand(name, |inner| hide_option(inner, option)));
     // Change the arguments in place, because clap looks them up by position after `build`.
     command.mut_args(|arg| if arg.get_id() == option { arg.hide(true) } else { arg })
-}
-
-/// Display order of the global options. It is high enough to list them after a command's own options.
-const AFTER_COMMAND_OPTIONS: usize = 500;
-
-/// Adds the default gRPC port to an address that has no port. Blank text (for example, after a trailing comma)
-/// stays blank.
-fn add_default_port(server: &str) -> Result<String, Infallible> {
-    let server = server.trim();
-    let has_none = !server.contains(':') || server.ends_with(']');
-    Ok(if has_none && !server.is_empty() { format!("{server}:{GRPC_PORT}") } else { server.to_owned() })
-}
-
-/// Options that every command accepts.
-#[derive(Debug, Clone, clap::Args)]
-pub(crate) struct GlobalArgs {
-    /// Address of any node, or several comma-separated addresses in case a node is down
-    #[arg(
-        long,
-        global = true,
-        env = "HIGHWATER_SERVER",
-        default_value = "127.0.0.1:7400",
-        value_delimiter = ',',
-        value_parser = add_default_port,
-        value_name = "HOST:PORT",
-        display_order = AFTER_COMMAND_OPTIONS
-    )]
-    pub(crate) server: Vec<String>,
-    /// File with the addresses and certificates of a cluster, as written by `highwater cluster prepare`.
-    /// `--server` overrides its addresses
-    #[arg(
-        long,
-        global = true,
-        env = "HIGHWATER_PROFILE",
-        value_name = "FILE",
-        display_order = AFTER_COMMAND_OPTIONS
-    )]
-    pub(crate) profile: Option<PathBuf>,
-    /// Whether the user specified `server`. If not, it contains the default address.
-    #[arg(skip)]
-    is_server_given: bool,
-    /// Output format
-    #[arg(
-        long,
-        global = true,
-        value_enum,
-        default_value_t = OutputFormat::Table,
-        value_name = "FORMAT",
-        display_order = AFTER_COMMAND_OPTIONS
-    )]
-    pub(crate) output: OutputFormat,
-}
-
-impl GlobalArgs {
-    /// Returns the settings for connections to the cluster.
-    ///
-    /// # Errors
-    /// Returns an error if the profile cannot be used.
-    pub(crate) fn client_config(&self) -> Result<ClientConfig, ClientError> {
-        Ok(match self.read_profile()? {
-            Some(profile) => ClientConfig::from_profile(&profile),
-            None => ClientConfig::new(&self.server),
-        })
-    }
-
-    /// Reads the profile, if one is given.
-    ///
-    /// # Errors
-    /// Returns an error if the profile cannot be used.
-    pub(crate) fn read_profile(&self) -> Result<Option<Profile>, ClientError> {
-        let Some(path) = self.profile.as_deref().filter(|path| !path.as_os_str().is_empty()) else {
-            return Ok(None);
-        };
-        let mut profile = Profile::read(path)?;
-        if self.is_server_given {
-            profile.servers.clone_from(&self.server);
-        }
-        Ok(Some(profile))
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum OutputFormat {
-    /// Human-readable table
-    Table,
-    /// JSON for scripts
-    Json,
 }
 
 /// Top-level commands, in the order in which the help lists them.
@@ -208,12 +108,12 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Queue(commands::queue::QueueCommand),
     /// Send records from files or stdin to a topic
-    Produce(commands::produce::ProduceArgs),
+    Produce(produce::ProduceArgs),
     /// Print records from a topic
-    Consume(commands::consume::ConsumeArgs),
+    Consume(consume::ConsumeArgs),
     /// Measure the throughput and latency of a cluster
     #[command(subcommand)]
-    Bench(commands::bench::BenchCommand),
+    Bench(bench::BenchCommand),
     /// Show and check the data directory of a stopped node, or a single segment file
     Inspect(commands::inspect::InspectArgs),
     /// Restore a cluster that has permanently lost its majority, using the data of one stopped node
@@ -239,6 +139,8 @@ impl Command {
 
 #[cfg(test)]
 mod tests {
+    use highwater_cli::args::OutputFormat;
+
     use super::*;
 
     #[test]

@@ -1,35 +1,33 @@
 //! Dispatches commands to their modules.
 
 pub(crate) mod acl;
-pub(crate) mod bench;
 pub(crate) mod cluster;
 pub(crate) mod completions;
-pub(crate) mod consume;
 pub(crate) mod dev;
 pub(crate) mod group;
 pub(crate) mod health;
 pub(crate) mod inspect;
 pub(crate) mod node;
 pub(crate) mod partition;
-pub(crate) mod produce;
 pub(crate) mod queue;
 pub(crate) mod quota;
 pub(crate) mod reassign;
 pub(crate) mod recover;
 mod run_node;
-mod runtime;
 pub(crate) mod serve;
 pub(crate) mod topic;
 pub(crate) mod tour;
 pub(crate) mod user;
 
+use highwater_cli::args::{GlobalArgs, OutputFormat};
+use highwater_cli::commands::{bench, consume, produce};
+use highwater_cli::error::CliError;
+use highwater_cli::logging;
+use highwater_cli::runtime::{block_on, block_on_node};
 use highwater_client::Client;
 
 use self::cluster::ClusterCommand;
-use self::runtime::{block_on, block_on_node};
-use crate::cli::{Cli, Command, GlobalArgs, OutputFormat};
-use crate::error::CliError;
-use crate::logging;
+use crate::cli::{Cli, Command};
 
 pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
     let Cli { global, command } = cli;

@@ -3,8 +3,8 @@
 
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 
-use crate::error::CliError;
-use crate::output::escaped_lines;
+use highwater_cli::error::CliError;
+use highwater_cli::output::escaped_lines;
 
 /// Prompts the user to type "y", unless `yes` is set. `what` describes the consequences of the action.
 ///

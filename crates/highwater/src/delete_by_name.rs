@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{escaped, print_json, print_text};
 use highwater_client::ClientError;
 use serde_json::json;
-
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{escaped, print_json, print_text};
 
 /// Calls `delete` for each name. Reports each success as a line of text, or as a JSON object with the name in
 /// `field`.

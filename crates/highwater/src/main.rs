@@ -1,38 +1,24 @@
 //! The `highwater` binary, which contains both the node and the command-line client.
 //!
 //! `main` parses the arguments and runs one command. It exits with 0 on success, 1 on failure, and 2 for
-//! invalid arguments or settings. See `error.rs` for the other exit codes. Results are written to stdout,
+//! invalid arguments or settings. See [`CliError`] for the other exit codes. Results are written to stdout,
 //! everything else to stderr.
 
-mod args;
 mod cli;
 mod commands;
 mod confirm;
 mod delete_by_name;
-mod error;
-mod interrupt;
-mod logging;
-mod output;
 #[cfg(test)]
 mod released;
-mod retry_notice;
 mod settings;
-mod text_file;
 mod views;
 mod wait;
 
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use error::CliError;
-use highwater_storage::allocator::Allocator;
-use mimalloc::MiMalloc;
-use output::escaped_lines;
-
-/// Nodes often allocate memory in one thread and free it in another. This causes lock contention in the C
-/// library's allocator, but not in mimalloc.
-#[global_allocator]
-static ALLOCATOR: Allocator<MiMalloc> = Allocator(MiMalloc);
+use highwater_cli::error::CliError;
+use highwater_cli::output::escaped_lines;
 
 fn main() -> ExitCode {
     // A huge page makes 2 MiB resident for the few bytes that an idle partition uses of its buffers. The allocator asks for

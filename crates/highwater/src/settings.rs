@@ -17,13 +17,10 @@ mod file;
 mod flags;
 #[cfg(test)]
 mod released;
-mod serve_config;
 mod setting;
 mod setting_error;
 mod value;
 
 pub(crate) use effective_settings::{EffectiveSetting, EffectiveSettings};
 pub(crate) use flags::Flags;
-pub(crate) use serve_config::{LogFormat, ServeConfig};
-pub(crate) use setting_error::{Origin, SettingError};
-pub(crate) use value::parse_bytes;
+pub(crate) use setting_error::{Origin, describe_problems};

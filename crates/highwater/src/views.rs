@@ -12,7 +12,6 @@ mod health;
 mod node;
 mod node_progress;
 mod partition;
-mod partition_name;
 mod plan;
 mod queue;
 mod reassignment;
@@ -26,15 +25,15 @@ pub(crate) use cluster_status::ClusterStatus;
 pub(crate) use configs::{config_table, configs_json};
 pub(crate) use group::{GroupProtocolView, GroupStateView, GroupView, LagView, lag_table};
 pub(crate) use group_partition::GroupPartitionView;
+pub(crate) use highwater_cli::args::PartitionName;
 pub(crate) use node::{NodeMode, NodeView, node_table};
 pub(crate) use node_progress::NodeProgress;
 pub(crate) use partition::{PartitionView, partition_table};
-pub(crate) use partition_name::PartitionName;
-pub(crate) use plan::{Plan, StuckView};
+pub(crate) use plan::Plan;
 pub(crate) use queue::{QueueSummaryView, QueueView, queue_table};
 pub(crate) use reassignment::{ReassignmentView, reassignment_table};
 pub(crate) use reset_plan::{OffsetChange, ResetPlan};
-pub(crate) use stop_check::StopCheck;
+pub(crate) use stop_check::{StopCheck, stuck_lines};
 
 /// Formats node ids for tables: `1,2,3`.
 fn ids(nodes: &[u64]) -> String {

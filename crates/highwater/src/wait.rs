@@ -4,11 +4,10 @@
 use std::time::Duration;
 
 use clap::Args;
+use highwater_cli::error::CliError;
+use highwater_cli::output::StatusLine;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, sleep_until};
-
-use crate::error::CliError;
-use crate::output::StatusLine;
 
 /// Delay after the first poll. The delay doubles with each further poll.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -97,7 +96,7 @@ impl Wait {
         mut poll: impl AsyncFnMut() -> Result<PollResult<T>, CliError>,
     ) -> Result<T, CliError> {
         let mut interrupts = signal(SignalKind::interrupt()).map_err(CliError::Start)?;
-        let mut status = StatusLine::new();
+        let mut status = StatusLine::start();
         let (mut interval, mut answered) = (POLL_INTERVAL_MIN, Instant::now());
         let mut state = NO_ANSWER.to_owned();
         loop {

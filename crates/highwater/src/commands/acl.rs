@@ -1,13 +1,13 @@
 //! `highwater acl`: lists, adds and removes access rules.
 
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{Table, escaped, print_json, print_text};
 use highwater_client::Client;
 use highwater_client::v1::{AccessOperation, AccessRule, ResourceKind};
 use serde_json::json;
-
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{Table, escaped, print_json, print_text};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclCommand {

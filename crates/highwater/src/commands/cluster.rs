@@ -9,10 +9,9 @@ mod settings;
 mod status;
 
 use clap::Subcommand;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
 use highwater_client::{Client, ClientConfig};
-
-use crate::cli::OutputFormat;
-use crate::error::CliError;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {

@@ -2,10 +2,11 @@
 
 use clap::Args;
 use clap_complete::{Shell, generate};
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::print_text;
 
-use crate::cli::{self, examples};
-use crate::error::CliError;
-use crate::output::print_text;
+use crate::cli;
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(

@@ -16,9 +16,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
-
-use crate::cli::examples;
-use crate::error::CliError;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
 
 pub(crate) use faults::FaultCommand;
 pub(crate) use layout::Layout;

@@ -9,12 +9,12 @@ mod reset;
 mod time_lag;
 
 use clap::Subcommand;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{counted, say};
 use highwater_client::{Client, ClientError};
 
-use crate::cli::OutputFormat;
 use crate::delete_by_name::delete_by_name;
-use crate::error::CliError;
-use crate::output::{counted, say};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {

@@ -6,9 +6,8 @@ use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
 use clap::Args;
-
-use crate::error::CliError;
-use crate::output::print_text;
+use highwater_cli::error::CliError;
+use highwater_cli::output::print_text;
 
 /// Timeout for connecting, and for each read and write.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -7,9 +7,9 @@ mod segment;
 use std::path::PathBuf;
 
 use clap::Args;
-
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(

@@ -11,11 +11,12 @@ mod replace;
 mod set_mode;
 
 use clap::{Args, Subcommand};
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
 use highwater_client::{Client, v1};
 use highwater_types::NodeId;
 
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
 use crate::views::{NodeProgress, NodeView, StopCheck};
 use crate::wait::WaitArgs;
 

@@ -4,10 +4,10 @@ mod describe;
 mod transfer;
 
 use clap::Subcommand;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
 use highwater_client::Client;
 
-use crate::cli::OutputFormat;
-use crate::error::CliError;
 use crate::views::PartitionName;
 
 #[derive(Debug, Subcommand)]

@@ -11,14 +11,15 @@ mod redrive;
 mod take;
 
 use clap::{Args, Subcommand};
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{counted, escaped, print_json, print_text};
 use highwater_client::Client;
 use serde_json::json;
 
-use crate::cli::{OutputFormat, examples};
 use crate::confirm::confirm;
 use crate::delete_by_name::delete_by_name;
-use crate::error::CliError;
-use crate::output::{counted, escaped, print_json, print_text};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {

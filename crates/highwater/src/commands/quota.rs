@@ -1,15 +1,14 @@
 //! `highwater quota`: limits how many bytes per second clients produce and consume.
 
 use clap::{ArgGroup, Args, Subcommand};
+use highwater_cli::args::{OutputFormat, parse_bytes};
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{Table, bytes, escaped, print_json, print_text};
 use highwater_client::Client;
 use highwater_client::v1::Quota;
 use highwater_client::v1::quota::Entity;
 use serde_json::json;
-
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{Table, bytes, escaped, print_json, print_text};
-use crate::settings::parse_bytes;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotaCommand {

@@ -9,10 +9,10 @@ mod status;
 mod unpin;
 
 use clap::Subcommand;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
 use highwater_client::Client;
 
-use crate::cli::OutputFormat;
-use crate::error::CliError;
 use crate::views::ReassignmentView;
 
 #[derive(Debug, Subcommand)]

@@ -10,15 +10,16 @@ mod stopped_node;
 use std::path::PathBuf;
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{print_json, print_text, say};
 use highwater_types::{Clock as _, ClusterId, SystemClock, SystemRandom};
 use serde_json::json;
 
 use self::report::Report;
 use self::stopped_node::StoppedNode;
-use crate::cli::{OutputFormat, examples};
 use crate::confirm::confirm_by_word;
-use crate::error::CliError;
-use crate::output::{print_json, print_text, say};
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("what").required(true))]

@@ -8,13 +8,12 @@
 use std::convert::Infallible;
 use std::io;
 
+use highwater_cli::error::{CliError, INTERRUPTED};
+use highwater_cli::interrupt::{SignalDebouncer, StopRequest};
+use highwater_cli::output::say;
 use highwater_server::{Node, NodeConfig, NodeFailure, StartError};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
-
-use crate::error::{CliError, INTERRUPTED};
-use crate::interrupt::{SignalDebouncer, StopRequest};
-use crate::output::say;
 
 /// Destination of notices such as "stopping".
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +73,7 @@ pub(crate) async fn run(
 fn start_failed(error: StartError) -> CliError {
     match error {
         StartError::Failed(failure) => CliError::NodeFailed(failure),
-        error => CliError::NodeStart(error),
+        error => CliError::NodeStart(error.into()),
     }
 }
 

@@ -6,16 +6,18 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{Table, print_json, print_text, say};
+use highwater_cli::serve_config::LogFormat;
 use highwater_server::{GRPC_PORT, Node, NodeConfig};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::renew_certificates::renew_certificates;
 use super::run_node::{self, Notices, StopOn};
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{Table, print_json, print_text, say};
-use crate::settings::{EffectiveSetting, EffectiveSettings, Flags, LogFormat, Origin, example_file};
+use crate::settings::{EffectiveSetting, EffectiveSettings, Flags, Origin, describe_problems, example_file};
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
@@ -46,7 +48,7 @@ impl ServeArgs {
     pub(crate) fn resolve(&self) -> Result<EffectiveSettings, CliError> {
         let file = self.config.as_deref().filter(|path| !path.as_os_str().is_empty());
         EffectiveSettings::resolve(file, std::env::vars_os(), &self.flags)
-            .map_err(|problems| CliError::Settings { problems })
+            .map_err(|problems| CliError::Settings { problems: describe_problems(&problems) })
     }
 
     /// Returns the events that stop the node.
@@ -62,7 +64,8 @@ impl ServeArgs {
         }
         self.check.then(|| {
             let effective = self.resolve()?;
-            highwater_server::load_certificates(&effective.config.node).map_err(CliError::NodeStart)?;
+            highwater_server::load_certificates(&effective.config.node)
+                .map_err(|error| CliError::NodeStart(error.into()))?;
             show(&effective.rows, format)
         })
     }

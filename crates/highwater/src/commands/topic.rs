@@ -11,11 +11,10 @@ mod list;
 mod undelete;
 
 use clap::Subcommand;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::counted;
 use highwater_client::Client;
-
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::counted;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopicCommand {

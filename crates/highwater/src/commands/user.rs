@@ -3,15 +3,15 @@
 mod create;
 
 use clap::Subcommand;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{escaped, print_json, print_text};
 use highwater_client::v1::quota::Entity;
 use highwater_client::{Client, ClientConfig, Profile};
 use serde_json::json;
 
-use crate::cli::OutputFormat;
 use crate::commands::quota::quota_of;
 use crate::delete_by_name::delete_by_name;
-use crate::error::CliError;
-use crate::output::{escaped, print_json, print_text};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {

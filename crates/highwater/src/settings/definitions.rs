@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use highwater_cli::serve_config::LogFormat;
 use highwater_types::{NodeId, limits};
 
-use super::serve_config::LogFormat;
 use super::setting::Default::{Is, Required, Unset};
 use super::setting::Setting;
 use super::value::Kind;
@@ -517,7 +517,7 @@ mod tests {
 
     use highwater_server::NodeConfig;
 
-    use super::super::serve_config::ServeConfig;
+    use super::highwater_cli::serve_config::ServeConfig;
     use super::*;
 
     #[test]

@@ -4,9 +4,10 @@ use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::Path;
 
+use highwater_cli::serve_config::ServeConfig;
+
 use super::collected_values::{CollectedValues, GivenValue};
 use super::definitions::SETTINGS;
-use super::serve_config::ServeConfig;
 use super::setting::{Default, Setting};
 use super::setting_error::{Origin, SettingError};
 use super::{Flags, environment, file};

@@ -5,6 +5,7 @@ use std::io::Read as _;
 use std::ops::Range;
 use std::path::Path;
 
+use highwater_cli::text_file::bytes_as_utf8;
 use highwater_server::{check_secret_file, contains_private_key};
 use toml::de::{DeArray, DeTable, DeValue};
 
@@ -12,7 +13,6 @@ use super::collected_values::CollectedValues;
 use super::definitions::SETTINGS;
 use super::setting::Setting;
 use super::setting_error::{Origin, SettingError};
-use crate::text_file::bytes_as_utf8;
 
 const FILE_BYTES_MAX: u64 = 256 << 10;
 /// Maximum number of reported syntax errors. Any further ones are dropped.

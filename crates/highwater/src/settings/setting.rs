@@ -2,8 +2,9 @@
 
 use std::fmt;
 
+use highwater_cli::serve_config::ServeConfig;
+
 use super::definitions::SETTINGS;
-use super::serve_config::ServeConfig;
 use super::value::{Kind, Value};
 
 pub(super) const PREFIX: &str = "HIGHWATER_";

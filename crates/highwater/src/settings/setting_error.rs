@@ -102,3 +102,12 @@ fn place(setting: &Setting) -> String {
         section => format!("below [{section}]"),
     }
 }
+
+/// Formats a single problem as a sentence, and several as a list.
+pub(crate) fn describe_problems(problems: &[SettingError]) -> String {
+    if let [problem] = problems {
+        return problem.to_string();
+    }
+    let lines = problems.iter().map(|problem| format!("\n  {problem}"));
+    format!("the settings have {} problems:{}", problems.len(), lines.collect::<String>())
+}

@@ -1,13 +1,13 @@
 //! Output of `cluster status`: problems and notices with advice on what to do, followed by the nodes.
 
+use highwater_cli::output::{Screen, Tone, counted};
 use highwater_client::v1;
 use serde::Serialize;
 
+use super::PartitionName;
 use super::health::{Finding, FindingKind, notices, problems};
 use super::node::{NodeView, node_table};
-use super::partition_name::PartitionName;
 use super::{ids, named_nodes};
-use crate::output::{Screen, Tone, counted};
 
 /// An unhealthy partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -1,9 +1,8 @@
 //! Settings of a topic or of the cluster, each with the source of its value.
 
+use highwater_cli::output::Table;
 use highwater_client::v1;
 use serde_json::{Value, json};
-
-use crate::output::Table;
 
 pub(crate) fn configs_json(configs: &[v1::ConfigEntry]) -> Value {
     let entry = |config: &v1::ConfigEntry| {

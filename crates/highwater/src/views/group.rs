@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use highwater_cli::output::{Cell, Screen, Table, Tone, counted, escaped, span};
 use highwater_client::{GroupDescription, GroupProtocol, GroupState};
 use highwater_types::TimestampMs;
 use serde::Serialize;
 
 use super::group_member::{MemberView, member_table};
 use super::group_partition::{GroupPartitionView, group_partition_table};
-use crate::output::{Cell, Screen, Table, Tone, counted, escaped, span};
 
 /// State of a group's assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

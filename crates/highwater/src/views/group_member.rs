@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use highwater_cli::output::{Cell, Table, Tone};
 use highwater_client::{MemberDescription, TopicPartition};
 use serde::Serialize;
-
-use crate::output::{Cell, Table, Tone};
 
 /// Length of abbreviated member ids, in characters. Ids that would be ambiguous are shown in full.
 const SHORT_ID_CHARS: usize = 8;

@@ -1,14 +1,14 @@
 //! A partition as seen by a consumer group, with its owner, committed offset and lag.
 
+use highwater_cli::output::{Cell, Table, Tone};
 use highwater_client::GroupPartition;
 use highwater_types::TimestampMs;
 use serde::Serialize;
 
+use super::PartitionName;
 use super::group::LagView;
 use super::group_member::{MemberView, member_name};
 use super::partition::ErrorView;
-use super::partition_name::PartitionName;
-use crate::output::{Cell, Table, Tone};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(serde::Deserialize))]

@@ -13,13 +13,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_cli::output::{bytes, counted, name_list, span};
 use highwater_types::limits::DISK_RESERVE_BYTES;
 use serde::Serialize;
 
 use super::cluster_status::{ClusterStatus, PartitionSet};
 use super::named_nodes;
 use super::node::{NodeMode, NodeView};
-use crate::output::{bytes, counted, name_list, span};
 
 /// Free disk space below which a notice is shown, in percent.
 const DISK_LOW_PERCENT: u64 = 10;

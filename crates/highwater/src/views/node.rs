@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use highwater_cli::output::{Cell, Screen, Table, Tone, bytes, span};
 use highwater_client::v1;
 use serde::Serialize;
-
-use crate::output::{Cell, Screen, Table, Tone, bytes, span};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(serde::Deserialize))]

@@ -1,12 +1,12 @@
 //! Work remaining before a node's new mode takes effect.
 
+use highwater_cli::output::{counted, name_list};
 use highwater_client::v1;
 use serde::Serialize;
 
 use super::plan::StuckView;
 use super::reassignment::ReassignmentView;
 use super::replica::total_lag;
-use crate::output::{counted, name_list};
 
 /// Maximum number of partitions named in a message. The rest are only counted.
 const NAMED_MAX: usize = 5;

@@ -1,11 +1,11 @@
 //! A partition, with its leader, offsets and replicas.
 
+use highwater_cli::output::{Cell, Screen, Table, Tone, bytes};
 use highwater_client::{ClientError, v1};
 use serde::Serialize;
 
 use super::ids;
 use super::replica::{ReplicaView, replica_table};
-use crate::output::{Cell, Screen, Table, Tone, bytes};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(serde::Deserialize))]

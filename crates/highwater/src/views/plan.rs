@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use highwater_cli::output::{Screen, Table, Tone, bytes, counted};
 use highwater_client::v1;
 use serde::{Deserialize, Serialize};
 
+use super::PartitionName;
 use super::ids;
-use super::partition_name::PartitionName;
-use crate::output::{Screen, Table, Tone, bytes, counted};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

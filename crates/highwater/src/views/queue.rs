@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use highwater_cli::output::{Cell, Screen, Table, Tone, bytes, counted, escaped, span};
 use highwater_client::v1;
 use highwater_types::TimestampMs;
 use serde::Serialize;
-
-use crate::output::{Cell, Screen, Table, Tone, bytes, counted, escaped, span};
 
 /// A queue, as printed by `queue list --output json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -1,12 +1,12 @@
 //! A partition move in progress.
 
+use highwater_cli::output::{Cell, Table, Tone, bytes};
 use highwater_client::v1;
 use serde::Serialize;
 
+use super::PartitionName;
 use super::ids;
-use super::partition_name::PartitionName;
 use super::replica::{ReplicaView, total_lag};
-use crate::output::{Cell, Table, Tone, bytes};
 
 /// A partition move, as listed by `reassign status --output json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

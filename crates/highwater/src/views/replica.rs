@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use highwater_cli::output::{Cell, Table, Tone, bytes, span};
 use highwater_client::v1;
 use serde::Serialize;
-
-use crate::output::{Cell, Table, Tone, bytes, span};
 
 /// Role of a replica in its Raft group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -1,9 +1,9 @@
 //! The changes that `group reset` makes to committed offsets. The user can review them before they are applied.
 
+use highwater_cli::output::{Cell, Screen, Table, Tone, counted, escaped};
 use serde::Serialize;
 
-use super::partition_name::PartitionName;
-use crate::output::{Cell, Screen, Table, Tone, counted, escaped};
+use super::PartitionName;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(serde::Deserialize))]

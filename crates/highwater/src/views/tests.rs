@@ -14,6 +14,7 @@
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
+use highwater_cli::output::Screen;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -26,7 +27,6 @@ use super::plan::Plan;
 use super::queue::{QueueView, queue_table};
 use super::reassignment::{ReassignmentView, reassignment_table};
 use super::reset_plan::ResetPlan;
-use crate::output::Screen;
 
 fn play<View: DeserializeOwned>(name: &str, base: &str, show: impl Fn(View, &Screen) -> String) {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/views/scenarios");

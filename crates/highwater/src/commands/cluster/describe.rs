@@ -1,11 +1,10 @@
 //! `highwater cluster describe`: shows the cluster's id, nodes and controller.
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Table, print_json, print_text};
 use highwater_client::Client;
 use serde_json::json;
-
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{Table, print_json, print_text};
 
 pub(super) async fn run(client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let cluster = client.admin().describe_cluster().await?;

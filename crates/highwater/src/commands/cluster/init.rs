@@ -8,15 +8,16 @@ mod plan;
 use std::time::Duration;
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{print_json, print_text, say};
 use highwater_client::{ClientConfig, Contact, NodeState};
 use highwater_types::limits::NODES_PER_CLUSTER_MAX;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use self::plan::{ContactedNode, InitPlan};
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{print_json, print_text, say};
 
 /// Timeout for a node to open its data, and for all nodes to join the cluster.
 const DEADLINE: Duration = Duration::from_secs(60);

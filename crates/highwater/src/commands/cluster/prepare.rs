@@ -19,12 +19,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::print_text;
 use highwater_server::{AMQP_PORT, Authority, GRPC_PORT, Issued, KAFKA_EXTERNAL_PORT, KAFKA_PORT};
 use highwater_types::NodeId;
-
-use crate::cli::examples;
-use crate::error::CliError;
-use crate::output::print_text;
 
 /// Name of the administrator, who has all permissions.
 const ADMIN: &str = "admin";

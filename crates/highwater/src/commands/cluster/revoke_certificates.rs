@@ -1,12 +1,12 @@
 //! `highwater cluster revoke-certificates`: revokes the certificates of a user, for example after a theft.
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{escaped, print_json, print_text};
 use highwater_client::Client;
 use serde_json::json;
-
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{escaped, print_json, print_text};
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(

@@ -1,13 +1,13 @@
 //! `highwater cluster settings` and `cluster set`: the settings that can be changed while the cluster runs.
 
 use clap::Args;
+use highwater_cli::args::{OutputFormat, config};
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{Screen, print_json, print_text};
 use highwater_client::{Client, v1};
 use serde_json::json;
 
-use crate::args::config;
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{Screen, print_json, print_text};
 use crate::views::{config_table, configs_json};
 
 #[derive(Debug, Args)]

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{Screen, print_json, print_text};
 use highwater_client::Client;
 
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{Screen, print_json, print_text};
 use crate::views::ClusterStatus;
 use crate::wait::{PollResult, Wait};
 

@@ -6,6 +6,8 @@ use std::thread::sleep;
 use std::time::Instant;
 
 use clap::{Args, Subcommand};
+use highwater_cli::error::CliError;
+use highwater_cli::output::print_text;
 use highwater_launcher::is_ready;
 use highwater_storage::directory::locked_by;
 
@@ -13,8 +15,6 @@ use super::layout::Layout;
 use super::local_cluster::{NODE_TIMEOUT, POLL_INTERVAL, final_error};
 use super::node_signal::{NodeSignal, is_paused, send_signal};
 use super::{CLUSTER_DATA, start_socket};
-use crate::error::CliError;
-use crate::output::print_text;
 
 /// Command that changes the state of a node in a running `dev --nodes`.
 #[derive(Debug, Subcommand)]

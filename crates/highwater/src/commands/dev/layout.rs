@@ -19,6 +19,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
+use highwater_cli::error::CliError;
 use highwater_launcher::{NodeAddresses, serve_arguments};
 use highwater_server::{AMQP_PORT, GRPC_PORT, KAFKA_PORT};
 use highwater_storage::directory::DirectoryError;
@@ -26,7 +27,6 @@ use highwater_types::{Random as _, SystemRandom};
 use serde::{Deserialize, Serialize};
 
 use crate::commands::cluster::prepare::prepare_local;
-use crate::error::CliError;
 
 /// File that stores the layout.
 const FILE: &str = "cluster.json";

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
+use highwater_cli::error::CliError;
 use highwater_launcher::{NodeProcess, is_ready, log_tail};
 use highwater_storage::directory::locked_by;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -23,7 +24,6 @@ use tokio::time::{Instant, sleep};
 
 use super::layout::Layout;
 use super::node_signal::{NodeSignal, send_signal};
-use crate::error::CliError;
 
 /// Timeout for a node to become ready. Also the timeout for a node left over from an earlier `dev` run to
 /// release its data directory.

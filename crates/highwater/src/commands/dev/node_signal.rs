@@ -8,12 +8,12 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
+use highwater_cli::error::CliError;
 use highwater_storage::directory::locked_by;
 use highwater_storage::layout;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use super::layout::Layout;
-use crate::error::CliError;
 
 /// Signal to send to a node's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 use std::path::absolute;
 
+use highwater_cli::error::{CliError, INTERRUPTED};
+use highwater_cli::output::{Table, print_text, say};
 use tokio::net::UnixStream;
 
 use super::kcat;
@@ -11,8 +13,6 @@ use super::local_cluster::{EndedNode, LocalCluster};
 use super::start_socket::{StartRequest, StartSocket};
 use super::status_line::StatusLine;
 use crate::commands::run_node::{StopOn, StopSignals};
-use crate::error::{CliError, INTERRUPTED};
-use crate::output::{Table, print_text, say};
 
 pub(super) async fn run(layout: Layout) -> Result<(), CliError> {
     let mut signals = StopSignals::new(StopOn::Signal).map_err(CliError::Start)?;

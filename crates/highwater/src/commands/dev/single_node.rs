@@ -3,13 +3,13 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+use highwater_cli::error::CliError;
+use highwater_cli::output::print_text;
 use highwater_server::{AMQP_PORT, GRPC_PORT, HTTP_PORT, KAFKA_PORT, Node, NodeConfig, StartError};
 
 use super::kcat;
 use super::status_line::StatusLine;
 use crate::commands::run_node::{self, Notices, StopOn};
-use crate::error::CliError;
-use crate::output::print_text;
 
 /// Ports chosen by the user. `None` means the default port.
 pub(super) struct Ports {
@@ -34,13 +34,17 @@ pub(super) async fn run(data: PathBuf, ports: Ports) -> Result<(), CliError> {
         match serve(config.clone()).await {
             // Another process, such as a Kafka broker, RabbitMQ or another `dev`, already uses a default port.
             // Run the node without the listener for this port.
-            Err(CliError::NodeStart(StartError::PortInUse { address, .. }))
-                if ports.kafka.is_none() && config.kafka == Some(address) =>
+            Err(CliError::NodeStart(error))
+                if let StartError::PortInUse { address, .. } = *error
+                    && ports.kafka.is_none()
+                    && config.kafka == Some(address) =>
             {
                 config.kafka = None;
             }
-            Err(CliError::NodeStart(StartError::PortInUse { address, .. }))
-                if ports.amqp.is_none() && config.amqp == Some(address) =>
+            Err(CliError::NodeStart(error))
+                if let StartError::PortInUse { address, .. } = *error
+                    && ports.amqp.is_none()
+                    && config.amqp == Some(address) =>
             {
                 config.amqp = None;
             }

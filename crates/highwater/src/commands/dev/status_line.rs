@@ -7,12 +7,12 @@ use std::io::{self, IsTerminal as _};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use highwater_cli::output::{ProgressBar, bytes, clear_live_line, counted};
 use highwater_types::topic_name::{DELAYED_TOPIC, GROUPS_TOPIC, STRAGGLERS_TOPIC};
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::commands::health::ask;
-use crate::output::{ProgressBar, bytes, clear_live_line, counted};
 
 /// Interval between updates.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);

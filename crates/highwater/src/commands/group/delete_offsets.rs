@@ -1,13 +1,13 @@
 //! `highwater group delete-offsets`: deletes a group's committed offsets for a topic.
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{counted, escaped, print_json, print_text};
 use highwater_client::{Client, TopicPartition};
 use serde_json::json;
 
 use super::check_outcomes;
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{counted, escaped, print_json, print_text};
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteOffsetsArgs {

@@ -1,11 +1,11 @@
 //! `highwater group describe`: shows a group's members, partitions and lag.
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Screen, print_json, print_text};
 use highwater_client::Client;
 
 use super::time_lag::describe_with_time_lag;
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{Screen, print_json, print_text};
 
 pub(super) async fn run(group: &str, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let view = describe_with_time_lag(group, client).await?;

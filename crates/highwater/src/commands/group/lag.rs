@@ -4,6 +4,10 @@ use std::io::{self, IsTerminal as _};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{Screen, print_json, print_text, say};
 use highwater_client::{Client, ClientError};
 use highwater_types::{Clock as _, ErrorCode, SystemClock};
 use serde::Serialize;
@@ -11,9 +15,6 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::time_lag::describe_with_time_lag;
 use super::{check_complete, say_no_groups};
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{Screen, print_json, print_text, say};
 use crate::views::{GroupPartitionView, GroupStateView, GroupView, LagView, lag_table};
 
 #[derive(Debug, Args)]

@@ -1,12 +1,12 @@
 //! `highwater group list`: lists groups with their states and coordinators.
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Cell, Screen, Table, print_json, print_text};
 use highwater_client::{Client, GroupSummary};
 use serde::Serialize;
 
 use super::{check_complete, say_no_groups};
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{Cell, Screen, Table, print_json, print_text};
 use crate::views::{GroupProtocolView, GroupStateView};
 
 /// Entry in the output of `group list --output json`.

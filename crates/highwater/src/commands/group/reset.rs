@@ -6,16 +6,16 @@ mod target;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
+use highwater_cli::args::{OutputFormat, check_offset_within_log, selected_partitions};
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{Screen, counted, print_json, print_text, say};
 use highwater_client::v1::OffsetPlace;
 use highwater_client::{Client, StartPosition, TopicPartition};
 use highwater_types::{ErrorCode, Offset, PartitionIndex};
 
 use self::target::ResetTarget;
 use super::check_outcomes;
-use crate::args::{check_offset_within_log, selected_partitions};
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{Screen, counted, print_json, print_text, say};
 use crate::views::{OffsetChange, PartitionName, ResetPlan};
 
 #[derive(Debug, Args)]

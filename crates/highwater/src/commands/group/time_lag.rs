@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
+use highwater_cli::error::CliError;
 use highwater_client::{Admin, Client, GroupPartition};
 use highwater_types::{Clock as _, SystemClock, TimestampMs};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::error::CliError;
 use crate::views::GroupView;
 
 /// Maximum number of partitions read concurrently.

@@ -5,6 +5,9 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{print_json, print_text};
 use highwater_controller::MetadataState;
 use highwater_storage::directory::locked_by;
 use highwater_storage::disk::{Disk, RealDisk};
@@ -15,9 +18,6 @@ use highwater_types::{FilePosition, RaftGroupId, TopicId};
 use serde_json::{Value, json};
 
 use super::{InspectArgs, batch};
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{print_json, print_text};
 
 /// Prints the contents of the directory, and reports any corruption.
 ///

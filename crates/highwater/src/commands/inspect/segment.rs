@@ -10,6 +10,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::commands::consume::JsonRecord;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Table, abbreviated, counted, print_json};
 use highwater_client::Record;
 use highwater_records::{Batch, RecordsError};
 use highwater_storage::disk::{Disk, RealDisk};
@@ -18,10 +22,6 @@ use highwater_types::TimestampMs;
 use serde::ser::{Serialize, SerializeMap as _, Serializer};
 
 use super::batch;
-use crate::cli::OutputFormat;
-use crate::commands::consume::JsonRecord;
-use crate::error::CliError;
-use crate::output::{Table, abbreviated, counted, print_json};
 
 const KEY_MAX: usize = 24;
 const VALUE_MAX: usize = 60;

@@ -1,13 +1,13 @@
 //! `highwater node describe`: shows a node, the replicas moving to or from it, and the work that remains before
 //! its mode takes effect.
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Screen, Tone, print_json, print_text};
 use highwater_client::Client;
 use serde::Serialize;
 
 use super::{NodeDetails, fetch_node};
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{Screen, Tone, print_json, print_text};
 use crate::views::{NodeProgress, NodeView, reassignment_table};
 
 /// Output of `node describe --output json`.

@@ -1,10 +1,10 @@
 //! `highwater node list`: lists all nodes with their state, disk space, and number of leaders and replicas.
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Screen, print_json, print_text};
 use highwater_client::Client;
 
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{Screen, print_json, print_text};
 use crate::views::{ClusterStatus, node_table};
 
 pub(super) async fn run(client: &Client, format: OutputFormat) -> Result<(), CliError> {

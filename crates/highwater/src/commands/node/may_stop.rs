@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{print_json, print_text};
 use highwater_client::Client;
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::fetch_node;
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{print_json, print_text};
 use crate::views::StopCheck;
 use crate::wait::{PollResult, Wait};
 
@@ -50,7 +50,7 @@ pub(super) async fn run(args: &MayStopArgs, client: &Client, format: OutputForma
     }
     match check.may_stop {
         true => Ok(()),
-        false => Err(CliError::MustNotStop { node, check, is_in_maintenance: false }),
+        false => Err(CliError::MustNotStop { node, dangers: check.dangers(), is_in_maintenance: false }),
     }
 }
 

@@ -2,15 +2,15 @@
 //! been removed.
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{print_json, print_text};
 use highwater_client::{Client, ClientError, v1};
 use highwater_types::ErrorCode;
 use serde_json::json;
 
 use super::fetch_node;
-use crate::cli::OutputFormat;
 use crate::confirm::confirm;
-use crate::error::CliError;
-use crate::output::{print_json, print_text};
 
 #[derive(Debug, Args)]
 pub(crate) struct RemoveArgs {

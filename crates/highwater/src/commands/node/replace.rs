@@ -1,14 +1,14 @@
 //! `highwater node replace`: consents that an empty data directory takes the place of a node's, even if records are lost.
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{counted, print_json, print_text};
 use highwater_client::{Client, v1};
 use serde_json::json;
 
 use super::fetch_node;
-use crate::cli::OutputFormat;
 use crate::confirm::confirm;
-use crate::error::CliError;
-use crate::output::{counted, print_json, print_text};
 
 #[derive(Debug, Args)]
 pub(crate) struct ReplaceArgs {

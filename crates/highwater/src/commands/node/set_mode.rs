@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{print_json, print_text, say};
 use highwater_client::{Client, v1};
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::may_stop::{DEFAULT_TIMEOUT, until_safe};
 use super::{ModeArgs, NodeDetails, fetch_node};
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{print_json, print_text, say};
-use crate::views::{NodeMode, NodeProgress, NodeView};
+use crate::views::{NodeMode, NodeProgress, NodeView, stuck_lines};
 use crate::wait::{PollResult, Wait};
 
 /// Time after which a drain is considered stuck if no replica is moving. The cluster plans new moves every few
@@ -58,7 +58,9 @@ pub(super) async fn run(
         };
         match until_safe(node, give_up_at, client).await?.filter(|check| !check.may_stop) {
             Some(check) if force => say(&format!("warning: if node {node} stops, {}", check.summary())),
-            Some(check) => return Err(CliError::MustNotStop { node, check, is_in_maintenance: true }),
+            Some(check) => {
+                return Err(CliError::MustNotStop { node, dangers: check.dangers(), is_in_maintenance: true });
+            }
             None => {}
         }
     }
@@ -123,7 +125,7 @@ async fn wait_until_done(wait: &Wait, node: u64, client: &Client) -> Result<Node
         if !progress.is_stuck() {
             stuck_since = None;
         } else if stuck_since.get_or_insert_with(Instant::now).elapsed() >= STUCK_AFTER {
-            return Err(CliError::DrainStuck { node, stuck: progress.stuck });
+            return Err(CliError::DrainStuck { node, stuck: stuck_lines(&progress.stuck) });
         }
         Ok(PollResult::Pending(format!("node {node}: {}", progress.summary())))
     })

@@ -1,11 +1,11 @@
 //! `highwater partition describe`: shows a partition with its leader, offsets and replicas.
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Screen, print_json, print_text};
 use highwater_client::{Client, ClientError};
 use serde::Serialize;
 
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{Screen, print_json, print_text};
 use crate::views::{PartitionName, PartitionView};
 
 /// Output of `partition describe --output json`.

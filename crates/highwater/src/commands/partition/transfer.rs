@@ -1,12 +1,12 @@
 //! `highwater partition transfer`: transfers leadership to another replica, which also becomes the preferred
 //! leader.
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{print_json, print_text};
 use highwater_client::{Client, v1};
 use serde_json::json;
 
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{print_json, print_text};
 use crate::views::PartitionName;
 
 pub(super) async fn run(

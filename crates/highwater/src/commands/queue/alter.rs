@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{escaped, print_json, print_text};
 use highwater_client::{Client, QueueChange};
 use serde_json::json;
 
 use super::limits::{Overflow, parse_size};
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{escaped, print_json, print_text};
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Screen, print_json, print_text, say};
 use highwater_client::{Client, Clock as _, SystemClock};
 
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{Screen, print_json, print_text, say};
 use crate::views::QueueView;
 
 pub(super) async fn run(queue: &str, client: &Client, format: OutputFormat) -> Result<(), CliError> {

@@ -1,9 +1,8 @@
 //! Values of the options that limit a queue, for `queue create` and `queue alter`.
 
 use clap::ValueEnum;
+use highwater_cli::args::parse_bytes;
 use highwater_client::v1::QueueOverflow;
-
-use crate::settings::parse_bytes;
 
 /// What happens when a queue exceeds its maximum length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -1,11 +1,11 @@
 //! `highwater queue list`: lists queues with their lengths.
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Screen, counted, print_json, print_text, say};
 use highwater_client::{Client, Clock as _, SystemClock};
 use highwater_types::topic_name::DELAYED_TOPIC;
 
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{Screen, counted, print_json, print_text, say};
 use crate::views::{QueueSummaryView, queue_table};
 
 pub(super) async fn run(prefix: &str, client: &Client, format: OutputFormat) -> Result<(), CliError> {

@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{Screen, Table, bytes, counted, escaped, print_json, print_text, say, span};
 use highwater_client::Client;
 use highwater_client::v1::{QueueOverflow, QueuePolicy};
 use serde_json::{Value, json};
 
 use super::limits::{Overflow, parse_size};
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{Screen, Table, bytes, counted, escaped, print_json, print_text, say, span};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {

@@ -4,14 +4,14 @@ use std::io::{self, BufRead as _, BufReader, IsTerminal as _, Read};
 use std::time::Duration;
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::commands::produce::parse_header;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{counted, escaped, print_json, print_text, say};
+use highwater_cli::retry_notice::RetryNotice;
 use highwater_client::{Client, ClientError, NewMessage, Queue};
 use serde_json::json;
-
-use crate::cli::{OutputFormat, examples};
-use crate::commands::produce::parse_header;
-use crate::error::CliError;
-use crate::output::{counted, escaped, print_json, print_text, say};
-use crate::retry_notice::RetryNotice;
 
 /// Size of the stdin buffer. The lines in it are put with one request.
 const BUFFER_BYTES: usize = 256 << 10;

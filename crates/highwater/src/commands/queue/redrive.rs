@@ -1,12 +1,12 @@
 //! `highwater queue redrive`: moves failed messages back to the queues that they came from.
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{counted, escaped, print_json, print_text, say};
 use highwater_client::Client;
 use serde_json::json;
-
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{counted, escaped, print_json, print_text, say};
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(

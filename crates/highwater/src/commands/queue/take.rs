@@ -5,16 +5,16 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::commands::consume::JsonRecord;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::interrupt::Interrupt;
+use highwater_cli::output::{StdoutWatch, escaped_bytes};
 use highwater_client::{Client, ClientError, HeldMessage, QueueConsumer, QueueMessage};
 use serde::Serialize;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-
-use crate::cli::{OutputFormat, examples};
-use crate::commands::consume::JsonRecord;
-use crate::error::CliError;
-use crate::interrupt::Interrupt;
-use crate::output::{StdoutWatch, escaped_bytes};
 
 /// Maximum number of messages that the command holds at a time.
 const CAPACITY: u32 = 100;

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{counted, print_json, print_text, say};
 use highwater_client::{Client, v1};
 use serde_json::json;
 
 use super::{list_reassignments, plan_file};
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{counted, print_json, print_text, say};
 use crate::views::{Plan, ReassignmentView};
 use crate::wait::{PollResult, Wait, WaitArgs};
 

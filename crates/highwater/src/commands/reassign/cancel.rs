@@ -1,12 +1,12 @@
 //! `highwater reassign cancel`: cancels moves and restores the previous replicas.
 
 use clap::{ArgGroup, Args};
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{counted, print_json, print_text, say};
 use highwater_client::{Client, v1};
 use serde_json::json;
 
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{counted, print_json, print_text, say};
 use crate::views::PartitionName;
 
 #[derive(Debug, Args)]

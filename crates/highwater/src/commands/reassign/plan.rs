@@ -4,13 +4,14 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::{ArgGroup, Args};
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{Screen, print_json, print_text, say};
 use highwater_client::v1::plan_reassignment_request::Goal;
 use highwater_client::{Client, v1};
 
 use super::plan_file;
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{Screen, print_json, print_text, say};
 use crate::views::{PartitionName, Plan};
 
 /// Arguments of `reassign plan`. Clap requires exactly one goal.

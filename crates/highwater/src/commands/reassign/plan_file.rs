@@ -4,8 +4,9 @@ use std::fs;
 use std::io::{self, Read as _};
 use std::path::Path;
 
-use crate::error::CliError;
-use crate::text_file::bytes_as_utf8;
+use highwater_cli::error::CliError;
+use highwater_cli::text_file::bytes_as_utf8;
+
 use crate::views::Plan;
 
 /// Maximum size of a plan file. Even the largest possible plan is many times smaller.

@@ -1,11 +1,11 @@
 //! `highwater reassign status`: shows the moves in progress.
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Screen, print_json, print_text, say};
 use highwater_client::Client;
 
 use super::list_reassignments;
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{Screen, print_json, print_text, say};
 use crate::views::reassignment_table;
 
 pub(super) async fn run(client: &Client, format: OutputFormat) -> Result<(), CliError> {

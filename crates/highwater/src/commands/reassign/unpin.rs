@@ -1,12 +1,11 @@
 //! `highwater reassign unpin`: hands partitions that an operator has placed back to the balancer.
 
 use clap::{ArgGroup, Args};
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{counted, print_json, print_text};
 use highwater_client::{Client, v1};
 use serde_json::json;
-
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{counted, print_json, print_text};
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("which").required(true))]

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Table, name_list};
 use highwater_server::LogSummary;
 use highwater_types::{ClusterId, NodeId, PartitionId, PartitionIndex, RaftGroupId};
 use serde_json::{Value, json};
 
 use super::stopped_node::StoppedNode;
-use crate::error::CliError;
-use crate::output::{Table, name_list};
 
 pub(super) struct Report {
     pub(super) node: NodeId,

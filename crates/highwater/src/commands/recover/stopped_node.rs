@@ -11,6 +11,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use highwater_cli::error::CliError;
 use highwater_controller::{MetadataCommand, MetadataImage, MetadataState, Recovery};
 use highwater_server::{LogSummary, Member, make_sole_voter, summarize_log};
 use highwater_storage::directory::{
@@ -20,8 +21,6 @@ use highwater_storage::disk::{Disk, RealDisk};
 use highwater_storage::journal::JournalOptions;
 use highwater_storage::{RaftLog, Store, StoreOptions};
 use highwater_types::{ClusterId, RaftGroupId, SystemClock, SystemRandom, TimestampMs, limits};
-
-use crate::error::CliError;
 
 pub(super) struct StoppedNode {
     directory: DataDirectory,
@@ -53,7 +52,7 @@ impl StoppedNode {
             on_failure: Arc::new(|_| ()),
         };
         let store = Store::open(Arc::clone(directory.disk()), &store_options, &SystemRandom)
-            .map_err(CliError::Store)?;
+            .map_err(|error| CliError::Store(error.into()))?;
         Ok(Self { directory, store })
     }
 

@@ -1,12 +1,12 @@
 //! `highwater topic add-partitions`: adds partitions to a topic.
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{print_json, print_text};
 use highwater_client::{Client, v1};
 use serde_json::json;
 
 use super::pending_note;
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{print_json, print_text};
 
 pub(super) async fn run(
     name: String,

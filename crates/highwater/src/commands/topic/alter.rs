@@ -1,13 +1,12 @@
 //! `highwater topic alter`: sets a topic's configs or resets them to their defaults.
 
 use clap::Args;
+use highwater_cli::args::{OutputFormat, config};
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{print_json, print_text};
 use highwater_client::{Client, v1};
 use serde_json::json;
-
-use crate::args::config;
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{print_json, print_text};
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(

@@ -1,14 +1,14 @@
 //! `highwater topic create`: creates a topic.
 
 use clap::Args;
+use highwater_cli::args::{OutputFormat, config};
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{counted, print_json, print_text};
 use highwater_client::{Client, v1};
 use serde_json::json;
 
 use super::pending_note;
-use crate::args::config;
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{counted, print_json, print_text};
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(

@@ -3,13 +3,13 @@
 use std::io::{self, IsTerminal as _};
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{bytes, counted, say};
 use highwater_client::{Client, v1};
 
-use crate::cli::OutputFormat;
 use crate::confirm::confirm;
 use crate::delete_by_name::delete_by_name;
-use crate::error::CliError;
-use crate::output::{bytes, counted, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {

@@ -2,15 +2,15 @@
 //! unless `--yes` is given.
 
 use clap::Args;
+use highwater_cli::args::{OutputFormat, check_offset_within_log, position, selected_partitions};
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{Table, counted, print_json, print_text};
 use highwater_client::v1::{self, DeleteRecordsPartition, OffsetPlace, delete_records_result};
 use highwater_client::{Client, ClientError, StartPosition};
 use serde::Serialize;
 
-use crate::args::{check_offset_within_log, position, selected_partitions};
-use crate::cli::{OutputFormat, examples};
 use crate::confirm::confirm;
-use crate::error::CliError;
-use crate::output::{Table, counted, print_json, print_text};
 
 const PLAN_HEADINGS: [&str; 4] = ["PARTITION", "STARTS AT", "NEW START", "RECORDS"];
 const RESULT_HEADINGS: [&str; 4] = ["PARTITION", "STARTED AT", "STARTS AT", "DELETED"];

@@ -1,11 +1,11 @@
 //! `highwater topic describe`: shows a topic's partitions and configs, with the source of each config value.
 
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Screen, print_json, print_text};
 use highwater_client::{Client, v1};
 use serde_json::{Value, json};
 
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{Screen, print_json, print_text};
 use crate::views::{PartitionView, config_table, configs_json, partition_table};
 
 pub(super) async fn run(name: &str, client: &Client, format: OutputFormat) -> Result<(), CliError> {

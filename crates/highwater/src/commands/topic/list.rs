@@ -1,12 +1,11 @@
 //! `highwater topic list`: lists topics.
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Table, print_json, print_text, say};
 use highwater_client::{Client, v1};
 use serde_json::json;
-
-use crate::cli::OutputFormat;
-use crate::error::CliError;
-use crate::output::{Table, print_json, print_text, say};
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {

@@ -1,13 +1,13 @@
 //! `highwater topic undelete` and `topic list --deleted`: deleted topics that can be brought back.
 
 use clap::Args;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{Table, escaped, print_json, print_text, say};
 use highwater_client::{Client, v1};
 use highwater_types::TimestampMs;
 use serde_json::json;
-
-use crate::cli::{OutputFormat, examples};
-use crate::error::CliError;
-use crate::output::{Table, escaped, print_json, print_text, say};
 
 #[derive(Debug, Args)]
 #[command(after_help = examples!(

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use highwater_cli::error::CliError;
 use highwater_client::{Client, ClientError, Delivery, Producer, ProducerConfig, ProducerRecord};
 use highwater_promises::{History, RecordId};
 use highwater_types::{Offset, PartitionIndex};
@@ -11,7 +12,6 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::record;
-use crate::error::CliError;
 
 /// Interval between bursts. Each producer sends 20 records every 10 ms, or 2,000 records per second.
 const BURST_INTERVAL: Duration = Duration::from_millis(10);

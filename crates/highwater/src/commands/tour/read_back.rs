@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_cli::error::CliError;
 use highwater_client::{Client, ConsumerConfig, StartPosition};
 use highwater_promises::{History, ReadBatch, Reader, RecordId};
 use highwater_types::{Offset, PartitionIndex};
@@ -9,7 +10,6 @@ use tokio::time::timeout;
 
 use super::producers::partition_name;
 use super::record;
-use crate::error::CliError;
 
 /// Timeout for receiving the next batch from a partition. It is short enough that the step does not time out,
 /// even if this timeout expires for every partition.

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use highwater_cli::output::{Table, bytes};
 use highwater_promises::{Report, Violation};
 use tokio::time::Instant;
 
 use super::producers::Produced;
 use super::record;
-use crate::output::{Table, bytes};
 
 /// Results of the tour.
 #[derive(Debug)]

@@ -6,15 +6,16 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{escaped, print_json, print_text};
 use highwater_client::v1::{AccessOperation, ResourceKind};
 use highwater_client::{Client, ClientConfig, ClientError, Profile, SystemRandom};
 use highwater_types::Random as _;
 use serde_json::json;
 
-use crate::cli::{OutputFormat, examples};
 use crate::commands::acl::access_rule;
-use crate::error::CliError;
-use crate::output::{escaped, print_json, print_text};
 
 /// Characters used in generated passwords. No two of them look alike.
 const PASSWORD_CHARACTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";

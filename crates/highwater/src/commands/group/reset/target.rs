@@ -1,9 +1,8 @@
 //! Parses `group reset --to`. It accepts the same positions as `consume --from`, with one difference: a signed
 //! number of records counts from the committed offset.
 
+use highwater_cli::args::position;
 use highwater_client::StartPosition;
-
-use crate::args::position;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ResetTarget {

@@ -1,0 +1,51 @@
+//! Parses settings of topics and of the cluster. Like Kafka, the cluster accepts durations and sizes only as integers. The command line
+//! also accepts units, as in `7d` and `64MiB`.
+
+use crate::args::parse_bytes;
+
+/// Parses `NAME=VALUE`, such as `retention.ms=7d` or `segment.bytes=64MiB`.
+pub fn parse(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() => {
+            Ok((name.to_owned(), without_unit(name, value).unwrap_or_else(|| value.to_owned())))
+        }
+        _ => Err("expected NAME=VALUE, such as retention.ms=7d".to_owned()),
+    }
+}
+
+/// Converts a value with a unit to a plain number: bytes for `.bytes` and `.rate` configs, milliseconds for `.ms`
+/// configs. Returns `None` for all other values, which the cluster validates.
+fn without_unit(name: &str, value: &str) -> Option<String> {
+    if value.parse::<i64>().is_ok() {
+        return None;
+    }
+    if name.ends_with(".bytes") || name.ends_with(".rate") {
+        return parse_bytes(value).map(|bytes| bytes.to_string());
+    }
+    let time = humantime::parse_duration(value).ok().filter(|_| name.ends_with(".ms"))?;
+    Some(time.as_millis().to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse;
+
+    #[test]
+    fn durations_and_sizes_may_have_units() {
+        for (typed, name, value) in [
+            ("retention.ms=7d", "retention.ms", "604800000"),
+            ("retention.ms=-1", "retention.ms", "-1"),
+            ("retention.ms=soon", "retention.ms", "soon"),
+            ("segment.bytes=64MiB", "segment.bytes", "67108864"),
+            ("leader.replication.throttled.rate=20MB", "leader.replication.throttled.rate", "20000000"),
+            ("segment.bytes=1h", "segment.bytes", "1h"),
+            ("durability=memory", "durability", "memory"),
+            ("a=b=c", "a", "b=c"),
+        ] {
+            assert_eq!(parse(typed), Ok((name.to_owned(), value.to_owned())), "{typed}");
+        }
+        for typed in ["", "retention.ms", "=1"] {
+            assert!(parse(typed).is_err(), "{typed}");
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! The commands that move records. All others are in the binary's crate.
+
+pub mod bench;
+pub mod consume;
+pub mod produce;

@@ -1,0 +1,231 @@
+//! Prints records as values or as JSON.
+
+use std::borrow::Cow;
+use std::io::{self, IsTerminal as _, Write};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use clap::{Args, ValueEnum};
+use highwater_client::{Header, Record};
+use highwater_types::{PartitionIndex, TimestampMs};
+use serde::ser::{Serialize, SerializeMap as _, SerializeSeq as _, Serializer};
+
+use crate::commands::produce::parse_separator;
+use crate::error::CliError;
+use crate::output::escaped_bytes;
+
+#[derive(Debug, Clone, Args)]
+pub(super) struct RecordPrinter {
+    /// How to print each record
+    #[arg(long, value_enum, default_value_t = RecordFormat::Value)]
+    format: RecordFormat,
+    /// Print the key and this separator before each value; \t is a tab
+    #[arg(long, short = 'K', value_name = "TEXT", value_parser = parse_separator)]
+    key_separator: Option<String>,
+    /// Whether to escape control characters in records. True if stdout is a terminal, because records must not
+    /// send control sequences to it.
+    #[arg(skip)]
+    escapes_controls: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum RecordFormat {
+    /// The value and a newline. On a terminal, control characters are escaped (ESC, for example, as \u{1b})
+    Value,
+    /// Only the bytes of the value, without a trailing newline
+    Raw,
+    /// One JSON object per line, with partition, offset, timestamp, key, value and headers. Keys and values
+    /// that are not UTF-8 are printed in base64, as key_base64 and value_base64
+    Json,
+}
+
+impl RecordPrinter {
+    /// Configures the printer for stdout.
+    ///
+    /// # Errors
+    /// Returns an error if `--key-separator` is combined with `--format json`.
+    pub(super) fn for_stdout(self) -> Result<Self, CliError> {
+        match (self.format, &self.key_separator) {
+            (RecordFormat::Json, Some(_)) => Err(CliError::Options {
+                reason: "--key-separator is for values: --format json prints the keys anyway",
+            }),
+            _ => Ok(Self { escapes_controls: io::stdout().is_terminal(), ..self }),
+        }
+    }
+
+    pub(super) fn print(
+        &self,
+        out: &mut impl Write,
+        partition: PartitionIndex,
+        record: &Record,
+    ) -> io::Result<()> {
+        if self.format == RecordFormat::Json {
+            return json(out, partition, record);
+        }
+        if let Some(separator) = &self.key_separator {
+            out.write_all(&self.shown(record.key.as_deref()))?;
+            out.write_all(separator.as_bytes())?;
+        }
+        out.write_all(&self.shown(record.value.as_deref()))?;
+        match self.format {
+            RecordFormat::Raw => Ok(()),
+            RecordFormat::Value | RecordFormat::Json => out.write_all(b"\n"),
+        }
+    }
+
+    /// Returns a key or value as it is printed. A missing key or value, such as the value of a tombstone, is
+    /// printed as an empty string.
+    fn shown<'a>(&self, bytes: Option<&'a [u8]>) -> Cow<'a, [u8]> {
+        let bytes = bytes.unwrap_or_default();
+        let is_escaped = self.escapes_controls && self.format != RecordFormat::Raw;
+        if is_escaped { escaped_bytes(bytes) } else { Cow::Borrowed(bytes) }
+    }
+}
+
+fn json(out: &mut impl Write, partition: PartitionIndex, record: &Record) -> io::Result<()> {
+    serde_json::to_writer(&mut *out, &JsonRecord { partition: Some(partition), record })?;
+    out.write_all(b"\n")
+}
+
+/// A record serialized as JSON.
+pub struct JsonRecord<'a> {
+    /// `None` if the enclosing JSON already specifies the partition.
+    pub partition: Option<PartitionIndex>,
+    /// Its key, value and headers may be any bytes.
+    pub record: &'a Record,
+}
+
+impl Serialize for JsonRecord<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let record = self.record;
+        let mut map = serializer.serialize_map(None)?;
+        if let Some(partition) = self.partition {
+            map.serialize_entry("partition", &partition.0)?;
+        }
+        map.serialize_entry("offset", &record.offset.0)?;
+        if record.timestamp != TimestampMs::NONE {
+            map.serialize_entry("timestamp", &record.timestamp.0)?;
+        }
+        bytes_entry(&mut map, ["key", "key_base64"], record.key.as_deref())?;
+        bytes_entry(&mut map, ["value", "value_base64"], record.value.as_deref())?;
+        if !record.headers.is_empty() {
+            map.serialize_entry("headers", &JsonHeaders(&record.headers))?;
+        }
+        map.end()
+    }
+}
+
+struct JsonHeaders<'a>(&'a [Header]);
+
+impl Serialize for JsonHeaders<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut list = serializer.serialize_seq(Some(self.0.len()))?;
+        for header in self.0 {
+            list.serialize_element(&JsonHeader(header))?;
+        }
+        list.end()
+    }
+}
+
+struct JsonHeader<'a>(&'a Header);
+
+impl Serialize for JsonHeader<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(Some(2))?;
+        bytes_entry(&mut map, ["key", "key_base64"], Some(&self.0.key))?;
+        bytes_entry(&mut map, ["value", "value_base64"], self.0.value.as_deref())?;
+        map.end()
+    }
+}
+
+/// Adds a key or value to a JSON object. Valid UTF-8 is written as text under the first name, other bytes as
+/// base64 under the second name.
+fn bytes_entry<M: serde::ser::SerializeMap>(
+    map: &mut M,
+    [text_name, base64_name]: [&'static str; 2],
+    bytes: Option<&[u8]>,
+) -> Result<(), M::Error> {
+    match bytes.map(|bytes| (std::str::from_utf8(bytes), bytes)) {
+        None => map.serialize_entry(text_name, &()),
+        Some((Ok(text), _)) => map.serialize_entry(text_name, text),
+        Some((Err(_), bytes)) => map.serialize_entry(base64_name, &STANDARD.encode(bytes)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+    use highwater_types::Offset;
+
+    fn record() -> Record {
+        Record {
+            offset: Offset(7),
+            timestamp: TimestampMs(1000),
+            key: Some(Bytes::from_static(b"k")),
+            value: Some(Bytes::from_static(b"v\n")),
+            headers: Vec::new(),
+        }
+    }
+
+    fn print_json(record: &Record) -> String {
+        let mut out = Vec::new();
+        json(&mut out, PartitionIndex(2), record).expect("memory takes it");
+        String::from_utf8(out).expect("JSON is UTF-8")
+    }
+
+    #[test]
+    fn json_has_utf_8_as_text_and_other_bytes_as_base64() {
+        assert_eq!(
+            print_json(&record()),
+            "{\"partition\":2,\"offset\":7,\"timestamp\":1000,\"key\":\"k\",\"value\":\"v\\n\"}\n"
+        );
+        let headers = vec![Header::new("h", Some(Bytes::from_static(&[0xfe]))), Header::new("h", None)];
+        let binary = Record { value: Some(Bytes::from_static(&[0xff])), key: None, headers, ..record() };
+        assert_eq!(
+            print_json(&binary),
+            "{\"partition\":2,\"offset\":7,\"timestamp\":1000,\"key\":null,\"value_base64\":\"/w==\",\
+             \"headers\":[{\"key\":\"h\",\"value_base64\":\"/g==\"},{\"key\":\"h\",\"value\":null}]}\n"
+        );
+    }
+
+    #[test]
+    fn produce_accepts_the_json_that_consume_prints() {
+        let headers = vec![Header::new("h", Some(Bytes::from_static(&[0xfe]))), Header::new("h", None)];
+        let printed = print_json(&Record { headers: headers.clone(), ..record() });
+        let again = crate::commands::produce::json_record::parse(printed.as_bytes()).expect("a record");
+        assert_eq!((again.key, again.value, again.headers), (record().key, record().value, headers));
+        assert_eq!(again.partition, Some(PartitionIndex(2)));
+    }
+
+    #[test]
+    fn keys_separators_and_newlines_depend_on_the_options() {
+        let print = |format, separator: Option<&str>| {
+            let printer =
+                RecordPrinter { format, key_separator: separator.map(str::to_owned), escapes_controls: false };
+            let mut out = Vec::new();
+            for record in [record(), Record { value: None, key: None, ..record() }] {
+                printer.print(&mut out, PartitionIndex(0), &record).expect("memory takes it");
+            }
+            String::from_utf8(out).expect("text")
+        };
+        assert_eq!(print(RecordFormat::Value, None), "v\n\n\n");
+        assert_eq!(print(RecordFormat::Value, Some(": ")), "k: v\n\n: \n");
+        assert_eq!(print(RecordFormat::Raw, None), "v\n");
+    }
+
+    #[test]
+    fn control_characters_are_escaped_only_on_a_terminal() {
+        let record = Record { value: Some(Bytes::from_static(b"a\x1b[2J\nb")), ..record() };
+        for (format, escapes_controls, expected) in [
+            (RecordFormat::Value, true, &b"a\\u{1b}[2J\nb\n"[..]),
+            (RecordFormat::Value, false, b"a\x1b[2J\nb\n"),
+            (RecordFormat::Raw, true, b"a\x1b[2J\nb"),
+        ] {
+            let (printer, mut out) =
+                (RecordPrinter { format, key_separator: None, escapes_controls }, Vec::new());
+            printer.print(&mut out, PartitionIndex(0), &record).expect("memory takes it");
+            assert_eq!(out, expected, "{format:?}");
+        }
+    }
+}

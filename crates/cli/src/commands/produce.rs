@@ -1,0 +1,138 @@
+//! `highwater produce`: sends records from files or stdin to a topic.
+//!
+//! Input is read, encoded and sent concurrently, with bounded queues between the stages. Records are
+//! pipelined: each is sent without waiting for earlier acknowledgements.
+
+mod acks;
+mod failures;
+mod input;
+mod input_location;
+mod input_sender;
+pub(crate) mod json_record;
+mod progress;
+mod rate_limit;
+mod record_options;
+mod timestamp_warnings;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use highwater_client::{Client, Compression, ProducerConfig};
+
+use crate::args::OutputFormat;
+use crate::error::CliError;
+use crate::examples;
+use crate::interrupt::Interrupt;
+use crate::output::say;
+use crate::runtime::Command;
+
+use input::Input;
+use input_sender::InputSender;
+use rate_limit::RateLimit;
+use record_options::RecordOptions;
+
+pub use failures::Undelivered;
+pub use record_options::parse_header;
+pub(crate) use record_options::parse_separator;
+
+/// Options of `highwater produce`.
+#[derive(Debug, Args)]
+#[command(after_help = examples!(
+    "highwater produce orders < lines.txt                     # each line is a record",
+    "echo 'ada:first programmer' | highwater produce orders -K :",
+    "highwater produce orders --format json --compression zstd --header source=import backup.jsonl",
+    "highwater produce pictures --format raw one.png two.png  # each file is a record",
+))]
+pub struct ProduceArgs {
+    /// The topic to write to
+    topic: String,
+    /// Files to read, in the given order. If none are given, stdin is read. The name "-" also means stdin
+    files: Vec<PathBuf>,
+    /// Input format
+    #[arg(long, value_enum, default_value_t = InputFormat::Lines)]
+    format: InputFormat,
+    #[command(flatten)]
+    record_options: RecordOptions,
+    /// Send at most this many records per second
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Option<u32>,
+    /// How long to keep trying to deliver a record while nodes fail or restart (for example, 30s)
+    #[arg(long, default_value = "2m", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    delivery_timeout: Duration,
+    /// Batch compression: none, gzip, snappy, lz4 or zstd
+    #[arg(long, default_value = "none", value_name = "CODEC", value_parser = parse_compression)]
+    compression: Compression,
+    /// Print the partition and offset of each acknowledged record, one record per line. With --output json,
+    /// each line is a JSON object
+    #[arg(long)]
+    pub print_acks: bool,
+    /// Print only errors and, with --print-acks, acknowledgements
+    #[arg(long, short)]
+    quiet: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum InputFormat {
+    /// Each line is a value, without its line ending (LF or CRLF). With --key-separator, each line is a key and
+    /// a value
+    Lines,
+    /// Each file is one value, byte for byte
+    Raw,
+    /// Each line is a JSON object with "value" (a string or null) or "value_base64". Optional fields are
+    /// "key" or "key_base64", "headers" (an object with string values, or a list of objects with key and
+    /// value), "timestamp" (milliseconds since 1970 or RFC 3339) and "partition"
+    Json,
+}
+
+/// Sends the input, and waits for all acknowledgements.
+pub fn run(args: ProduceArgs, client: &Client, format: OutputFormat) -> Command<'_> {
+    Box::pin(produce(args, client, format))
+}
+
+async fn produce(args: ProduceArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+    if args.record_options.has_separator() && args.format != InputFormat::Lines {
+        return Err(CliError::Options {
+            reason: "--key-separator splits lines, so it works only with --format lines",
+        });
+    }
+    // Fail immediately if the topic does not exist or no server responds. Later errors are retried.
+    let topic = client.admin().describe_topic(&args.topic, false).await?;
+    args.record_options.check_partition(&topic)?;
+    let config = ProducerConfig {
+        delivery_timeout: args.delivery_timeout,
+        compression: args.compression,
+        ..ProducerConfig::default()
+    };
+    let producer = client.producer(config)?;
+    let mut interrupt = Interrupt::start()?;
+    let mut input = Input::open(args.files, args.format, args.record_options);
+    if input.is_typed() && !args.quiet {
+        say("type one record per line; Ctrl-D ends the input");
+    }
+    let is_typed = input.is_typed();
+    let ack_format = args.print_acks.then_some(format);
+    let mut sender =
+        InputSender::new(producer, &topic, &input, RateLimit::new(args.rate), ack_format, args.quiet);
+    let sent = tokio::select! {
+        sent = sender.send_all(&mut input) => sent,
+        () = interrupt.wait() => match is_typed {
+            // Ctrl-C ends typed input, like Ctrl-D.
+            true => Ok(None),
+            false => Err(CliError::InputInterrupted),
+        },
+    };
+    if interrupt.is_received() {
+        // The empty message moves the cursor past the `^C` echoed by the terminal.
+        sender.say(if is_typed {
+            ""
+        } else {
+            "delivering the records read so far; press Ctrl-C again to stop immediately"
+        });
+    }
+    sender.finish(sent).await
+}
+
+pub(crate) fn parse_compression(name: &str) -> Result<Compression, String> {
+    Compression::from_name(name).ok_or_else(|| "expected none, gzip, snappy, lz4 or zstd".to_owned())
+}

@@ -1,0 +1,112 @@
+//! `produce` options that set the key, headers and partition of records.
+
+use bytes::Bytes;
+use clap::Args;
+use highwater_client::v1::TopicDescription;
+use highwater_client::{ClientError, Header, ProducerRecord};
+use highwater_types::PartitionIndex;
+
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct RecordOptions {
+    /// Split each line at this separator into a key and a value; \t is a tab
+    #[arg(long, short = 'K', value_name = "TEXT", value_parser = parse_separator)]
+    key_separator: Option<String>,
+    /// Use this key for records without one, including lines that do not contain the key separator
+    #[arg(long, short, value_name = "TEXT")]
+    key: Option<String>,
+    /// Add this header to every record; may be repeated
+    #[arg(long = "header", short = 'H', value_name = "NAME=VALUE", value_parser = parse_header)]
+    headers: Vec<(String, String)>,
+    /// Send all records to this partition, regardless of their keys
+    #[arg(long, short, value_name = "N")]
+    partition: Option<u32>,
+}
+
+impl RecordOptions {
+    pub(super) fn has_separator(&self) -> bool {
+        self.key_separator.is_some()
+    }
+
+    /// Returns an error if the partition given with `--partition` does not exist.
+    pub(super) fn check_partition(&self, topic: &TopicDescription) -> Result<(), ClientError> {
+        let partitions = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
+        match self.partition {
+            Some(partition) if partition >= partitions => {
+                Err(ClientError::NoSuchPartition { topic: topic.name.clone(), partition, partitions })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Creates a record from a line of text.
+    ///
+    /// # Errors
+    /// Returns an error if the line does not contain the key separator and there is no default key.
+    pub(super) fn parse_line(&self, line: Vec<u8>) -> Result<ProducerRecord, String> {
+        let line = Bytes::from(line);
+        let Some(separator) = &self.key_separator else { return Ok(ProducerRecord::value(line)) };
+        let separator = separator.as_bytes();
+        match line.windows(separator.len()).position(|window| window == separator) {
+            Some(at) => Ok(ProducerRecord::key_value(line.slice(..at), line.slice(at + separator.len()..))),
+            None if self.key.is_some() => Ok(ProducerRecord::value(line)),
+            None => Err(format!("no key: the line has no {:?}", String::from_utf8_lossy(separator))),
+        }
+    }
+
+    /// Adds the key, headers and partition given as options. The record's own key takes precedence.
+    pub(super) fn complete(&self, mut record: ProducerRecord) -> ProducerRecord {
+        if record.key.is_none() {
+            record.key = self.key.clone().map(Bytes::from);
+        }
+        let header = |(name, value): &(String, String)| Header::new(name.clone(), Some(value.clone().into()));
+        record.headers.extend(self.headers.iter().map(header));
+        record.partition = self.partition.map(PartitionIndex).or(record.partition);
+        record
+    }
+}
+
+/// Parses a key separator, replacing `\t` with a tab.
+pub(crate) fn parse_separator(text: &str) -> Result<String, String> {
+    let separator = text.replace("\\t", "\t");
+    if separator.is_empty() { Err("expected some text, such as : or \\t".to_owned()) } else { Ok(separator) }
+}
+
+/// Parses a header given as `NAME=VALUE`.
+pub fn parse_header(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE, such as source=import")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_is_split_at_the_first_separator() {
+        let separator = parse_separator("\\t").expect("a tab");
+        let options = RecordOptions { key_separator: Some(separator), ..RecordOptions::default() };
+        let line = |text: &str| options.parse_line(text.as_bytes().to_vec());
+        assert_eq!(line("k\tv\tw"), Ok(ProducerRecord::key_value("k", "v\tw")));
+        assert_eq!(line("\t"), Ok(ProducerRecord::key_value("", "")));
+        assert!(line("k v").is_err_and(|error| error.contains(r#""\t""#)));
+        let with_default = RecordOptions { key: Some("all".to_owned()), ..options.clone() };
+        let record = with_default.parse_line(b"k v".to_vec()).map(|record| with_default.complete(record));
+        assert_eq!(record, Ok(ProducerRecord::key_value("all", "k v")));
+    }
+
+    #[test]
+    fn a_records_own_key_wins_and_the_partition_option_overrides() {
+        let options = RecordOptions {
+            key: Some("all".to_owned()),
+            headers: vec![("a".to_owned(), "b=c".to_owned())],
+            partition: Some(3),
+            ..RecordOptions::default()
+        };
+        let record =
+            ProducerRecord { partition: Some(PartitionIndex(1)), ..ProducerRecord::key_value("own", "v") };
+        let complete = options.complete(record);
+        assert_eq!((complete.key, complete.partition), (Some(Bytes::from("own")), Some(PartitionIndex(3))));
+        assert_eq!(complete.headers, [Header::new("a", Some(Bytes::from("b=c")))]);
+        assert_eq!(options.complete(ProducerRecord::value("v")).key, Some(Bytes::from("all")));
+    }
+}

@@ -1,0 +1,240 @@
+//! Errors returned by commands, with their messages, hints and exit codes.
+
+mod hint;
+
+use std::io;
+use std::path::PathBuf;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use highwater_client::ClientError;
+use highwater_server::NodeFailure;
+
+use crate::commands::produce::Undelivered;
+use crate::output::span;
+
+/// Exit code after a disk failure.
+const DISK_FAILED: u8 = 74;
+/// Exit code if the cluster removed the node or was recovered without it.
+const SHUT_OUT: u8 = 77;
+const _: () = assert!(SHUT_OUT as i32 == highwater_types::exit_code::NODE_REMOVED);
+const _: () = assert!(DISK_FAILED as i32 == highwater_types::exit_code::DISK_FAILED);
+
+/// Exit code reported by shells for a process terminated by Ctrl-C.
+pub const INTERRUPTED: u8 = 130;
+
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "each message describes its variant and fields")]
+pub enum CliError {
+    #[error("{0}")]
+    Client(#[from] ClientError),
+    /// `bench` could not deliver some records.
+    #[error("{failed} of {total} records were not delivered: {cause}")]
+    Undelivered { failed: u64, total: u64, cause: ClientError },
+    /// `produce` could not deliver some records.
+    #[error("{0}")]
+    InputUndelivered(Box<Undelivered>),
+    /// An input file of `produce` cannot be read.
+    #[error("cannot read {name}: {cause}")]
+    Input { name: String, cause: io::Error },
+    #[error("cannot read {name}: {cause}")]
+    Unreadable { name: String, cause: io::Error },
+    #[error("{name}, line {line}: {reason}; this line and all later lines were not sent")]
+    InvalidLine { name: String, line: u64, reason: String },
+    /// Ctrl-C interrupted `produce` before the end of its input.
+    #[error("stopped before the end of the input")]
+    InputInterrupted,
+    /// The options cannot be combined.
+    #[error("{reason}")]
+    Options { reason: &'static str },
+    #[error(transparent)]
+    Inspect(#[from] highwater_storage::inspect::InspectError),
+    /// `inspect` found corruption and has already reported it.
+    #[error("{problems} problem{} found in {}", if *problems == 1 { " was" } else { "s were" }, directory.display())]
+    Damaged { directory: PathBuf, problems: usize },
+    /// The reader of stdout closed the pipe. `main` then exits with 0.
+    #[error("the output was closed")]
+    OutputClosed,
+    #[error("cannot write the output: {0}")]
+    Output(io::Error),
+    #[error("{problems}")]
+    Settings { problems: String },
+    #[error("telemetry.otlp_endpoint: cannot send traces to {endpoint}: {reason}")]
+    Traces { endpoint: String, reason: String },
+    #[error("{url} is not a URL such as http://127.0.0.1:7402/readyz")]
+    BadUrl { url: String },
+    #[error("{url} does not answer: {cause}")]
+    NoAnswer { url: String, cause: io::Error },
+    #[error("{url} answers: {answer}")]
+    NotReady { url: String, answer: String },
+    #[error("{0}")]
+    NodeStart(Box<highwater_server::StartError>),
+    #[error("{0}")]
+    NodeFailed(NodeFailure),
+    #[error("{0}; no acknowledged record is lost, but the next start takes a little longer")]
+    NodeShutdown(highwater_server::ShutdownError),
+    #[error("cannot {doing} {}: {cause}", path.display())]
+    ClusterFolder { doing: &'static str, path: PathBuf, cause: io::Error },
+    #[error("{} holds a cluster of {nodes} nodes from port {port}", data.display())]
+    OtherCluster { data: PathBuf, nodes: u8, port: u16 },
+    #[error("{} holds a cluster that was created without --secure", data.display())]
+    PlainCluster { data: PathBuf },
+    #[error("{} holds the data of a single node", data.display())]
+    SingleNode { data: PathBuf },
+    #[error("there is no cluster in {}", data.display())]
+    NoCluster { data: PathBuf },
+    #[error("the cluster in {} is already running", data.display())]
+    ClusterInUse { data: PathBuf },
+    #[error("the cluster in {} is not running", data.display())]
+    ClusterNotRun { data: PathBuf, nodes: u8 },
+    #[error("there is no node {node}: the nodes are 1 to {nodes}")]
+    NoSuchNode { node: u8, nodes: u8 },
+    #[error("there are not enough ports above {port} for {nodes} nodes")]
+    PortTooHigh { port: u16, nodes: u8 },
+    #[error("found no free ports on 127.0.0.1")]
+    NoFreePorts,
+    #[error("node {node} of {} is not running", data.display())]
+    NodeNotRunning { node: u8, data: PathBuf },
+    #[error("node {node} is already running, as process {pid}")]
+    NodeRuns { node: u8, pid: u32 },
+    #[error("cannot signal process {pid} of node {node}: {cause}")]
+    Signal { node: u8, pid: u32, cause: io::Error },
+    #[error("node {node} was not started: {refusal}")]
+    NodeNotStarted { node: u8, refusal: String },
+    #[error("node {node} is not ready after {seconds} s; its log is {}", log.display())]
+    NodeNotReady { node: u8, seconds: u64, log: PathBuf },
+    #[error("node {node} exited ({status}); its log is {}{}", log.display(), last_log_line(.last))]
+    NodeEnded { node: u8, status: ExitStatus, log: PathBuf, last: String },
+    #[error("node {node} exited before it was ready; its log is {}{}", log.display(), last_log_line(.last))]
+    NodeGone { node: u8, log: PathBuf, last: String },
+    #[error("stopped before the end")]
+    TourStopped,
+    #[error("the tour timed out: {doing} took longer than {seconds} s")]
+    TourStuck { doing: &'static str, seconds: u64 },
+    /// The tour found lost, duplicated, reordered or changed records.
+    #[error("the cluster broke its guarantees; see the report above")]
+    PromiseBroken,
+    /// The cluster is unhealthy. `cluster status` has already printed the problems.
+    #[error("the cluster is not healthy: {problems} problem{}, listed above", if *problems == 1 { "" } else { "s" })]
+    Unhealthy { problems: usize },
+    #[error("{} of {total} {kind}s {} not deleted:{}", .errors.len(), if .errors.len() == 1 { "was" } else { "were" }, error_lines(.errors))]
+    NotDeleted { kind: &'static str, total: usize, errors: Vec<(String, ClientError)> },
+    #[error("{unfinished} after {}: {state}", span(*.waited))]
+    WaitTimedOut { unfinished: String, waited: Duration, state: String, hint: String },
+    #[error("stopped waiting: {unfinished} yet")]
+    WaitInterrupted { unfinished: String, hint: String },
+    #[error("node {node} cannot be drained further:{stuck}")]
+    DrainStuck { node: u64, stuck: String },
+    #[error("node {node} must not stop now: {dangers}")]
+    MustNotStop { node: u64, dangers: String, is_in_maintenance: bool },
+    #[error(
+        "the responding node is too old to tell whether a node may stop; upgrade it, or use `highwater cluster status`"
+    )]
+    NoStopCheck,
+    #[error("{partition} is not on the planned nodes: its move was changed or cancelled")]
+    NotPlacedAsPlanned { partition: String },
+    #[error("cannot {doing} {name}: {cause}")]
+    PlanFile { doing: &'static str, name: String, cause: io::Error },
+    #[error("{name} is not a plan: {cause}")]
+    InvalidPlan { name: String, cause: serde_json::Error },
+    #[error("this needs a confirmation, but stdin is not a terminal; nothing was changed\n{what}")]
+    NoTerminalToConfirm { what: String },
+    #[error("nothing was changed")]
+    NotConfirmed,
+    #[error("the list of groups may be incomplete:{}", lines(.errors))]
+    IncompleteGroupList { errors: Vec<ClientError> },
+    #[error(
+        "offset {offset} is beyond the end of {partition}, which is {end}; nothing was done (OFFSET_OUT_OF_RANGE)"
+    )]
+    OffsetBeyondEnd { offset: i64, partition: String, end: i64 },
+    #[error("group {group} has {members} member{}, which would continue at their own offsets; nothing was changed", if *members == 1 { "" } else { "s" })]
+    GroupInUse { group: String, members: usize },
+    #[error("group {group} has no committed offsets")]
+    NoCommittedOffsets { group: String },
+    #[error("{failed} of {total} were not {done}: {cause}")]
+    OffsetsUnchanged { failed: usize, total: String, done: &'static str, cause: ClientError },
+    #[error("the last commit of group {group} failed, so some records may be printed again: {cause}")]
+    CommitFailed { group: String, cause: String },
+    #[error("the cluster's response is missing {what}; this program may be too old for the cluster")]
+    IncompleteAnswer { what: &'static str },
+    #[error("`highwater {command}` does not support --output json")]
+    NoJson { command: &'static str, instead: Option<&'static str> },
+    #[error(transparent)]
+    Directory(#[from] highwater_storage::directory::DirectoryError),
+    #[error("the data cannot be opened: {0}")]
+    Store(Box<highwater_storage::OpenError>),
+    #[error("the node cannot be recovered: {reason}")]
+    NotRecoverable { reason: String },
+    #[error("no cluster was created, and nothing was changed:{}", lines(.problems))]
+    CannotInitialize { problems: Vec<String> },
+    #[error("{node} did not join the cluster: {cause}")]
+    NodeNotInitialized { node: String, cause: ClientError },
+    #[error("the cluster was created, but {node} did not join it within {seconds} s")]
+    NodeNotJoined { node: String, seconds: u64 },
+    #[error("there is no such access rule; `highwater acl list` shows all")]
+    NoSuchRule,
+    #[error("cannot create {}, so nothing was changed: {cause}", path.display())]
+    LoginFile { path: PathBuf, cause: io::Error },
+    #[error("{}: {cause}", path.display())]
+    Secrets { path: PathBuf, cause: io::Error },
+    #[error("{host:?} is invalid or listed twice: use different names or IP addresses, with a port if needed")]
+    InvalidHost { host: String },
+    #[error("--external has {given} addresses for {nodes} nodes: give one for each node")]
+    ExternalAddresses { given: usize, nodes: usize },
+    #[error("cannot start: {0}")]
+    Start(io::Error),
+}
+
+impl CliError {
+    /// Returns whether the same call might succeed if it is retried a moment later.
+    pub fn is_retriable(&self) -> bool {
+        matches!(self, Self::Client(error) if error.is_retriable())
+    }
+
+    /// Returns 2 for invalid arguments or settings, 74 after a disk failure, 77 if the cluster continues
+    /// without the node, 130 after Ctrl-C, and 1 for all other errors.
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Self::Client(
+                ClientError::InvalidAddress { .. }
+                | ClientError::ImpossiblePort { .. }
+                | ClientError::InvalidProfile { .. }
+                | ClientError::NoServers,
+            )
+            | Self::NoJson { .. }
+            | Self::Options { .. }
+            | Self::Settings { .. }
+            | Self::BadUrl { .. }
+            | Self::InvalidHost { .. }
+            | Self::ExternalAddresses { .. }
+            | Self::NoSuchNode { .. }
+            | Self::NoTerminalToConfirm { .. }
+            | Self::PortTooHigh { .. } => 2,
+            Self::WaitInterrupted { .. } | Self::InputInterrupted => INTERRUPTED,
+            Self::NodeFailed(NodeFailure::Disk { .. } | NodeFailure::DataNotNeeded) => DISK_FAILED,
+            Self::NodeFailed(NodeFailure::ShutOut { .. }) => SHUT_OUT,
+            Self::NodeShutdown(error) if error.is_disk_failure() => DISK_FAILED,
+            _ => 1,
+        }
+    }
+}
+
+impl From<io::Error> for CliError {
+    /// Applies to errors from writing to stdout. All other IO errors are converted explicitly, with their
+    /// context.
+    fn from(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::BrokenPipe { Self::OutputClosed } else { Self::Output(error) }
+    }
+}
+
+fn error_lines(errors: &[(String, ClientError)]) -> String {
+    errors.iter().map(|(name, error)| format!("\n  {name}: {error}")).collect()
+}
+
+fn lines(problems: &[impl std::fmt::Display]) -> String {
+    problems.iter().map(|problem| format!("\n  {problem}")).collect()
+}
+
+fn last_log_line(last: &str) -> String {
+    if last.is_empty() { String::new() } else { format!(", and ends with:\n  {last}") }
+}

@@ -1,0 +1,37 @@
+//! Detects when the reader of stdout closes the pipe, even if there is nothing to write. For example,
+//! `consume | head -1` exits as soon as `head` exits.
+
+use std::future::pending;
+use std::io;
+use std::os::fd::AsFd as _;
+
+use tokio::io::Interest;
+use tokio::net::unix::pipe::Sender;
+
+/// Notices that the reader of stdout is gone, even while nothing is written.
+#[derive(Debug)]
+pub struct StdoutWatch {
+    /// Duplicate of stdout, used only to watch its reader. `None` if stdout is a file, because files have no
+    /// reader.
+    stdout: Option<Sender>,
+}
+
+impl StdoutWatch {
+    /// Starts watching stdout. Must be called within a Tokio runtime.
+    pub fn start() -> Self {
+        let stdout = io::stdout().as_fd().try_clone_to_owned();
+        // Use the unchecked constructor, because the checked one would make stdout non-blocking for all
+        // processes that share it.
+        Self { stdout: stdout.and_then(Sender::from_owned_fd_unchecked).ok() }
+    }
+
+    /// Waits until the reader closes the pipe. Cancel-safe.
+    pub async fn closed(&self) {
+        if let Some(stdout) = &self.stdout
+            && stdout.ready(Interest::ERROR).await.is_ok()
+        {
+            return;
+        }
+        pending().await
+    }
+}

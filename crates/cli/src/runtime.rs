@@ -1,0 +1,39 @@
+//! Tokio runtimes for commands and nodes.
+
+use std::env;
+use std::num::NonZero;
+use std::pin::Pin;
+use std::thread;
+
+use tokio::runtime::Builder;
+
+use crate::error::CliError;
+
+/// Boxed, because tokio's schedulers would otherwise be compiled again for each command.
+pub type Command<'a> = Pin<Box<dyn Future<Output = Result<(), CliError>> + 'a>>;
+
+/// Runs a command on a new runtime. Does not wait for pending reads of stdin when the command finishes.
+pub fn block_on(command: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
+    run(&mut Builder::new_multi_thread(), Box::pin(command))
+}
+
+/// Runs a node on a new runtime. `TOKIO_WORKER_THREADS` overrides the number of worker threads.
+///
+/// The default is one less than the number of CPUs. This leaves one CPU for the threads that write the journal
+/// and answer pings. On a machine with two CPUs, there is a single worker, so requests never move between
+/// workers. Such a move costs more than processing a small record.
+pub fn block_on_node(node: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
+    let mut builder = Builder::new_multi_thread();
+    if env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        let cpus = thread::available_parallelism().map_or(1, NonZero::get);
+        builder.worker_threads(cpus.saturating_sub(1).max(1));
+    }
+    run(&mut builder, Box::pin(node))
+}
+
+fn run(builder: &mut Builder, command: Command<'_>) -> Result<(), CliError> {
+    let runtime = builder.enable_all().build().map_err(CliError::Start)?;
+    let outcome = runtime.block_on(command);
+    runtime.shutdown_background();
+    outcome
+}
