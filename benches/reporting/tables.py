@@ -130,7 +130,8 @@ def tls(servers: Servers, rounds: int) -> Iterator[str]:
 def latency(load: str, other: str, turns: Turns) -> Iterator[str]:
     yield ""
     yield heading(load, "Highwater", f"to {other}")
-    for name, figure, unit in [("median latency", "p50_ms", "ms"), ("99th percentile", "p99_ms", "ms"), ("CPU time", "cpu_us", "µs")]:
+    figures = [("median latency", "p50_ms", "ms"), ("99th percentile", "p99_ms", "ms"), ("CPU time per record", "cpu_us", "µs")]
+    for name, figure, unit in figures:
         yield row(name, f"{turns.ours(figure)} {unit}", turns.ratio(figure))
 
 
