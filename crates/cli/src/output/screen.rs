@@ -31,12 +31,18 @@ impl Screen {
         if !out.is_terminal() {
             return Self::plain();
         }
-        Self { width: width_of(&out), height: height_of(&out), has_colours: has_colours() }
+        let screen = width_of(&out).map_or_else(Self::plain, Self::of_width);
+        Self { height: height_of(&out), has_colours: has_colours(), ..screen }
     }
 
     /// Returns a screen of unlimited width without colors.
     pub fn plain() -> Self {
         Self { width: None, height: None, has_colours: false }
+    }
+
+    /// Returns a screen of this many columns without colors.
+    pub fn of_width(width: usize) -> Self {
+        Self { width: Some(width), ..Self::plain() }
     }
 
     /// Returns the width in columns, or `None` if it is unlimited.
@@ -119,11 +125,7 @@ fn has_colours() -> bool {
 
 #[cfg(test)]
 impl Screen {
-    pub fn of_width(width: usize) -> Self {
-        Self { width: Some(width), height: None, has_colours: false }
-    }
-
-    pub fn coloured() -> Self {
+    pub(super) fn coloured() -> Self {
         Self { width: None, height: None, has_colours: true }
     }
 }

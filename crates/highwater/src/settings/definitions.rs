@@ -515,9 +515,9 @@ pub(crate) const SETTINGS: &[Setting] = &[
 mod tests {
     use std::collections::BTreeSet;
 
+    use highwater_cli::serve_config::ServeConfig;
     use highwater_server::NodeConfig;
 
-    use super::highwater_cli::serve_config::ServeConfig;
     use super::*;
 
     #[test]
