@@ -73,7 +73,7 @@ mod tests {
         assert!(notice.update(None).is_some());
         assert_eq!(notice.update(None), None);
         let full = ClientError::Api(
-            highwater_proto::v1::ErrorDetail::new(ErrorCode::NoSpace, "the disk is full").into(),
+            highwater_client::v1::ErrorDetail::new(ErrorCode::NoSpace, "the disk is full").into(),
         );
         assert!(notice.update(Some(full)).is_some_and(|message| message.contains("the disk is full")));
     }
