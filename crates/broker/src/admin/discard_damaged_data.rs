@@ -134,7 +134,10 @@ mod tests {
         led.extend(leader.map(|leader| (id(0), (NodeId(leader), 10))));
         let mut attention = BTreeMap::from([(id(1), well)]);
         attention.extend(states.map(|states| (id(0), states)));
-        partitions_needing(&ClusterReports { image: image(), nodes: BTreeMap::new(), led, attention }, LOST)
+        partitions_needing(
+            &ClusterReports { image: image().into(), nodes: BTreeMap::new(), led, attention },
+            LOST,
+        )
     }
 
     fn learner(node: u64) -> ReplicaState {

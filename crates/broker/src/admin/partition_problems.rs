@@ -203,7 +203,7 @@ mod tests {
             (NodeId(3), silent()),
         ]);
         let led = BTreeMap::from([(id(0), (NodeId(1), 10))]);
-        let reports = ClusterReports { image: image(), nodes, led, attention: BTreeMap::new() };
+        let reports = ClusterReports { image: image().into(), nodes, led, attention: BTreeMap::new() };
         let problems = reports.unavailable();
         assert_eq!(problems.len(), 1);
         assert_eq!((problems[0].id, problems[0].leader), (id(1), None));
@@ -220,7 +220,7 @@ mod tests {
         let leaving = ReplicaState { is_leaving: true, ..state(4, true) };
         let moves = vec![state(1, true), state(2, true), state(3, false), leaving];
         let attention = BTreeMap::from([(id(0), lags), (id(1), moves)]);
-        let reports = ClusterReports { image: image(), nodes, led, attention };
+        let reports = ClusterReports { image: image().into(), nodes, led, attention };
         let problems = reports.under_replicated();
         assert_eq!(problems.len(), 1);
         assert_eq!((problems[0].id, problems[0].nodes.as_slice()), (id(0), &[NodeId(3)][..]));
@@ -243,7 +243,7 @@ mod tests {
         // The replica on node 3 does not follow the leader, so its lag is unknown.
         let silent = ReplicaState { lag_entries: None, ..state(3, false) };
         let attention = BTreeMap::from([(id(0), vec![state(1, true), state(2, true), silent])]);
-        let reports = ClusterReports { image: image(), nodes, led, attention };
+        let reports = ClusterReports { image: image().into(), nodes, led, attention };
         let reason = "on node 3 it could not be started and is tried again: no space";
         let problems = reports.under_replicated();
         assert_eq!(problems.len(), 1);
@@ -258,7 +258,7 @@ mod tests {
         let damaged = NodeReport { quarantined: vec![(id(1), "a hole".to_owned())], ..NodeReport::default() };
         let nodes = BTreeMap::from([(NodeId(2), Ok(damaged)), (NodeId(3), silent())]);
         let reports =
-            ClusterReports { image: image(), nodes, led: BTreeMap::new(), attention: BTreeMap::new() };
+            ClusterReports { image: image().into(), nodes, led: BTreeMap::new(), attention: BTreeMap::new() };
         let problems = reports.quarantined();
         assert_eq!(problems.len(), 1);
         assert_eq!((problems[0].id, problems[0].nodes.as_slice()), (id(1), &[NodeId(2)][..]));

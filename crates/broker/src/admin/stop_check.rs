@@ -112,7 +112,7 @@ mod tests {
         let report = NodeReport { metadata_version: u64::MAX, ..NodeReport::default() };
         let nodes = (1..=3).map(|node| (NodeId(node), Ok(report.clone()))).collect();
         let led = BTreeMap::from([(id(0), (NodeId(1), 10)), (id(1), (NodeId(1), 10))]);
-        ClusterReports { image: image(), nodes, led, attention: BTreeMap::new() }
+        ClusterReports { image: image().into(), nodes, led, attention: BTreeMap::new() }
     }
 
     fn check(reports: &ClusterReports, node: u64) -> StopCheck {
