@@ -115,6 +115,14 @@ groups:
           summary: "a message has been waiting in queue {{ $labels.queue }} for {{ $value | humanizeDuration }}"
           description: "`highwater queue describe` shows what its consumers hold, and which messages they return. Start more workers if all of them are busy."
 
+      - alert: HighwaterCompactionBehind
+        expr: highwater_topic_compaction_backlog_bytes > 0 or highwater_topic_compaction_failures > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not kept up with the compaction of {{ $labels.topic }} for an hour"
+          description: "`highwater topic describe` shows why a pass failed. If none did, raise log.cleaner.io.max.bytes.per.second."
+
       - alert: HighwaterCertificateExpires
         expr: highwater_certificate_expires_seconds - time() < 30 * 86400
         for: 1h

@@ -5,6 +5,7 @@
 
 mod active_producers;
 mod byte_budget;
+mod compaction;
 mod fetch;
 mod in_flight_limit;
 mod leader_epoch;

@@ -215,7 +215,7 @@ impl LocalReplicas {
     /// Returns the traffic of each topic and the total size of its segments on this node, in bytes. Excludes
     /// the internal topic that stores consumer groups.
     pub(crate) fn traffic(&self) -> Vec<(TopicId, TrafficCounts, u64)> {
-        let size = |slot: &Slot| Some(slot.group()?.log().segments()?.size_bytes());
+        let size = |slot: &Slot| Some(slot.group()?.log().size_bytes());
         let topics = self.topics.read();
         let with_records = topics.iter().filter(|(_, local)| !local.partitions.values().any(Slot::is_shard));
         let counted = with_records
@@ -287,12 +287,12 @@ impl LocalReplicas {
         &self.host
     }
 
-    /// Returns the log start of each replica that still has a segment with nothing but deleted records.
+    /// Returns the first needed offset of each replica that still has a segment with only deleted or compacted records.
     pub(crate) fn with_deleted_segments(&self) -> BTreeMap<PartitionId, Offset> {
-        let found = self.groups().into_iter().filter_map(|(id, group)| {
-            let log_start = group.log().watermarks().log_start();
-            group.log().segments()?.has_segment_before(log_start).then_some((id, log_start))
-        });
+        let found = self
+            .groups()
+            .into_iter()
+            .filter_map(|(id, group)| Some((id, group.log().unneeded_segments_below()?)));
         found.gather()
     }
 
@@ -300,10 +300,7 @@ impl LocalReplicas {
     pub(crate) fn awaits_checkpoint(&self) -> bool {
         let topics = self.topics.read();
         let mut groups = topics.values().flat_map(|topic| topic.partitions.values()).filter_map(Slot::group);
-        groups.any(|group| {
-            let segments = group.log().segments();
-            segments.is_some_and(|segments| segments.detached_bytes() > segments.pinned_bytes())
-        })
+        groups.any(|group| group.log().awaits_checkpoint())
     }
 
     /// Stops all Raft groups on this node, including the metadata group, and takes a final checkpoint.

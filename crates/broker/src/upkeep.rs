@@ -10,6 +10,7 @@
 //! | [`balance_leaders`] | leadership transfers to other nodes |
 //! | [`wake_readers`] | long polls on leaders that have lost their quorum |
 //! | [`periodic_maintenance`] | retention and data removal; uses [`remove_deleted_topics`] and [`remove_replicas`] |
+//! | [`schedule_compaction`], [`cleaner`] | log compaction |
 //! | [`watch_disk`] | a full disk, and the space that is reserved for it |
 //! | [`checkpoints`] | checkpoint scheduling |
 //! | [`repair_corrupt_segments`], [`scrub`] | detection and repair of corrupt segments |
@@ -19,6 +20,7 @@
 
 mod balance_leaders;
 mod checkpoints;
+mod cleaner;
 mod connect_to_nodes;
 mod delete_exclusive_queues;
 mod disk_failure;
@@ -30,6 +32,7 @@ mod reconcile_replicas;
 mod remove_deleted_topics;
 mod remove_replicas;
 mod repair_corrupt_segments;
+mod schedule_compaction;
 mod scrub;
 mod start_replica_moves;
 mod supervise_metadata;
@@ -121,6 +124,19 @@ impl Upkeep {
             let checkpoints = Checkpoints::new(Arc::clone(&self.replicas), Arc::clone(&self.disk_failure));
             let maintenance = self.maintenance(checkpoints.clone());
             tasks.push(tokio::spawn(self.until_stopped(maintenance.run(maintenance_interval))));
+            let cleaner = cleaner::Cleaner::new(
+                Arc::clone(cluster),
+                Arc::clone(replicas),
+                Arc::clone(&self.random),
+                checkpoints.clone(),
+            );
+            tasks.push(tokio::spawn(self.until_stopped(cleaner.run(maintenance_interval))));
+            let schedule = schedule_compaction::schedule_compaction(
+                Arc::clone(cluster),
+                Arc::clone(replicas),
+                maintenance_interval,
+            );
+            tasks.push(tokio::spawn(self.until_stopped(schedule)));
             tasks.push(tokio::spawn(checkpoints.run(self.stopping.clone())));
             let repair =
                 repair_corrupt_segments::repair(Arc::clone(&self.replicas), Arc::clone(&self.disk_failure));

@@ -10,6 +10,7 @@
 
 mod access;
 mod call_leaders;
+mod compaction;
 mod groups;
 mod new_topic;
 mod nodes;

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use crate::admin::Admin;
 use crate::cluster::Cluster;
 use crate::config::{ClientConfig, Dial};
-use crate::consumer::{Consumer, ConsumerConfig};
+use crate::consumer::{Consumer, ConsumerConfig, StartPosition};
 use crate::error::ClientError;
 use crate::group::{GroupConsumer, GroupConsumerConfig, RebalanceListener};
 use crate::handler::{GroupHandler, GroupHandlerConfig, RecordHandler};
 use crate::producer::{Producer, ProducerConfig};
 use crate::queue::{EventBus, Queue};
+use crate::table::Table;
 
 /// Client for one cluster. Cheap to clone, because all clones share connections and cached metadata.
 #[derive(Debug, Clone)]
@@ -81,6 +82,15 @@ impl Client {
         config: ConsumerConfig,
     ) -> Result<Consumer, ClientError> {
         Consumer::start(Arc::clone(&self.cluster), topic, partitions, config).await
+    }
+
+    /// Reads a whole topic into a table of its current keys and values, which can then follow the topic. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the topic does not exist, or cannot be read.
+    pub async fn table(&self, topic: &str) -> Result<Table, ClientError> {
+        Table::load(self.consumer(topic, &[], ConsumerConfig::starting_at(StartPosition::Earliest)).await?)
+            .await
     }
 
     /// Creates a member of a consumer group. The member starts joining immediately and keeps trying in the

@@ -11,9 +11,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use highwater_proto::v1::OffsetPlace;
 use highwater_types::{Offset, PartitionIndex};
 use tokio_stream::Stream;
 
+use crate::admin::Admin;
 use crate::cluster::Cluster;
 use crate::error::ClientError;
 use crate::group::PartitionLag;
@@ -205,6 +207,21 @@ impl Consumer {
     /// cluster.
     pub fn lag(&self) -> Vec<PartitionLag> {
         self.assignment.lag()
+    }
+
+    /// Asks the leaders for the exact high watermarks of the assigned partitions.
+    pub(crate) fn end_offsets(
+        &self,
+    ) -> impl Future<Output = Result<Vec<(PartitionIndex, Offset)>, ClientError>> + use<> {
+        let (admin, topic, partitions) = (
+            Admin::new(Arc::clone(&self.cluster)),
+            Arc::clone(&self.assignment.topic().name),
+            self.partitions().to_vec(),
+        );
+        async move {
+            let ends = admin.offsets(&topic, &partitions, OffsetPlace::Latest).await?;
+            Ok(partitions.into_iter().zip(ends.into_iter().map(Option::unwrap_or_default)).collect())
+        }
     }
 
     pub(crate) fn poll_record(

@@ -219,6 +219,7 @@ mod producer;
 mod profile;
 mod queue;
 mod reader;
+mod table;
 mod topic;
 
 pub use admin::{Admin, NewQueue, NewTopic, QueueChange};
@@ -245,6 +246,7 @@ pub use queue::{
     EventBus, HeldMessage, MessageHandler, NewMessage, Queue, QueueConsumer, QueueMessage, QueueWorker,
     QueueWorkerConfig, Reply,
 };
+pub use table::Table;
 
 /// Strategy for assigning partitions to the members of a group.
 pub use highwater_consumer_groups::Assignor;

@@ -102,6 +102,12 @@ pub enum RefusedRequest {
         "the replica may have lost entries in a power loss; it takes part again after a leader has added it as a new member"
     )]
     InDoubt,
+    /// The leader must send the snapshot again.
+    #[error("the replica does not have the compacted records before the snapshot yet: {reason}")]
+    HistoryMissing {
+        /// The progress of the copy, or what hinders it.
+        reason: String,
+    },
     /// The request is internally inconsistent or contradicts the log. Either the sender is faulty or the
     /// bytes are corrupt.
     #[error("the request is malformed: {reason}")]

@@ -24,6 +24,7 @@ mod election_metrics;
 mod error;
 mod follower_acks;
 mod follower_reservations;
+mod history_transfer;
 mod in_sync_replicas;
 mod incarnation_generator;
 mod leader_lease;
@@ -49,6 +50,7 @@ mod unsafe_recovery;
 
 pub use election_metrics::ElectionMetrics;
 pub use error::{ConsensusError, RefusedRequest};
+pub use highwater_storage::history::{CleanerStatus, Cleanliness, HistoryChunk};
 pub use highwater_storage::{
     Durability, Entry, LogId, Payload, RaftLogOptions, Reservation, ReserveError, Vote,
 };

@@ -4,8 +4,9 @@
 //! once. A transport must never deliver a request that was not sent.
 
 use bytes::Bytes;
+use highwater_storage::history::{CleanerStatus, HistoryChunk};
 use highwater_storage::{Entry, LogId, Vote};
-use highwater_types::{Incarnation, NodeId, ProcessEpoch, RaftIndex};
+use highwater_types::{Incarnation, NodeId, Offset, ProcessEpoch, RaftIndex};
 
 use crate::membership::MemberInfo;
 
@@ -57,6 +58,10 @@ pub enum PeerRequest {
     SetVoteFloor(Option<LogId>),
     /// Fetches committed batches to replace corrupt ones. Can be sent by any member to any other.
     FetchBatches(FetchBatches),
+    /// Fetches committed records from this offset on, whether or not they are compacted. Any incarnation answers.
+    FetchHistory(Offset),
+    /// Asks how far the receiver has compacted, and wakes its cleaner. Any incarnation answers.
+    GetCleanerStatus,
 }
 
 /// Response to a [`PeerRequest`]. The variant matches the request, except for [`PeerReply::Identity`].
@@ -83,6 +88,10 @@ pub enum PeerReply {
     /// Response to [`PeerRequest::FetchBatches`]: consecutive batches, starting with the first requested one.
     /// Empty if the receiver does not have the first one.
     Batches(Vec<Entry>),
+    /// Response to [`PeerRequest::FetchHistory`].
+    History(HistoryChunk),
+    /// Response to [`PeerRequest::GetCleanerStatus`].
+    CleanerStatus(CleanerStatus),
 }
 
 /// A range of committed batches.

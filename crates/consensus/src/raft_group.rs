@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use highwater_storage::RaftLog;
+use highwater_storage::history::HistoryCopy;
 use highwater_types::{Gather as _, NodeId, ProcessEpoch, RaftGroupId, Term};
 use openraft::Raft;
 use parking_lot::Mutex;
@@ -91,6 +92,8 @@ pub(crate) struct Shared {
     /// Serializes requests from leaders. openraft must not receive entries and a snapshot concurrently
     /// (openraft issue 2116).
     pub(crate) inbound: tokio::sync::Mutex<()>,
+    /// An unfinished copy of the records before a snapshot. Locked until that snapshot is installed or refused.
+    pub(crate) history_copy: Arc<tokio::sync::Mutex<Option<Box<HistoryCopy>>>>,
     /// True during a leadership transfer, while proposals are paused.
     pub(crate) is_transferring: watch::Sender<bool>,
     /// Prevents membership changes during the last step of a leadership transfer. A new membership entry could

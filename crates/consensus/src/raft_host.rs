@@ -12,7 +12,7 @@ use highwater_storage::Store;
 use highwater_types::{Clock, Gather as _, NodeId, ProcessEpoch, RaftGroupId, Random};
 use parking_lot::Mutex;
 pub use start_group::InitialState;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::driver::{self, Driver};
 use crate::election_metrics::ElectionMetrics;
@@ -55,6 +55,7 @@ pub struct RaftHost {
     pub(crate) catch_up: Arc<Throttle>,
     incarnations: Arc<IncarnationGenerator>,
     elections: Arc<ElectionMetrics>,
+    cleaner_wanted: Notify,
 }
 
 impl RaftHost {
@@ -71,6 +72,7 @@ impl RaftHost {
             changes: watch::Sender::new(0),
             catch_up: Arc::new(Throttle::new(0)),
             elections: Arc::default(),
+            cleaner_wanted: Notify::new(),
         });
         tokio::spawn(driver::drive(Arc::downgrade(&host)));
         host
@@ -100,6 +102,11 @@ impl RaftHost {
 
     pub(crate) fn notify_change(&self) {
         self.changes.send_modify(|count| *count += 1);
+    }
+
+    /// Returns the signal that somebody waits for this node's compaction.
+    pub fn cleaner_wanted(&self) -> &Notify {
+        &self.cleaner_wanted
     }
 
     /// Returns counters for leader elections and leader changes in this node's groups.
@@ -221,6 +228,7 @@ impl RaftHost {
         self.parts.store.checkpoint().await?;
         let groups: Vec<RaftGroup> = self.groups.lock().values().cloned().collect();
         for group in groups {
+            group.drop_needless_copy();
             if let Err(error) = group.purge().await {
                 tracing::warn!(group = %group.id(), %error, "the group's log was not purged; the next checkpoint tries again");
             }

@@ -55,6 +55,9 @@ pub enum RepairError {
         /// Why the last queried member could not supply the batch.
         reason: String,
     },
+    /// A history file could not be copied, for this reason.
+    #[error("its records cannot be copied from another replica now: {0}")]
+    History(String),
     /// Not enough disk space for the repaired segment alongside the corrupt one.
     #[error("the disk has no space for the repaired segment: {0}")]
     NoSpace(Arc<SegmentError>),
@@ -80,7 +83,7 @@ impl RepairError {
 }
 
 impl RaftHost {
-    /// Repairs the first corrupt segment of a group. The transferred bytes count toward the catch-up bandwidth
+    /// Repairs a corrupt segment or history file. The transferred bytes count toward the catch-up bandwidth
     /// limit. Returns `None` if no segment is corrupt, or if retention deletes the corrupt segment during the
     /// repair. Cancel-safe: the next call restarts the repair.
     ///
@@ -88,7 +91,9 @@ impl RaftHost {
     /// Returns a [`RepairError`] if the segment was not repaired.
     pub async fn repair_segment(&self, group: &RaftGroup) -> Result<Option<RepairedSegment>, RepairError> {
         let Some(segments) = group.log().segments().cloned() else { return Ok(None) };
-        let Some(damaged) = segments.damaged().into_iter().next() else { return Ok(None) };
+        let Some(damaged) = segments.damaged().into_iter().next() else {
+            return self.repair_history(group).await;
+        };
         let sources = self.sources(group);
         if sources.is_empty() {
             return Err(RepairError::Alone { next: damaged.next });
@@ -166,7 +171,7 @@ impl RaftHost {
     }
 
     /// Returns the other members of a group, reachable ones first.
-    fn sources(&self, group: &RaftGroup) -> Vec<Member> {
+    pub(crate) fn sources(&self, group: &RaftGroup) -> Vec<Member> {
         let Some(raft) = group.raft() else { return Vec::new() };
         let metrics = raft.server_metrics();
         let metrics = metrics.borrow_watched();

@@ -56,6 +56,8 @@ impl FeatureLevel {
     /// Automatic balancing, the replacement of nodes with consent, topics that are protected or brought back, and reads from
     /// followers. Older nodes cannot decode the commands, and reject such reads.
     pub const SELF_CARE: Self = Self(14);
+    /// Log compaction. Older nodes would ignore its goals, and cannot install a snapshot with a history.
+    pub const COMPACTION: Self = Self(15);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every
@@ -63,7 +65,7 @@ impl FeatureLevel {
     /// This value must never change.
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
     /// Newest level supported by this build. All older levels are supported as well.
-    pub const NEWEST: Self = Self::SELF_CARE;
+    pub const NEWEST: Self = Self::COMPACTION;
 
     /// Returns true if this build supports the level.
     pub fn is_supported(self) -> bool {

@@ -96,6 +96,17 @@ impl SettingsRecords {
         }
     }
 
+    /// Returns the value that a numeric setting of nodes has on one of them.
+    pub fn number_on(&self, node: NodeId, setting: &Setting) -> u64 {
+        let changed = [SettingsScope::Node(node), SettingsScope::Cluster]
+            .iter()
+            .find_map(|scope| self.get(scope).get(setting.name));
+        changed
+            .map_or(setting.default, String::as_str)
+            .parse()
+            .expect("settings are checked before they are stored")
+    }
+
     /// Returns the lowest replication throttle that is set for a node, in bytes per second.
     pub fn replication_throttle(&self, node: NodeId) -> Option<u64> {
         let (own, all) = (self.get(&SettingsScope::Node(node)), self.get(&SettingsScope::Cluster));

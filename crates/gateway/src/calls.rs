@@ -4,6 +4,7 @@
 //! as a whole if the sender lacks one of its rights.
 
 pub mod authorize;
+mod compaction;
 pub mod delete_records;
 pub mod describe_topics;
 pub mod fetch;

@@ -161,6 +161,24 @@ impl AdminService for Api {
         Ok(Response::new(v1::UndeleteTopicResponse { metadata_version, topic_id: id.to_string() }))
     }
 
+    async fn compact_partition(
+        &self,
+        request: Request<v1::CompactPartitionRequest>,
+    ) -> Result<Response<v1::CompactPartitionResponse>, Status> {
+        self.session(&request).compact_partition(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn describe_compaction(
+        &self,
+        request: Request<v1::DescribeCompactionRequest>,
+    ) -> Result<Response<v1::DescribeCompactionResponse>, Status> {
+        self.session(&request)
+            .describe_compaction(request.into_inner())
+            .await
+            .map(Response::new)
+            .map_err(status)
+    }
+
     async fn delete_records(
         &self,
         request: Request<v1::DeleteRecordsRequest>,

@@ -1,7 +1,7 @@
 //! Tests client commands against a running node.
 
 mod bench;
-mod inspect;
+mod compaction; mod inspect;
 mod records;
 mod shell;
 mod topics;

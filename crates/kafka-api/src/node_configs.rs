@@ -157,7 +157,7 @@ fn limit_rows(config: &NodeSettings) -> Vec<Row> {
         ),
         boolean("delete.topic.enable", true, "Topics can be deleted."),
         integer("fetch.max.bytes", limits::FETCH_BYTES_MAX, "Maximum size of a fetch response."),
-        boolean("log.cleaner.enable", false, "Compaction does not run yet. See cleanup.policy."),
+        boolean("log.cleaner.enable", true, "Whether topics with cleanup.policy=compact are compacted."),
         integer("log.retention.hours", week_hours, "Default of the topic setting retention.ms, in hours."),
         integer(
             "log.retention.minutes",

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use prost::Message as _;
 
 use crate::command::PartitionCommand;
+use crate::compaction::{CompactionGoals, GoalsMessage};
 use crate::producer_state::ProducerState;
 use crate::waiters::Waiters;
 
@@ -24,6 +25,7 @@ const SNAPSHOT_VERSION: u32 = 1;
 pub struct AppliedState {
     pub(crate) producers: Mutex<ProducerState>,
     pub(crate) waiters: Arc<Waiters>,
+    pub(crate) compaction: Mutex<CompactionGoals>,
 }
 
 /// Applies the committed entries of one partition.
@@ -50,6 +52,10 @@ impl PartitionApplier {
                 // The log ignores offsets below the current log start, and caps offsets at the high
                 // watermark.
                 Applied { log_start: Some(offset), ..Applied::default() }
+            }
+            Ok(PartitionCommand::Compact(goals)) => {
+                self.state.compaction.lock().raise(goals);
+                Applied::default()
             }
             Ok(PartitionCommand::Barrier) => Applied::default(),
             Err(error) => {
@@ -86,17 +92,20 @@ impl Applier for PartitionApplier {
     }
 
     fn snapshot(&self) -> Bytes {
-        let snapshot =
-            Snapshot { version: SNAPSHOT_VERSION, producers: self.state.producers.lock().snapshot() };
+        let compaction = Some(*self.state.compaction.lock()).filter(CompactionGoals::exist).map(Into::into);
+        let snapshot = Snapshot {
+            compaction,
+            version: SNAPSHOT_VERSION,
+            producers: self.state.producers.lock().snapshot(),
+        };
         Bytes::from(snapshot.encode_to_vec())
     }
 
     fn restore(&mut self, state: &[u8]) -> Result<(), RestoreError> {
-        *self.state.producers.lock() = match state {
-            [] => ProducerState::default(),
-            _ if mutant!(DedupForgotten) => ProducerState::default(),
-            encoded => decode_producers(encoded)?,
-        };
+        let (producers, goals) = if state.is_empty() { Default::default() } else { decode(state)? };
+        *self.state.producers.lock() =
+            if mutant!(DedupForgotten) { ProducerState::default() } else { producers };
+        *self.state.compaction.lock() = goals;
         self.new_bytes = 0;
         self.log_start_moved = false;
         self.state.waiters.wake_all();
@@ -111,16 +120,17 @@ impl Drop for PartitionApplier {
     }
 }
 
-/// Decodes the producer state from a snapshot of [`PartitionApplier`].
-fn decode_producers(encoded: &[u8]) -> Result<ProducerState, RestoreError> {
-    let Snapshot { version, producers } =
+/// Decodes a snapshot of [`PartitionApplier`].
+fn decode(encoded: &[u8]) -> Result<(ProducerState, CompactionGoals), RestoreError> {
+    let Snapshot { version, producers, compaction } =
         Snapshot::decode(encoded).map_err(|error| RestoreError(error.to_string()))?;
     if version != SNAPSHOT_VERSION {
         return Err(RestoreError(format!(
             "partition state has version {version}; this node knows version {SNAPSHOT_VERSION}"
         )));
     }
-    ProducerState::restore(&producers).map_err(|error| RestoreError(error.to_string()))
+    let producers = ProducerState::restore(&producers).map_err(|error| RestoreError(error.to_string()))?;
+    Ok((producers, compaction.unwrap_or_default().into()))
 }
 
 /// Encoded state of a [`PartitionApplier`].
@@ -131,4 +141,7 @@ struct Snapshot {
     /// The producer state, encoded by [`ProducerState`].
     #[prost(bytes = "bytes", tag = "2")]
     producers: Bytes,
+    /// Absent until the partition is compacted, which needs a feature level.
+    #[prost(message, optional, tag = "3")]
+    compaction: Option<GoalsMessage>,
 }

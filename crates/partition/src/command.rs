@@ -6,6 +6,8 @@ use bytes::Bytes;
 use highwater_types::Offset;
 use prost::Message as _;
 
+use crate::CompactionGoals;
+
 /// Version of the encoding.
 const VERSION: u32 = 1;
 
@@ -22,6 +24,8 @@ pub enum PartitionCommand {
     /// A no-op. Once it is applied, all entries proposed before it in the same term have been applied as
     /// well.
     Barrier,
+    /// Raises the goals of compaction.
+    Compact(CompactionGoals),
 }
 
 /// Reason for moving the log start.
@@ -70,6 +74,7 @@ impl PartitionCommand {
             Self::SetLogStart { offset, reason } => {
                 wire::Body::SetLogStart(wire::SetLogStart { offset: offset.0, reason: reason.into() })
             }
+            Self::Compact(goals) => wire::Body::Compact(goals.into()),
             Self::Barrier => wire::Body::Barrier(wire::Barrier {}),
         };
         let command = wire::Command { version: VERSION, body: Some(body) };
@@ -92,6 +97,7 @@ impl PartitionCommand {
                 Ok(Self::SetLogStart { offset: Offset(set.offset), reason: set.reason() })
             }
             Some(wire::Body::Barrier(wire::Barrier {})) => Ok(Self::Barrier),
+            Some(wire::Body::Compact(goals)) => Ok(Self::Compact(goals.into())),
             None => Err(CommandError::Unknown { version }),
         }
     }
@@ -105,7 +111,7 @@ mod wire {
     pub(super) struct Command {
         #[prost(uint32, tag = "1")]
         pub(super) version: u32,
-        #[prost(oneof = "Body", tags = "2, 3")]
+        #[prost(oneof = "Body", tags = "2, 3, 4")]
         pub(super) body: Option<Body>,
     }
 
@@ -115,6 +121,8 @@ mod wire {
         SetLogStart(SetLogStart),
         #[prost(message, tag = "3")]
         Barrier(Barrier),
+        #[prost(message, tag = "4")]
+        Compact(crate::compaction::GoalsMessage),
     }
 
     #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

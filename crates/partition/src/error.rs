@@ -94,6 +94,19 @@ pub enum PartitionError {
          try again, another node may lead it soon"
     )]
     CutOff,
+    /// This leader may still have values whose tombstones other replicas have dropped (C5).
+    #[error(
+        "the leader has been away, and must compact the records below offset {mark} before it serves them; try again"
+    )]
+    CompactionBehind {
+        /// First offset that can be read now.
+        mark: Offset,
+    },
+    /// An operator asked to compact a topic that keeps all its records.
+    #[error(
+        "the topic's cleanup.policy does not contain 'compact'; set it only if the newest record of each key is all that you need"
+    )]
+    NotCompacted,
     /// The offset is outside the log.
     #[error(
         "offset {offset} is outside the log, which has {log_start} (inclusive) to {high_watermark} (exclusive)"
@@ -180,6 +193,7 @@ impl PartitionError {
             Self::Busy { .. } => ErrorCode::Throttled,
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
             Self::NotLeader { leader: None } | Self::CutOff => ErrorCode::LeaderNotAvailable,
+            Self::NotCompacted => ErrorCode::InvalidRequest,
             Self::NotServing => ErrorCode::OffsetNotAvailable,
             Self::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
             Self::Quarantined { .. } | Self::Damaged { is_alone: true, .. } => ErrorCode::Quarantined,
@@ -187,6 +201,7 @@ impl PartitionError {
             // Clients can retry even after a disk failure. The node exits soon afterwards, so the next attempt
             // reaches another replica or the restarted node.
             Self::Stopped
+            | Self::CompactionBehind { .. }
             | Self::Damaged { is_alone: false, .. }
             | Self::ReadFailed { .. }
             | Self::ReserveFailed { .. } => ErrorCode::Unavailable,

@@ -59,6 +59,16 @@ impl Replica for RaftGroup {
         self.log().segments().is_some()
     }
 
+    fn clean_below(&self) -> Offset {
+        self.log().history().cleanliness().clean_below
+    }
+
+    async fn read_history(&self, from: Offset, bytes_max: usize) -> Option<Result<LogSlices, PartitionError>> {
+        let log = (from < self.log().history().end()).then(|| Arc::clone(self.log()))?;
+        let read = blocking(self.log().disk(), move || log.read_records(from, bytes_max)).await;
+        Some(read.map_err(|error| read_failed(self, from, &error)))
+    }
+
     async fn read_ahead(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<(), PartitionError> {
         let segments = segments_of(self)?;
         if !segments.needs_read_ahead(from, bytes_max) {
@@ -79,32 +89,38 @@ impl Replica for RaftGroup {
         from: Offset,
         below: Offset,
     ) -> Result<Option<(Offset, TimestampMs)>, PartitionError> {
-        segments_of(self)?.offset_for_time(time, from, below).map_err(|error| read_failed(self, from, &error))
+        segments_of(self)?;
+        self.log().offset_for_time(time, from, below).map_err(|error| read_failed(self, from, &error))
     }
 
     fn max_timestamp(&self) -> Result<Option<(Offset, TimestampMs)>, PartitionError> {
         let segments = segments_of(self)?;
+        if self.log().history().end() > Offset::ZERO {
+            let latest =
+                self.log().files().iter().map(|file| file.max_timestamp).max().unwrap_or(TimestampMs::NONE);
+            return self.offset_for_time(latest, Offset::ZERO, self.watermarks().high_watermark());
+        }
         segments.max_timestamp().map_err(|error| read_failed(self, segments.start_offset(), &error))
     }
 
     fn term_at(&self, offset: Offset) -> Option<Term> {
-        self.log().segments()?.term_at(offset)
+        self.log().term_at(offset)
     }
 
     fn end_offset_for_term(&self, term: Term) -> Option<(Term, Offset)> {
-        self.log().segments()?.end_offset_for_term(term)
+        self.log().end_offset_for_term(term)
     }
 
     fn segments(&self) -> Vec<SegmentInfo> {
-        self.log().segments().map(|segments| segments.segments()).unwrap_or_default()
+        self.log().files()
     }
 
     fn size_bytes(&self) -> u64 {
-        self.log().segments().map_or(0, |segments| segments.size_bytes())
+        self.log().size_bytes()
     }
 
     fn damaged(&self) -> Vec<(Offset, Offset)> {
-        let damaged = self.log().segments().map(|segments| segments.damaged()).unwrap_or_default();
+        let damaged = self.log().damaged();
         damaged.into_iter().map(|segment| (segment.base, segment.next)).collect()
     }
 

@@ -1,8 +1,8 @@
 //! Reads committed batches, waits for new ones, and looks up offsets: the earliest, the latest, or the first at
 //! or after a timestamp.
 //!
-//! Records below the high watermark never change, so every replica that has them can serve them. Only a serving
-//! leader knows the exact high watermark (R18).
+//! Records below the high watermark never change, so every replica that has them can serve them, unless the
+//! topic is compacted. Only a serving leader knows the exact high watermark (R18).
 
 use std::sync::Arc;
 
@@ -22,6 +22,8 @@ pub struct Fetched {
     /// The batches, as zero-copy slices of the log. Each slice contains one or more whole batches in offset
     /// order. The first batch can start below the requested offset.
     pub batches: Vec<Bytes>,
+    /// Whether compaction may have removed records, also within a batch.
+    pub has_gaps: bool,
     /// Next offset to fetch: the offset after the last fetched record, or the requested offset if there are
     /// no batches.
     pub next_offset: Offset,
@@ -104,6 +106,7 @@ impl<R: Replica> Partition<R> {
         let below = watermarks.high_watermark();
         let mut fetched = Fetched {
             batches: Vec::new(),
+            has_gaps: false,
             next_offset: offset,
             high_watermark: below,
             high_watermark_is_exact,
@@ -115,6 +118,10 @@ impl<R: Replica> Partition<R> {
         }
         let max_bytes = max_bytes.min(FETCH_BYTES_MAX);
         let read = async {
+            if let Some(read) = replica.read_history(offset, max_bytes).await {
+                fetched.has_gaps = true;
+                return read;
+            }
             replica.read_ahead(offset, below, max_bytes).await?;
             replica.read(offset, below, max_bytes)
         };
@@ -127,6 +134,8 @@ impl<R: Replica> Partition<R> {
             }
         };
         fetched.next_offset = slices.next_offset;
+        // A read that begins in a gap may end in records that have just been committed.
+        fetched.high_watermark = below.max(slices.next_offset);
         fetched.batches = slices.slices;
         Ok(fetched)
     }
@@ -137,6 +146,7 @@ impl<R: Replica> Partition<R> {
     fn check_readable(&self, source: ReadFrom, offset: Offset) -> Result<bool, PartitionError> {
         let serving = self.inner.serving_status();
         if source == ReadFrom::AnyReplica
+            && !self.is_compacted()
             && matches!(serving, Err(PartitionError::NotLeader { leader: Some(_) }))
         {
             let watermarks = self.inner.replica.watermarks();
@@ -152,7 +162,7 @@ impl<R: Replica> Partition<R> {
         let watermarks = self.inner.replica.watermarks();
         let (log_start, high_watermark) = (watermarks.log_start(), watermarks.high_watermark());
         if offset >= log_start && offset < high_watermark {
-            return Ok(serving.is_ok());
+            return self.check_clean(offset, serving.map(drop));
         }
         if offset > high_watermark || offset < log_start {
             // Only a serving leader can tell which offsets exist above this replica's high watermark.
@@ -166,6 +176,21 @@ impl<R: Replica> Partition<R> {
         // looks for a new leader instead of waiting here.
         match serving {
             Err(error @ (PartitionError::Quarantined { .. } | PartitionError::CutOff)) => Err(error),
+            serving => Ok(serving.is_ok()),
+        }
+    }
+
+    /// Refuses a read that could return a value whose tombstone is gone from other replicas (C5). Returns whether this node is
+    /// a serving leader, which alone knows the newest mark.
+    fn check_clean(&self, offset: Offset, serving: Result<(), PartitionError>) -> Result<bool, PartitionError> {
+        let mark = self.compaction_goals().mark;
+        match serving {
+            Ok(()) if offset < mark && self.inner.replica.clean_below() < mark => {
+                Err(PartitionError::CompactionBehind { mark })
+            }
+            Err(error @ (PartitionError::NotServing | PartitionError::CutOff)) if self.is_compacted() => {
+                Err(error)
+            }
             serving => Ok(serving.is_ok()),
         }
     }

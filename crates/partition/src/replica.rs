@@ -68,6 +68,17 @@ pub trait Replica: Send + Sync + 'static {
     /// because its segments could not be opened.
     fn is_readable(&self) -> bool;
 
+    /// Returns the offset below which no record has an older one with its key.
+    fn clean_below(&self) -> Offset;
+
+    /// Like [`Replica::read`] for an offset in the compacted history, whose batches may have gaps. Returns `None` for other
+    /// offsets.
+    fn read_history(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+    ) -> impl Future<Output = Option<Result<LogSlices, PartitionError>>> + Send;
+
     /// Loads the data for the next [`Replica::read`] into memory. Waits for the disk on a separate thread, so
     /// that no async thread blocks.
     ///
@@ -114,7 +125,7 @@ pub trait Replica: Send + Sync + 'static {
     /// that term. Returns `None` if all terms in the segments are higher than `term`.
     fn end_offset_for_term(&self, term: Term) -> Option<(Term, Offset)>;
 
-    /// Returns the segments, oldest first. Only the last one is writable.
+    /// Returns the history files and segments, oldest first. Only the last one is writable.
     fn segments(&self) -> Vec<SegmentInfo>;
 
     /// Returns the total size of all segments in bytes.

@@ -40,7 +40,7 @@ pub(crate) fn check_batch(
             }
         }
     }
-    if config.cleanup_policy.requires_keys() {
+    if config.cleanup_policy.compacts() {
         let keys = batch.records().map(|record| Ok(record?.key.is_some()));
         check_keys(keys.collect::<Result<Vec<bool>, RecordsError>>()?.into_iter())?;
     }
@@ -61,7 +61,7 @@ pub(crate) fn check_records(
         return Err(RecordsError::TooManyRecords { max }.into());
     }
     check_size(records.iter().map(NewRecord::payload_bytes).sum(), config)?;
-    if config.cleanup_policy.requires_keys() {
+    if config.cleanup_policy.compacts() {
         check_keys(records.iter().map(|record| record.key.is_some()))?;
     }
     let bounds = TimeBounds::of(config, now);

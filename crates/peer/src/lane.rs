@@ -47,10 +47,12 @@ impl Lane {
             | PeerRequest::Rejoin(_)
             | PeerRequest::Identify
             | PeerRequest::GetLogStatus
+            | PeerRequest::GetCleanerStatus
             | PeerRequest::SetVoteFloor(_) => Self::Control,
-            PeerRequest::AppendEntries(_) | PeerRequest::Snapshot(_) | PeerRequest::FetchBatches(_) => {
-                Self::Bulk
-            }
+            PeerRequest::AppendEntries(_)
+            | PeerRequest::Snapshot(_)
+            | PeerRequest::FetchBatches(_)
+            | PeerRequest::FetchHistory(_) => Self::Bulk,
         }
     }
 

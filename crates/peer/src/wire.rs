@@ -84,7 +84,7 @@ pub(crate) struct Request {
     /// Incarnation of the replica that the request is addressed to.
     #[prost(fixed64, tag = "8")]
     pub(crate) to_incarnation: u64,
-    #[prost(oneof = "RequestKind", tags = "3, 4, 5, 6, 7, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "RequestKind", tags = "3, 4, 5, 6, 7, 9, 10, 11, 12, 13, 14, 15")]
     pub(crate) kind: Option<RequestKind>,
 }
 
@@ -110,6 +110,10 @@ pub(crate) enum RequestKind {
     FetchBatches(FetchBatches),
     #[prost(message, tag = "13")]
     Identify(Identify),
+    #[prost(int64, tag = "14")]
+    FetchHistory(i64),
+    #[prost(message, tag = "15")]
+    GetCleanerStatus(()),
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -278,7 +282,7 @@ pub(crate) struct FetchBatches {
 /// `Identity`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Reply {
-    #[prost(oneof = "ReplyKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "ReplyKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub(crate) kind: Option<ReplyKind>,
 }
 
@@ -302,6 +306,36 @@ pub(crate) enum ReplyKind {
     Batches(Batches),
     #[prost(message, tag = "9")]
     Identity(MemberInfo),
+    #[prost(message, tag = "10")]
+    History(History),
+    #[prost(message, tag = "11")]
+    CleanerStatus(CleanerStatus),
+}
+
+/// The batches are the frame's payload.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct History {
+    #[prost(int64, tag = "1")]
+    pub(crate) next: i64,
+    #[prost(int64, tag = "2")]
+    pub(crate) clean_below: i64,
+    #[prost(int64, tag = "3")]
+    pub(crate) tombstones_from: i64,
+    /// CRC32C of the payload. The batches' own checksums leave out their offsets.
+    #[prost(fixed32, tag = "4")]
+    pub(crate) crc: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct CleanerStatus {
+    #[prost(int64, tag = "1")]
+    pub(crate) clean_below: i64,
+    #[prost(int64, tag = "2")]
+    pub(crate) erased_below: i64,
+    #[prost(uint32, tag = "3")]
+    pub(crate) pass_percent: u32,
+    #[prost(string, optional, tag = "4")]
+    pub(crate) failure: Option<String>,
 }
 
 /// Incarnations that identify a replica as a member of its group.

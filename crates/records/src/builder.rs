@@ -285,6 +285,7 @@ impl BatchBuilder {
             producer_epoch,
             base_sequence,
             record_count: i32::try_from(self.record_count).expect("the limit on records fits 31 bits"),
+            gaps: 0,
         }
     }
 

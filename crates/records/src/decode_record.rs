@@ -25,6 +25,7 @@ const HEADER_BYTES_MIN: usize = 2;
 
 /// A decoded record. `C` is [`RecordInput::Chunk`], the type that the input returns for a range of bytes.
 pub(crate) struct RawRecord<C> {
+    pub(crate) offset_delta: i32,
     pub(crate) timestamp: TimestampMs,
     pub(crate) key: Option<C>,
     pub(crate) value: Option<C>,
@@ -53,7 +54,7 @@ pub(crate) fn decode_record<I: RecordInput>(
     reader.byte()?;
     let timestamp = record_timestamp(batch, index, reader.varlong()?)?;
     let offset_delta = reader.varint()?;
-    if usize::try_from(offset_delta) != Ok(index) {
+    if !(0..=i64::from(batch.gaps)).contains(&(i64::from(offset_delta) - index as i64)) {
         return Err(RecordsError::RecordOffsetDelta { index, offset_delta });
     }
     let key = reader.nullable()?;
@@ -62,7 +63,7 @@ pub(crate) fn decode_record<I: RecordInput>(
     if reader.remaining > 0 {
         return Err(RecordsError::RecordLeftover { index, extra: reader.remaining });
     }
-    Ok(RawRecord { timestamp, key, value, headers })
+    Ok(RawRecord { offset_delta, timestamp, key, value, headers })
 }
 
 /// Returns the record's timestamp. With `LogAppendTime`, this is the append time in the batch header, and the

@@ -91,6 +91,8 @@ pub struct BatchHeader {
     pub base_sequence: Sequence,
     /// Number of records.
     pub record_count: i32,
+    /// Number of offsets between the first and the last record whose records compaction has removed.
+    pub gaps: i32,
 }
 
 impl BatchHeader {
@@ -121,6 +123,10 @@ impl BatchHeader {
     /// Decodes and checks the header at the start of `bytes`, which need not contain the rest of the batch.
     /// Does not verify the checksum.
     pub fn parse(bytes: &[u8]) -> Result<Self, RecordsError> {
+        Self::parse_with(bytes, false)
+    }
+
+    pub(crate) fn parse_with(bytes: &[u8], allows_gaps: bool) -> Result<Self, RecordsError> {
         let Some(raw) = bytes.first_chunk::<{ Self::LEN }>() else {
             return Err(RecordsError::HeaderTruncated { available: bytes.len(), needed: Self::LEN });
         };
@@ -128,7 +134,7 @@ impl BatchHeader {
         if magic != Self::MAGIC {
             return Err(RecordsError::UnsupportedMagic { magic });
         }
-        let header = Self {
+        let mut header = Self {
             base_offset: Offset(i64::from_be_bytes(field_at(raw, field::BASE_OFFSET))),
             size_in_bytes: Self::peek_size(raw)?,
             partition_leader_epoch: LeaderEpoch(i32::from_be_bytes(field_at(raw, field::LEADER_EPOCH))),
@@ -140,12 +146,15 @@ impl BatchHeader {
             producer_epoch: ProducerEpoch(i16::from_be_bytes(field_at(raw, field::PRODUCER_EPOCH))),
             base_sequence: Sequence(i32::from_be_bytes(field_at(raw, field::BASE_SEQUENCE))),
             record_count: i32::from_be_bytes(field_at(raw, field::RECORD_COUNT)),
+            gaps: 0,
         };
         header.check_count()?;
         let last_offset_delta = i32::from_be_bytes(field_at(raw, field::LAST_OFFSET_DELTA));
-        if last_offset_delta != header.record_count - 1 {
+        let delta_max = if allows_gaps { BATCH_RECORDS_MAX as i32 } else { header.record_count } - 1;
+        if !(header.record_count - 1..=delta_max).contains(&last_offset_delta) {
             return Err(RecordsError::OffsetDeltaMismatch { last_offset_delta, count: header.record_count });
         }
+        header.gaps = last_offset_delta + 1 - header.record_count;
         if !header.has_valid_offsets() {
             return Err(RecordsError::OffsetOutOfRange {
                 base_offset: header.base_offset.0,
@@ -168,7 +177,7 @@ impl BatchHeader {
     /// Returns whether the base offset is non-negative and the offset after the last record does not
     /// overflow.
     pub(crate) fn has_valid_offsets(&self) -> bool {
-        let next_offset = self.base_offset.0.checked_add(i64::from(self.record_count));
+        let next_offset = self.base_offset.0.checked_add(i64::from(self.record_count + self.gaps));
         self.base_offset.0 >= 0 && next_offset.is_some()
     }
 
@@ -183,7 +192,7 @@ impl BatchHeader {
         put(field::MAGIC, &Self::MAGIC.to_be_bytes());
         put(field::CRC, &self.crc.to_be_bytes());
         put(field::ATTRIBUTES, &self.attributes.bits().to_be_bytes());
-        put(field::LAST_OFFSET_DELTA, &(self.record_count - 1).to_be_bytes());
+        put(field::LAST_OFFSET_DELTA, &(self.record_count + self.gaps - 1).to_be_bytes());
         put(field::BASE_TIMESTAMP, &self.base_timestamp.0.to_be_bytes());
         put(field::MAX_TIMESTAMP, &self.max_timestamp.0.to_be_bytes());
         put(field::PRODUCER_ID, &self.producer_id.0.to_be_bytes());
@@ -195,12 +204,12 @@ impl BatchHeader {
 
     /// Returns the offset of the last record.
     pub fn last_offset(&self) -> Offset {
-        self.base_offset.plus(i64::from(self.record_count) - 1)
+        self.base_offset.plus(i64::from(self.record_count + self.gaps) - 1)
     }
 
     /// Returns the offset after the last record, where the next batch starts.
     pub fn next_offset(&self) -> Offset {
-        self.base_offset.plus(i64::from(self.record_count))
+        self.base_offset.plus(i64::from(self.record_count + self.gaps))
     }
 
     /// Returns the compression codec of the records.

@@ -21,6 +21,7 @@ mod record;
 mod record_input;
 mod split_batches;
 mod stamped_batch;
+mod unpacked_batch;
 mod varint;
 mod verify;
 
@@ -30,5 +31,6 @@ pub use builder::BatchBuilder;
 pub use error::RecordsError;
 pub use header::{BatchHeader, field};
 pub use record::{Header, Record, Records};
-pub use split_batches::{Batches, split_batches};
+pub use split_batches::{Batches, split_batches, split_compacted_batches};
 pub use stamped_batch::StampedBatch;
+pub use unpacked_batch::{EncodedRecord, UnpackedBatch};

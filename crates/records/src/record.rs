@@ -87,9 +87,8 @@ impl Records {
         if self.done && !self.rest.at_end()? {
             return Err(RecordsError::BytesAfterRecords { count: self.record_count() });
         }
-        let delta = i64::try_from(index).expect("an index within a batch fits 31 bits");
         Ok(Record {
-            offset: self.batch.base_offset.plus(delta),
+            offset: self.batch.base_offset.plus(raw.offset_delta.into()),
             timestamp: raw.timestamp,
             key: raw.key,
             value: raw.value,

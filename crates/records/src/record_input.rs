@@ -69,6 +69,34 @@ impl RecordInput for Bytes {
     }
 }
 
+/// Yields borrowed slices, which need no reference count.
+impl<'a> RecordInput for &'a [u8] {
+    type Chunk = &'a [u8];
+
+    #[inline]
+    fn buffered(&mut self) -> Result<&[u8], RecordsError> {
+        Ok(self)
+    }
+
+    #[inline]
+    fn consume(&mut self, len: usize) {
+        self.advance(len);
+    }
+
+    #[inline]
+    fn take(&mut self, len: usize) -> Result<Option<&'a [u8]>, RecordsError> {
+        Ok(self.split_off(..len))
+    }
+
+    fn remaining_max(&self) -> usize {
+        self.len()
+    }
+
+    fn at_end(&mut self) -> Result<bool, RecordsError> {
+        Ok(self.is_empty())
+    }
+}
+
 /// Reads a stream without keeping its bytes.
 pub(crate) struct StreamInput<R> {
     source: R,

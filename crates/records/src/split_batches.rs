@@ -12,13 +12,19 @@ use crate::header::BatchHeader;
 /// Returns an iterator over the batches in `bytes`. The batches are slices of `bytes`, parsed but not
 /// verified. Iteration ends after an error, because a corrupt length hides the start of the next batch.
 pub fn split_batches(bytes: Bytes) -> Batches {
-    Batches { rest: bytes }
+    Batches { rest: bytes, allows_gaps: false }
+}
+
+/// Like [`split_batches`], but accepts batches from which compaction has removed records.
+pub fn split_compacted_batches(bytes: Bytes) -> Batches {
+    Batches { rest: bytes, allows_gaps: true }
 }
 
 /// Iterator over consecutive batches: see [`split_batches`].
 #[derive(Clone)]
 pub struct Batches {
     rest: Bytes,
+    allows_gaps: bool,
 }
 
 impl Batches {
@@ -33,7 +39,8 @@ impl Batches {
         if stated > available {
             return Err(RecordsError::BatchTruncated { stated, available });
         }
-        Batch::parse(self.rest.split_to(stated))
+        let bytes = self.rest.split_to(stated);
+        Ok(Batch { header: BatchHeader::parse_with(&bytes, self.allows_gaps)?, bytes })
     }
 }
 

@@ -19,7 +19,7 @@ mod client_failover;
 mod client_locations;
 mod cluster;
 mod cluster_bootstrap;
-mod damage_repair;
+mod compaction; mod damage_repair;
 mod damaged_journal;
 mod delayed_messages;
 mod embedded;

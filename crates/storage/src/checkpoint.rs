@@ -22,7 +22,8 @@ use crate::journal::Position;
 use crate::raft_log::RaftLogSection;
 
 const MAGIC: [u8; 8] = *b"HWCHECKP";
-const VERSION: u32 = 1;
+/// Version 2 has histories, which older builds would ignore. A checkpoint without any is written as version 1.
+const VERSION: u32 = 2;
 const HEADER_LEN: usize = 24;
 const COPIES: [&str; 2] = ["a", "b"];
 const UNFINISHED: &str = "unfinished";
@@ -213,8 +214,9 @@ pub fn write(disk: &dyn Disk, directory: &Path, checkpoint: &Checkpoint) -> io::
     let body = checkpoint.encode_to_vec();
     let mut header = Vec::with_capacity(HEADER_LEN);
     header.put_slice(&MAGIC);
-    header.put_u32_le(VERSION);
-    header.put_u32_le(checksum(VERSION, &body));
+    let version = if checkpoint.groups.iter().any(|group| group.history.is_some()) { VERSION } else { 1 };
+    header.put_u32_le(version);
+    header.put_u32_le(checksum(version, &body));
     header.put_u64_le(body.len() as u64);
     for name in COPIES {
         let unfinished = directory.join(UNFINISHED);

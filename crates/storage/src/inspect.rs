@@ -16,6 +16,7 @@ use crate::checkpoint::{self, Checkpoint, CheckpointError};
 use crate::directory::Identity;
 use crate::disk::Disk;
 use crate::entry::{Entry, Payload};
+use crate::history::{self, Folder};
 use crate::journal::Position;
 use crate::journal::frame::{Change, FrameHeader};
 use crate::journal::scan::{self, Ending, ScanError, ScanStart};
@@ -145,6 +146,9 @@ pub fn inspect(disk: &Arc<dyn Disk>, root: &Path) -> Result<Inspection, InspectE
             inspection.findings.extend(found.into_iter().map(|finding| finding.to_string()));
         }
         if let Some(id) = id {
+            let found =
+                history::verify(Folder::new(Arc::clone(disk), id), section.history.clone().unwrap_or_default());
+            inspection.findings.extend(found.iter().map(ToString::to_string));
             let listed = section.snapshots.iter().map(SnapshotFile::from);
             inspection.check_snapshots(disk, id, listed);
         }

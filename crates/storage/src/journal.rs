@@ -137,6 +137,21 @@ impl Journal {
         self.space.recycle_before(replay_from.generation)
     }
 
+    /// Deletes the recycled files, and lets the next commit batch begin a file of zeros. Blocks on disk I/O.
+    pub(crate) fn request_blank_file(&self) -> io::Result<()> {
+        self.space.request_blank_file()
+    }
+
+    /// Lets [`Journal::recycle_before`] delete the files before this generation.
+    pub(crate) fn erase_before(&self, generation: u64) {
+        self.space.files().erase_before = generation;
+    }
+
+    pub(crate) fn is_erased(&self) -> bool {
+        let files = self.space.files();
+        files.erased_before >= files.erase_before
+    }
+
     /// Writes all queued submissions, then stops the journal. Later submissions fail with
     /// [`JournalError::Closed`].
     pub async fn close(&self) {

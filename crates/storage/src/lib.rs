@@ -18,6 +18,7 @@ pub mod checkpoint;
 pub mod directory;
 pub mod disk;
 pub mod entry;
+pub mod history;
 pub mod inspect;
 pub mod journal;
 pub mod raft_log;

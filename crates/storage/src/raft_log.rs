@@ -12,7 +12,7 @@
 //! - A follower that needs purged entries receives a snapshot instead. A log with record batches is therefore
 //!   purged only up to an entry that has a retained snapshot.
 //!
-//! Lock order: `applied`, then `state`. Neither lock is held across an await.
+//! Lock order: `applied`, then `state`, then the history. No lock is held across an await.
 
 mod append_entries;
 mod apply;
@@ -61,6 +61,7 @@ pub(crate) use tail::{JournaledEntry, Tail, TailEntry, offset_after};
 use self::apply::AppliedState;
 use crate::disk::Disk;
 use crate::entry::{Entry, LogId, Vote};
+use crate::history::{FileName, Folder, History, HistoryManifest};
 use crate::journal::frame::{Change, Frame};
 use crate::journal::{Completion, Journal, JournalError, Submission};
 use crate::segment::{SegmentManifest, SegmentedLog};
@@ -84,6 +85,9 @@ pub(crate) struct InitialState {
     pub(crate) segments: Option<Arc<SegmentedLog>>,
     /// Segments listed in the checkpoint.
     pub(crate) manifest: Option<SegmentManifest>,
+    pub(crate) history: HistoryManifest,
+    /// The history files on the disk, whether or not `history` lists them.
+    pub(crate) history_files: Vec<FileName>,
     /// Description of any corruption in the log outside its segments.
     pub(crate) broken: Option<String>,
     pub(crate) vote: Option<Vote>,
@@ -114,6 +118,8 @@ impl InitialState {
             options,
             segments,
             manifest: None,
+            history: HistoryManifest::default(),
+            history_files: Vec::new(),
             broken: None,
             vote: None,
             committed: None,
@@ -145,6 +151,8 @@ struct LogState {
     applied: Option<LogId>,
     /// Last applied entry in the newest durable checkpoint.
     checkpointed: Option<LogId>,
+    /// End of the history that a restart would find.
+    durable_history_end: Offset,
     /// Applied entries other than record batches. Boxed, because a map reserves room for eleven values, and most logs have two.
     kept: BTreeMap<RaftIndex, Box<Entry>>,
     snapshots: RetainedSnapshots,
@@ -158,6 +166,7 @@ pub struct RaftLog {
     id: RaftGroupId,
     services: Services,
     segments: Option<Arc<SegmentedLog>>,
+    history: History,
     options: Mutex<RaftLogOptions>,
     state: Mutex<LogState>,
     applied: Mutex<AppliedState>,
@@ -174,6 +183,8 @@ impl RaftLog {
     pub(crate) fn open(initial: InitialState, services: Services) -> Arc<Self> {
         let high_watermark = initial.segments.as_ref().map_or(Offset::ZERO, |segments| segments.next_offset());
         let unopened = initial.manifest.filter(|_| initial.segments.is_none());
+        let folder = Folder::new(Arc::clone(&services.disk), initial.id);
+        let history = History::open(folder, initial.history, initial.history_files);
         Arc::new(Self {
             id: initial.id,
             unopened,
@@ -191,6 +202,7 @@ impl RaftLog {
                 purged: initial.purged,
                 applied: initial.applied,
                 checkpointed: initial.applied,
+                durable_history_end: history.end(),
                 kept: initial.kept.into_iter().map(|(index, entry)| (index, Box::new(entry))).gather(),
                 snapshots: initial.snapshots,
                 tail: initial.tail,
@@ -199,6 +211,7 @@ impl RaftLog {
             }),
             applied: Mutex::new(AppliedState::encoded(initial.applied, initial.membership, initial.state)),
             quarantine: initial.quarantine,
+            history,
         })
     }
 
@@ -227,6 +240,16 @@ impl RaftLog {
     /// store record batches, or if its segments could not be opened.
     pub fn segments(&self) -> Option<&Arc<SegmentedLog>> {
         self.segments.as_ref()
+    }
+
+    /// Returns the compacted records, which precede those of the segments.
+    pub fn history(&self) -> &History {
+        &self.history
+    }
+
+    /// Returns the disk that stores the log.
+    pub fn disk(&self) -> &dyn Disk {
+        &*self.services.disk
     }
 
     /// Returns why the group is quarantined, or `None` if it is not.
@@ -320,6 +343,11 @@ impl RaftLog {
 }
 
 impl LogState {
+    /// Returns the offset below which the segments are not needed: their records are deleted, or in the history (C1).
+    fn purgeable_below(&self) -> Offset {
+        self.log_start.max(self.durable_history_end)
+    }
+
     /// Returns the last entry.
     fn last(&self) -> Option<LogId> {
         self.tail.last().or(self.applied)

@@ -2,6 +2,7 @@
 
 mod adopt_repair;
 mod corruption_on_start;
+mod erase_journal;
 mod error;
 mod full_disk;
 mod group_lifecycle;

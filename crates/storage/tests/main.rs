@@ -5,7 +5,7 @@ mod support;
 
 mod data_directory;
 mod disk_conformance;
-mod replica_identity;
+mod history_model; mod store_history; mod replica_identity;
 mod segments;
 mod sigbus;
 mod sim_disk;

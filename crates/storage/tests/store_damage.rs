@@ -91,7 +91,7 @@ async fn build(end: End, rounds: u64) -> Files {
 fn leader_snapshot() -> Bytes {
     let (next_offset, log_start) = (Offset::ZERO, Offset::ZERO);
     let state = Bytes::from_static(b"a leader's");
-    RaftLogSnapshot { last: id(1, 40), membership: None, next_offset, log_start, state }.encode()
+    RaftLogSnapshot { last: id(1, 40), membership: None, next_offset, log_start, state, history: None }.encode()
 }
 
 /// Creates a disk that contains these files.

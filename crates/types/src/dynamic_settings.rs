@@ -83,7 +83,7 @@ pub const GROUP_SETTINGS: &[Setting] = &[
 
 /// The largest number, which means that there is no limit.
 const LARGEST: &str = "9223372036854775807";
-const CLEANER: &str = "Has no effect yet: compaction does not run.";
+const CLEANER: &str = "Has no effect: a node has one cleaner, which is limited only in memory and in rate.";
 const THREADS: &str = "Has no effect: a node has no separate threads for this.";
 
 /// Kafka's replication throttles, which `kafka-reassign-partitions.sh --throttle` sets. While a node has one of them, the
@@ -94,6 +94,21 @@ pub const REPLICATION_THROTTLES: &[Setting] = &[
 ];
 const THROTTLE: &str =
     "Bytes per second that the node sends to replicas that catch up. Replaces replication.catch_up_rate.";
+
+/// The default holds ten million keys, as many as a whole segment of small records can have.
+pub const CLEANER_MEMORY: Setting = Setting::without_field(
+    "log.cleaner.dedupe.buffer.size",
+    number(0, i64::MAX),
+    "201326592",
+    "Memory for the keys of a compaction pass, at 19 bytes each. More new keys need several passes.",
+);
+/// Kafka has no limit by default. Here, producers wait for syncs of the same disk.
+pub const CLEANER_RATE: Setting = Setting::without_field(
+    "log.cleaner.io.max.bytes.per.second",
+    number(0, i64::MAX),
+    "268435456",
+    "Bytes per second that compaction reads and writes on a node.",
+);
 
 /// Whether the cluster moves replicas and leaders by itself.
 pub const BALANCE_ENABLE: &str = "balance.enable";
@@ -142,7 +157,7 @@ pub const CLUSTER_SETTINGS: &[Setting] = &[
 
 /// Returns the settings of nodes that are not defaults for topics.
 pub fn settings_of_nodes_only() -> impl Iterator<Item = &'static Setting> {
-    REPLICATION_THROTTLES.iter().chain(NODE_SETTINGS_WITHOUT_EFFECT)
+    REPLICATION_THROTTLES.iter().chain(&[CLEANER_MEMORY, CLEANER_RATE]).chain(NODE_SETTINGS_WITHOUT_EFFECT)
 }
 
 /// Kafka's broker settings that are accepted although they have no effect, ordered by name. They only tune components
@@ -150,10 +165,8 @@ pub fn settings_of_nodes_only() -> impl Iterator<Item = &'static Setting> {
 const NODE_SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
     Setting::without_field("background.threads", number(1, i32::MAX as i64), "10", THREADS),
     Setting::without_field("log.cleaner.backoff.ms", number(0, i64::MAX), "15000", CLEANER),
-    Setting::without_field("log.cleaner.dedupe.buffer.size", number(0, i64::MAX), "134217728", CLEANER),
     Setting::without_field("log.cleaner.io.buffer.load.factor", SettingType::Ratio, "0.9", CLEANER),
     Setting::without_field("log.cleaner.io.buffer.size", number(0, i32::MAX as i64), "524288", CLEANER),
-    Setting::without_field("log.cleaner.io.max.bytes.per.second", number(0, i64::MAX), LARGEST, CLEANER),
     Setting::without_field("log.cleaner.threads", number(0, i32::MAX as i64), "1", CLEANER),
     Setting::without_field("num.io.threads", number(1, i32::MAX as i64), "8", THREADS),
     Setting::without_field("num.network.threads", number(1, i32::MAX as i64), "3", THREADS),

@@ -42,19 +42,17 @@ pub enum CleanupPolicy {
     /// Records do not need a key. Retention deletes old segments.
     #[default]
     Delete,
-    /// Every record must have a key. Nothing is deleted: retention does not apply, and
-    /// compaction is not implemented yet.
+    /// Every record must have a key. The newest record of each key stays, and retention does not apply.
     Compact,
-    /// Every record must have a key. Retention deletes old segments, but compaction is not
-    /// implemented yet.
+    /// Like `Compact`, but retention also deletes the newest record of a key.
     CompactAndDelete,
     /// Records do not need a key, and nothing is deleted.
     Keep,
 }
 
 impl CleanupPolicy {
-    /// Returns whether every record must have a key.
-    pub fn requires_keys(self) -> bool {
+    /// Returns whether a record supersedes older ones with its key. Every record must then have a key.
+    pub fn compacts(self) -> bool {
         matches!(self, Self::Compact | Self::CompactAndDelete)
     }
 
@@ -80,6 +78,14 @@ pub enum Durability {
 pub struct TopicConfig {
     /// `cleanup.policy`.
     pub cleanup_policy: CleanupPolicy,
+    /// `delete.retention.ms`, at least 0.
+    pub delete_retention_ms: i64,
+    /// `min.cleanable.dirty.ratio`.
+    pub dirty_millionths_min: u32,
+    /// `max.compaction.lag.ms`, at least 1.
+    pub max_compaction_lag_ms: i64,
+    /// `min.compaction.lag.ms`, at least 0.
+    pub min_compaction_lag_ms: i64,
     /// `durability`.
     pub durability: Durability,
     /// `file.delete.delay.ms`, at least 0.
@@ -112,6 +118,10 @@ impl Default for TopicConfig {
     fn default() -> Self {
         let mut config = Self {
             cleanup_policy: CleanupPolicy::Delete,
+            delete_retention_ms: 0,
+            dirty_millionths_min: 0,
+            max_compaction_lag_ms: 0,
+            min_compaction_lag_ms: 0,
             durability: Durability::Fsync,
             file_delete_delay_ms: 0,
             index_interval_bytes: 0,
@@ -166,7 +176,10 @@ impl TopicConfig {
     /// were changed. Leaves out settings without an effect, unless the topic overrides them.
     pub fn describe(overrides: &ConfigOverrides, defaults: &ConfigOverrides) -> Vec<ConfigEntry> {
         let is_set = |setting: &&Setting| overrides.contains_key(setting.name);
-        let settings = SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT.iter().filter(is_set));
+        let policy = overrides.get("cleanup.policy").or_else(|| defaults.get("cleanup.policy"));
+        let compacts = policy.is_some_and(|policy| policy.contains("compact"));
+        let applies = |setting: &&Setting| compacts || !setting.tunes_compaction() || is_set(setting);
+        let settings = SETTINGS.iter().filter(applies).chain(SETTINGS_WITHOUT_EFFECT.iter().filter(is_set));
         let mut entries: Vec<ConfigEntry> =
             settings.map(|setting| ConfigEntry::of(setting, overrides, defaults)).collect();
         entries.sort_unstable_by_key(|entry| entry.setting.name);

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import time
 from pathlib import Path
@@ -56,6 +57,19 @@ class Cluster:
         """Returns the latest value of each key in a topic."""
         records = self.run("consume", topic, "--from", "earliest", "--until-end", "--format", "json").splitlines()
         return {record["key"]: record["value"] for record in map(json.loads, records)}
+
+    def compact(self, pattern: str) -> None:
+        """Compacts the topics whose names match, of which there must be one."""
+        topics = [name for name in self.run("topic", "list").split() if re.fullmatch(pattern, name)]
+        if not topics:
+            raise Failure(f"no topic matches {pattern}")
+        for topic in topics:
+            self.run("topic", "compact", topic)
+
+    def history_files(self, topic: str) -> list[Path]:
+        """Returns the compacted files of a topic's first partition on one node."""
+        topic_id = json.loads(self.run("topic", "describe", topic, "--output", "json"))["topic_id"]
+        return sorted(next(self._data.glob(f"**/{topic_id}/0/history")).glob("*.log"))
 
     def committed_offsets(self, group: str) -> dict[int, tuple[int | None, int | None]]:
         """Returns the committed offset and the end of each partition, for a group that reads a single topic."""

@@ -12,7 +12,7 @@ CONNECTORS = "org.apache.kafka.connect.file.FileStream"
 
 
 def run(stage: Stage) -> str:
-    """Kills one of two workers. Each of them runs a connector."""
+    """Kills one of two workers. Each of them runs a connector, and their topics are compacted before."""
     source, sink = stage.folder / "source.txt", stage.folder / "sink.txt"
     source.touch()
     sink.touch()
@@ -47,7 +47,8 @@ def run(stage: Stage) -> str:
             [
                 lambda: stage.cluster.kill_leader(TOPIC),
                 stage.cluster.start_killed_node,
-                workers[0].kill,
+                lambda: stage.cluster.compact("connect-(configs|offsets|status)"),
+            workers[0].kill,
                 workers[0].start,
             ],
         )

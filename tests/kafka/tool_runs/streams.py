@@ -11,7 +11,7 @@ INPUT, OUTPUT = "streams-lines", "streams-counts"
 
 
 def run(stage: Stage) -> str:
-    """Kills one of the instances. The other one continues with its counts."""
+    """Kills one of the instances. The other one restores its counts from the compacted changelog."""
     classes = stage.folder / "classes"
     source = HERE.parent / "WordCount.java"
     stage.start("javac", ["javac", "-proc:none", "-cp", f"{kafka_jars()}/*", "-d", classes, source]).finish()
@@ -39,6 +39,7 @@ def run(stage: Stage) -> str:
         [
             lambda: stage.cluster.kill_leader(INPUT),
             stage.cluster.start_killed_node,
+            lambda: stage.cluster.compact(".*-changelog"),
             instances[0].kill,
             instances[0].start,
         ],

@@ -4,6 +4,7 @@
 mod administrator;
 pub(crate) mod classic_member;
 mod committed_offsets;
+mod compacted_topic;
 mod consumer;
 mod final_check;
 pub(crate) mod group_member;
@@ -88,6 +89,7 @@ pub(crate) struct Load {
     pub(crate) members: u32,
     /// True if the members' machines also run classic group members.
     pub(crate) has_classic_group: bool,
+    pub(crate) has_compaction: bool,
     /// Number of members' machines that also run workers of the queue.
     pub(crate) workers: u32,
 }
@@ -148,6 +150,7 @@ impl Load {
             nodes: options.nodes.unwrap_or(most),
             members,
             has_classic_group: options.has_classic_group,
+            has_compaction: options.has_compaction,
             workers: if seed.is_multiple_of(4) || options.has_only_queue { workers } else { 0 },
         };
         if !options.has_only_queue {
@@ -284,6 +287,10 @@ impl Shared {
             self.in_flight.send_modify(|count| *count += 1);
             tasks.push(tokio::spawn(queue_load::publish(self.clone())));
         }
+        if self.load.has_compaction && machine == 1 {
+            self.in_flight.send_modify(|count| *count += 1);
+            tasks.push(tokio::spawn(compacted_topic::run(self.clone())));
+        }
         if self.load.administers && machine == 1 {
             tasks.push(tokio::spawn(administrator::run(self.clone())));
         }
@@ -368,6 +375,9 @@ impl Shared {
                 }
                 sleep(Duration::from_millis(200)).await;
             }
+        }
+        if self.load.has_compaction {
+            compacted_topic::prepare(&client).await;
         }
         if self.load.has_lone {
             single_replica_topic::prepare(self, &client).await;

@@ -65,6 +65,9 @@ struct Arguments {
     /// disks, while the balancer runs.
     #[arg(long, conflicts_with_all = ["only_queue", "faults"])]
     operator: bool,
+    /// Add a compacted topic, whose keys are set, deleted and read as a table.
+    #[arg(long)]
+    compaction: bool,
     /// Use TLS for all connections. Nodes and clients log in with certificates.
     #[arg(long)]
     tls: bool,
@@ -98,6 +101,7 @@ impl Arguments {
             has_only_queue: self.only_queue,
             has_operator: self.operator,
             has_tls: self.tls,
+            has_compaction: self.compaction,
             faults: self.faults.clone(),
             mutant: self.mutant.clone(),
             prints_trace: self.trace,

@@ -44,6 +44,7 @@ pub(crate) struct Options {
     pub(crate) has_operator: bool,
     /// True if all connections use TLS, and nodes and clients log in with certificates.
     pub(crate) has_tls: bool,
+    pub(crate) has_compaction: bool,
     /// Kinds of faults, or empty to let the seed decide.
     pub(crate) faults: Vec<FaultKind>,
     /// Name of the bug to inject, if any.

@@ -36,7 +36,7 @@ impl Admin {
         let image = self.cluster.image();
         let replicas = self.replicas.groups().into_iter().filter_map(|(id, group)| {
             let topic = image.topic(id.topic).filter(|topic| !topic.name.is_internal())?;
-            let bytes = group.log().segments().map_or(0, |segments| segments.size_bytes());
+            let bytes = group.log().size_bytes();
             Some(ReplicaSize { topic: topic.name.as_str().to_owned(), partition: id.index, bytes })
         });
         let mut replicas: Vec<ReplicaSize> = replicas.collect();

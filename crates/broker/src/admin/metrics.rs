@@ -1,9 +1,11 @@
 //! Metrics of this node: replication, topics, corruption, journal.
 
+use std::collections::BTreeMap;
+
 use highwater_controller::MetadataImage;
 use highwater_partition::TrafficCounts;
 use highwater_storage::StoreMetrics;
-use highwater_types::{PartitionId, PartitionIndex};
+use highwater_types::{PartitionId, PartitionIndex, TopicId};
 
 use super::Admin;
 use super::partition_problems::is_under_replicated;
@@ -52,6 +54,10 @@ pub struct TopicMetrics {
     pub traffic: TrafficCounts,
     /// Size of the topic's segments on this node, in bytes.
     pub log_bytes: u64,
+    /// Size of the records that this node should have compacted by now, in bytes.
+    pub compaction_backlog_bytes: u64,
+    /// Number of replicas on this node whose last compaction failed.
+    pub compaction_failures: u64,
 }
 
 impl Admin {
@@ -89,11 +95,21 @@ impl Admin {
     /// topic that stores consumer groups.
     pub fn topic_metrics(&self) -> Vec<TopicMetrics> {
         let image = self.cluster.image();
+        let mut compaction: BTreeMap<TopicId, (u64, u64)> = BTreeMap::new();
+        for partition in
+            self.replicas.partitions().iter().filter(|partition| partition.compaction_goals().exist())
+        {
+            let (backlog, failures) = compaction.entry(partition.id().topic).or_default();
+            *backlog += partition.dirty_bytes_below(partition.compaction_goals().clean_below);
+            *failures += u64::from(partition.log().history().status().failure.is_some());
+        }
         let local = self.replicas.traffic().into_iter().filter_map(|(id, traffic, log_bytes)| {
             // Skip deleted topics. Their replicas may still be running, but the metadata no longer contains
             // their names.
             let topic = image.topic(id)?.name.as_str().to_owned();
-            Some(TopicMetrics { topic, traffic, log_bytes })
+            let (compaction_backlog_bytes, compaction_failures) =
+                compaction.get(&id).copied().unwrap_or_default();
+            Some(TopicMetrics { topic, traffic, log_bytes, compaction_backlog_bytes, compaction_failures })
         });
         let mut topics: Vec<TopicMetrics> = local.collect();
         topics.sort_unstable_by(|a, b| a.topic.cmp(&b.topic));

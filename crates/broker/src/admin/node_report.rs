@@ -12,7 +12,7 @@ impl Admin {
     /// Creates the status report of this node.
     pub async fn node_report(&self) -> NodeReport {
         let groups = self.replicas.groups();
-        let size = |group: &RaftGroup| group.log().segments().map_or(0, |segments| segments.size_bytes());
+        let size = |group: &RaftGroup| group.log().size_bytes();
         let disk = self.replicas.disk_use().await;
         let free = disk.total_bytes - disk.used_bytes;
         let mut report = NodeReport {

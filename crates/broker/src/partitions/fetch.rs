@@ -5,6 +5,7 @@
 use std::collections::HashSet;
 
 use highwater_partition::{DataWaiter, Fetched, PartitionError, ReadFrom};
+use highwater_records::split_compacted_batches;
 use highwater_types::{NodeId, Offset, limits};
 use tokio::time::{Instant, sleep_until};
 
@@ -162,8 +163,11 @@ impl Partitions {
 /// Adds fetched records to the topic's traffic counters. `offset` is the requested offset.
 pub(super) fn count_read(route: &Route, offset: Offset, fetched: &Fetched) {
     if !fetched.batches.is_empty() {
-        // Offsets have no gaps, so the difference is the number of records.
-        let records = u64::try_from(fetched.next_offset.0 - offset.0).unwrap_or(0);
+        let mut records = u64::try_from(fetched.next_offset.0 - offset.0).unwrap_or(0);
+        if fetched.has_gaps {
+            let batches = fetched.batches.iter().cloned().flat_map(split_compacted_batches).flatten();
+            records = records.min(batches.map(|batch| u64::from(batch.record_count().unsigned_abs())).sum());
+        }
         route.partition.traffic().read(records, fetched.size_bytes() as u64);
     }
 }

@@ -12,6 +12,7 @@ impl Partitions {
     pub(super) fn nearby_follower(&self, route: &Route, near: &[NodeId]) -> Option<NodeId> {
         // Nodes of earlier versions would send the consumer straight back.
         if near.is_empty()
+            || route.partition.is_compacted()
             || near.contains(&self.cluster.node())
             || !self.cluster.image().has_level(FeatureLevel::SELF_CARE)
         {

@@ -62,7 +62,7 @@ impl Partitions {
     /// Estimates the total size of some records in this node's replica, in bytes. Returns 0 if it has no replica.
     pub fn bytes_in(&self, partition: PartitionId, offsets: Range<Offset>) -> u64 {
         let group = self.replicas.group(partition);
-        group.and_then(|group| Some(group.log().segments()?.bytes_in(offsets))).unwrap_or_default()
+        group.map_or(0, |group| group.log().bytes_in(offsets))
     }
 
     /// Returns `segment.bytes` of a topic on this node, or `None` if the topic does not exist.

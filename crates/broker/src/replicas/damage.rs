@@ -158,8 +158,10 @@ impl LocalReplicas {
 
     /// Returns the running replicas that have corrupt segments.
     pub(crate) fn groups_with_damage(&self) -> impl Iterator<Item = (PartitionId, RaftGroup)> {
-        let is_damaged =
-            |group: &RaftGroup| group.log().segments().is_some_and(|segments| segments.is_damaged());
+        let is_damaged = |group: &RaftGroup| {
+            group.log().segments().is_some_and(|segments| segments.is_damaged())
+                || !group.log().history().damaged().is_empty()
+        };
         self.groups().into_iter().filter(move |(_, group)| is_damaged(group))
     }
 
@@ -206,5 +208,5 @@ impl LocalReplicas {
 
 /// Returns the corrupt segments in a Raft group's log.
 pub(crate) fn damaged_segments(group: &RaftGroup) -> Vec<DamagedSegment> {
-    group.log().segments().map(|segments| segments.damaged()).unwrap_or_default()
+    group.log().damaged()
 }

@@ -27,7 +27,7 @@ impl LocalReplicas {
     pub(crate) fn stored_bytes(&self, topic: TopicId, partition_count: u32) -> u64 {
         let size = |index| {
             let log = self.host.store().group(RaftGroupId::Partition(PartitionId { topic, index }))?;
-            Some(log.segments()?.size_bytes())
+            Some(log.size_bytes())
         };
         (0..partition_count).map(PartitionIndex).filter_map(size).sum()
     }

@@ -22,10 +22,34 @@ pub(super) async fn scrub(replicas: Arc<LocalReplicas>, bytes_per_second: u64) {
     let throttle = Throttle::new(bytes_per_second);
     loop {
         for (id, _) in replicas.groups() {
+            scrub_history(&replicas, id, &throttle).await;
             scrub_partition(&replicas, id, &throttle).await;
         }
         replicas.damage().add_scrub_round();
         sleep(PASS_PAUSE).await;
+    }
+}
+
+/// Every read of a history file verifies it.
+async fn scrub_history(replicas: &LocalReplicas, id: PartitionId, throttle: &Throttle) {
+    let mut from = Offset::ZERO;
+    while let Some(group) = replicas.group(id).filter(|group| from < group.log().history().end()) {
+        let (log, turn) = (Arc::clone(group.log()), throttle.turn().await);
+        match blocking(group.log().disk(), move || log.read_records(from, TURN_BYTES as usize)).await {
+            Ok(read) => {
+                turn.used(read.bytes as u64);
+                replicas.damage().add_scrubbed(read.bytes as u64, false);
+                from = read.next_offset;
+            }
+            Err(_) => {
+                let Some(file) = group.log().history().damaged().into_iter().find(|file| file.next > from)
+                else {
+                    return;
+                };
+                replicas.damage().add_scrubbed(0, true);
+                from = file.next;
+            }
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use clap::Args;
-use highwater_client::{Client, ClientError, ConsumedBatch, Consumer, ConsumerConfig, StartPosition};
+use highwater_client::{Client, ClientError, ConsumedBatch, Consumer, ConsumerConfig, StartPosition, Table};
 use highwater_types::PartitionIndex;
 
 use crate::error::CliError;
@@ -65,6 +65,9 @@ pub struct ConsumeArgs {
     /// the current end of a partition
     #[arg(long, conflicts_with = "group", value_name = "POSITION", value_parser = range::parse_to, allow_hyphen_values = true)]
     to: Option<StartPosition>,
+    /// Read to the end, then print the newest value of each key that is not deleted, ordered by key
+    #[arg(long, conflicts_with_all = ["group", "from", "to", "count"])]
+    table: bool,
     /// How long to retry while a node is unreachable (for example, 30s). With --group, there is no time limit
     #[arg(long, conflicts_with = "group", default_value = "2m", value_name = "DURATION", value_parser = humantime::parse_duration)]
     retry_for: Duration,
@@ -83,6 +86,9 @@ async fn consume(mut args: ConsumeArgs, client: &Client) -> Result<(), CliError>
         return group::run(args, group, client).await;
     }
     let mut partitions: Vec<_> = args.partitions.iter().copied().map(PartitionIndex).collect();
+    if args.table {
+        return print_table(args, &partitions, client).await;
+    }
     if partitions.is_empty() {
         let topic = client.admin().describe_topic(&args.topic, false).await?;
         partitions = topic.partitions.iter().map(|partition| PartitionIndex(partition.partition)).collect();
@@ -108,6 +114,22 @@ async fn consume(mut args: ConsumeArgs, client: &Client) -> Result<(), CliError>
     // Flush even after an error, so that all records read before the error are printed.
     out.flush()?;
     printed
+}
+
+async fn print_table(
+    args: ConsumeArgs,
+    partitions: &[PartitionIndex],
+    client: &Client,
+) -> Result<(), CliError> {
+    let config = ConsumerConfig {
+        retry_for: Some(args.retry_for),
+        ..ConsumerConfig::starting_at(StartPosition::Earliest)
+    };
+    let table = Table::load(client.consumer(&args.topic, partitions, config).await?).await?;
+    let (printer, mut out) =
+        (args.printer.with_keys(), BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock()));
+    table.records().try_for_each(|row| printer.print(&mut out, row.partition, &row.record))?;
+    Ok(out.flush()?)
 }
 
 async fn print_all(

@@ -31,6 +31,11 @@ impl ProducerRecord {
         Self { value: Some(value.into()), ..Self::default() }
     }
 
+    /// Creates a record without a value, which deletes its key from a compacted topic.
+    pub fn tombstone(key: impl Into<Bytes>) -> Self {
+        Self { key: Some(key.into()), ..Self::default() }
+    }
+
     /// Creates a record with a key and a value.
     pub fn key_value(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
         Self { key: Some(key.into()), ..Self::value(value) }

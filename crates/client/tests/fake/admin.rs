@@ -144,6 +144,20 @@ impl AdminService for FakeNode {
         not_here()
     }
 
+    async fn compact_partition(
+        &self,
+        _: Request<v1::CompactPartitionRequest>,
+    ) -> Answer<v1::CompactPartitionResponse> {
+        not_here()
+    }
+
+    async fn describe_compaction(
+        &self,
+        _: Request<v1::DescribeCompactionRequest>,
+    ) -> Answer<v1::DescribeCompactionResponse> {
+        not_here()
+    }
+
     async fn undelete_topic(&self, _: Request<v1::UndeleteTopicRequest>) -> Answer<v1::UndeleteTopicResponse> {
         not_here()
     }

@@ -9,6 +9,7 @@ use openraft::errors::RaftError;
 use tokio::time::Instant;
 
 use crate::error::{ConsensusError, RefusedRequest};
+use crate::history_transfer::read_chunk;
 use crate::message::{AppendEntries, AppendReply, NodeProcess, PeerReply, PeerRequest, SnapshotTransfer};
 use crate::openraft_adapter::convert::{self, fatal_error};
 use crate::openraft_adapter::type_config::Types;
@@ -64,8 +65,12 @@ impl RaftHost {
                 self.pre_vote(&group, raft, from, vote_request).await
             }
             PeerRequest::Snapshot(transfer) => {
-                let handle =
-                    move |group: RaftGroup| async move { receive_snapshot(&group, from, transfer).await };
+                // Heartbeats must not wait for the copy, so it comes before the turn.
+                let staged = Box::pin(self.stage_history(&group, from, &transfer)).await?;
+                let handle = move |group: RaftGroup| async move {
+                    let _staged = staged;
+                    receive_snapshot(&group, from, transfer).await
+                };
                 in_turn(group, to, handle).await
             }
             PeerRequest::TransferLeader(message) => {
@@ -88,6 +93,11 @@ impl RaftHost {
                 self.driver().wake(group.id());
                 Ok(PeerReply::SetVoteFloor(is_accepted))
             }
+            PeerRequest::FetchHistory(offset) => Ok(PeerReply::History(read_chunk(group.log(), offset).await?)),
+            PeerRequest::GetCleanerStatus => {
+                self.cleaner_wanted().notify_one();
+                Ok(PeerReply::CleanerStatus(group.log().history().status()))
+            }
             PeerRequest::FetchBatches(wanted) => {
                 Ok(PeerReply::Batches(read_batches(group.log(), wanted).await?))
             }
@@ -106,7 +116,9 @@ fn check_addressee(group: &RaftGroup, to: Incarnation, request: &PeerRequest) ->
         | PeerRequest::Snapshot(_)
         | PeerRequest::Rejoin(_)
         | PeerRequest::Identify
-        | PeerRequest::FetchBatches(_) => Ok(()),
+        | PeerRequest::FetchBatches(_)
+        | PeerRequest::FetchHistory(_)
+        | PeerRequest::GetCleanerStatus => Ok(()),
         PeerRequest::GetLogStatus | PeerRequest::SetVoteFloor(_) => group.shared.identity.check_incarnation(to),
         PeerRequest::Vote(_) | PeerRequest::PreVote(_) | PeerRequest::TransferLeader(_) => {
             group.shared.identity.admit(to)

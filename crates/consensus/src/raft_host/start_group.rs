@@ -244,6 +244,7 @@ impl RaftHost {
             driver: self.driver.clone(),
             heard_leader: Mutex::new(None),
             inbound: tokio::sync::Mutex::new(()),
+            history_copy: Arc::default(),
             is_transferring: watch::Sender::new(false),
             membership_lock: Arc::default(),
             transport: self.parts.transport.clone(),

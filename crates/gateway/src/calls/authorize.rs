@@ -51,6 +51,8 @@ authorize! {
     ListOffsetsRequest: DescribeTopic topic;
     DescribeTopicsRequest: DescribeTopic names names;
     DeleteRecordsRequest: DeleteRecords topic;
+    CompactPartitionRequest: DeleteRecords topic;
+    DescribeCompactionRequest: DescribeTopic topic;
 
     JoinGroupRequest: JoinGroup group, Consume names topics;
     HeartbeatRequest: JoinGroup group, Consume names topics;

@@ -3,17 +3,20 @@
 use bytes::Bytes;
 use highwater_broker::{BrokerError, Fetched};
 use highwater_proto::v1;
-use highwater_records::{Record, RecordsError, split_batches};
+use highwater_records::{Batch, Compression, Record, RecordsError, split_compacted_batches};
 use highwater_types::{ErrorCode, Offset, TimestampMs};
 use prost::Message as _;
 
 /// Size in bytes of the protobuf tag and length in front of each record in a response.
 const FIELD_OVERHEAD_BYTES: usize = 6;
 
+/// Smaller parts of a split batch are not worth starting a compressor.
+const COMPRESSED_BYTES_MIN: usize = 64 << 10;
+
 /// Record format requested by a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordFormat {
-    /// Whole batches, as they are stored.
+    /// Whole batches, as they are stored. Compacted ones are split at their gaps.
     Batches,
     /// Single records, which the node decodes.
     Records,
@@ -40,6 +43,11 @@ impl RecordFormat {
     ) -> Result<(v1::RecordData, usize), BrokerError> {
         match self {
             Self::Batches => {
+                let fetched = if fetched.has_gaps {
+                    split_at_gaps(fetched, from, max_bytes).map_err(damaged)?
+                } else {
+                    fetched
+                };
                 let bytes = fetched.size_bytes();
                 Ok((super::batches(fetched), bytes))
             }
@@ -55,6 +63,38 @@ pub fn size_bytes(data: &v1::RecordData) -> usize {
     batches + records
 }
 
+/// Clients of the gRPC API expect consecutive offsets within a batch. Keeps what fits into `max_bytes`, but at least one batch.
+fn split_at_gaps(mut fetched: Fetched, from: Offset, max_bytes: usize) -> Result<Fetched, RecordsError> {
+    let (stored, mut out) = (std::mem::take(&mut fetched.batches), Vec::new());
+    let mut push = |batch: &Batch| {
+        let fits = out.is_empty() || out.len() + batch.size_in_bytes() <= max_bytes;
+        if fits {
+            out.extend_from_slice(batch.bytes());
+            fetched.next_offset = batch.next_offset();
+        }
+        fits
+    };
+    'all: for batch in stored.into_iter().flat_map(split_compacted_batches) {
+        let batch = batch?;
+        if batch.header().gaps == 0 {
+            if push(&batch) { continue } else { break }
+        }
+        let unpacked = batch.unpack()?;
+        let mut records = unpacked.records()?;
+        records.retain(|record| record.offset >= from);
+        for run in records.chunk_by(|record, next| record.offset.plus(1) == next.offset) {
+            let is_large =
+                run.iter().map(|record| record.size_in_bytes()).sum::<usize>() >= COMPRESSED_BYTES_MIN;
+            let codec = if is_large { batch.compression() } else { Compression::None };
+            if !unpacked.pack(run, codec)?.iter().all(&mut push) {
+                break 'all;
+            }
+        }
+    }
+    fetched.batches.extend((!out.is_empty()).then(|| out.into()));
+    Ok(fetched)
+}
+
 /// Decodes records, starting at offset `from`: as many as fit into `max_bytes`, but at least one.
 fn decode(
     mut fetched: Fetched,
@@ -65,7 +105,7 @@ fn decode(
     let mut bytes = 0;
     let mut next_offset = fetched.next_offset;
     'all: for run in std::mem::take(&mut fetched.batches) {
-        for batch in split_batches(run) {
+        for batch in split_compacted_batches(run) {
             for record in batch.map_err(damaged)?.records() {
                 let record = record.map_err(damaged)?;
                 if record.offset < from {

@@ -3,6 +3,7 @@
 mod add_partitions;
 mod alter;
 
+mod compact;
 mod create;
 mod delete;
 mod delete_records;
@@ -38,6 +39,8 @@ pub(crate) enum TopicCommand {
         #[arg(long, alias = "partitions", value_name = "N")]
         total: u32,
     },
+    /// Compact a topic now, and erase superseded and deleted values from all files
+    Compact(compact::CompactArgs),
     /// Permanently delete the oldest records
     DeleteRecords(delete_records::DeleteRecordsArgs),
     /// Delete topics and all their records. On a terminal, shows what they contain and asks
@@ -53,6 +56,7 @@ pub(crate) async fn run(command: TopicCommand, client: &Client, format: OutputFo
         TopicCommand::Describe { name } => describe::run(&name, client, format).await,
         TopicCommand::Alter(args) => alter::run(args, client, format).await,
         TopicCommand::AddPartitions { name, total } => add_partitions::run(name, total, client, format).await,
+        TopicCommand::Compact(args) => compact::run(args, client, format).await,
         TopicCommand::DeleteRecords(args) => delete_records::run(args, client, format).await,
         TopicCommand::Delete(args) => delete::run(args, client, format).await,
         TopicCommand::Undelete(args) => undelete::run(args, client, format).await,

@@ -22,6 +22,7 @@ fn header(producer: i64, epoch: i16, sequence: i32, count: i32) -> BatchHeader {
         producer_epoch: ProducerEpoch(epoch),
         base_sequence: Sequence(sequence),
         record_count: count,
+        gaps: 0,
     }
 }
 

@@ -311,6 +311,14 @@ impl Replica for FakeReplica {
         Watermarks::new(state.log_start, high_watermark, high_watermark)
     }
 
+    fn clean_below(&self) -> Offset {
+        Offset::ZERO
+    }
+
+    async fn read_history(&self, _: Offset, _: usize) -> Option<Result<LogSlices, PartitionError>> {
+        None
+    }
+
     fn is_readable(&self) -> bool {
         true
     }

@@ -1,8 +1,10 @@
 //! Encodes and decodes replies.
 
-use highwater_consensus::{AppendReply, LogStatus, MemberInfo, PeerReply, VoteReply};
-use highwater_types::Incarnation;
+use highwater_consensus::{
+    AppendReply, CleanerStatus, Cleanliness, HistoryChunk, LogStatus, MemberInfo, PeerReply, VoteReply,
+};
 use highwater_types::limits::PEER_REASON_BYTES_MAX;
+use highwater_types::{Incarnation, Offset};
 use prost::Message;
 
 use super::ping::decode_pong;
@@ -40,6 +42,21 @@ pub(crate) fn reply_frame(correlation: Correlation, reply: &PeerReply) -> Result
             // `clone` shares the bytes instead of copying them.
             ReplyKind::Batches(wire::Batches { entries: encode_entries(entries.clone(), &mut payload)? })
         }
+        PeerReply::History(HistoryChunk { batches, next, cleanliness }) => {
+            payload.extend((!batches.is_empty()).then(|| batches.clone()));
+            ReplyKind::History(wire::History {
+                next: next.0,
+                clean_below: cleanliness.clean_below.0,
+                tombstones_from: cleanliness.tombstones_from.0,
+                crc: crc32c::crc32c(batches),
+            })
+        }
+        PeerReply::CleanerStatus(status) => ReplyKind::CleanerStatus(wire::CleanerStatus {
+            clean_below: status.clean_below.0,
+            erased_below: status.erased_below.0,
+            pass_percent: status.pass_percent,
+            failure: status.failure.as_deref().map(shortened),
+        }),
         PeerReply::Identity(identity) => ReplyKind::Identity(wire::MemberInfo {
             node_incarnation: identity.node_incarnation.0,
             replica_incarnation: identity.replica_incarnation.map(|incarnation| incarnation.0),
@@ -69,7 +86,7 @@ pub(crate) fn decode_reply(frame: &Arrived) -> Result<Result<Reply, String>, Pee
     }
     let answer = wire::Reply::decode(frame.meta.clone())?;
     let kind = answer.kind.ok_or_else(|| malformed("this build does not know the kind of reply"))?;
-    if !matches!(kind, ReplyKind::Batches(_)) {
+    if !matches!(kind, ReplyKind::Batches(_) | ReplyKind::History(_)) {
         no_payload(frame)?;
     }
     Ok(Ok(Reply::Replica(match kind {
@@ -91,6 +108,23 @@ pub(crate) fn decode_reply(frame: &Arrived) -> Result<Result<Reply, String>, Pee
         ReplyKind::Batches(batches) => {
             PeerReply::Batches(decode_entries(batches.entries, frame.payload.clone())?)
         }
+        ReplyKind::History(chunk) if crc32c::crc32c(&frame.payload) != chunk.crc => {
+            return Err(malformed("compacted records were damaged in transit"));
+        }
+        ReplyKind::History(chunk) => PeerReply::History(HistoryChunk {
+            batches: frame.payload.clone(),
+            next: Offset(chunk.next),
+            cleanliness: Cleanliness {
+                clean_below: Offset(chunk.clean_below),
+                tombstones_from: Offset(chunk.tombstones_from),
+            },
+        }),
+        ReplyKind::CleanerStatus(status) => PeerReply::CleanerStatus(CleanerStatus {
+            clean_below: Offset(status.clean_below),
+            erased_below: Offset(status.erased_below),
+            pass_percent: status.pass_percent,
+            failure: status.failure.as_deref().map(shortened),
+        }),
         ReplyKind::Identity(identity) => PeerReply::Identity(MemberInfo {
             node_incarnation: Incarnation(identity.node_incarnation),
             replica_incarnation: identity.replica_incarnation.map(Incarnation),

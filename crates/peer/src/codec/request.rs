@@ -7,7 +7,7 @@ use highwater_consensus::{
     AppendEntries, Entry, FetchBatches, LogId, Payload, PeerRequest, Rejoin, TransferLeader,
 };
 use highwater_records::StampedBatch;
-use highwater_types::{Incarnation, NodeId, RaftGroupId, RaftIndex, Term};
+use highwater_types::{Incarnation, NodeId, Offset, RaftGroupId, RaftIndex, Term};
 use prost::Message;
 
 use super::ping::ping_frame;
@@ -69,6 +69,8 @@ pub(crate) fn encode_request(
             node_incarnation: rejoin.node_incarnation.0,
             replica_incarnation: rejoin.replica_incarnation.0,
         }),
+        PeerRequest::FetchHistory(from) => RequestKind::FetchHistory(from.0),
+        PeerRequest::GetCleanerStatus => RequestKind::GetCleanerStatus(()),
         PeerRequest::Identify => RequestKind::Identify(wire::Identify {}),
         PeerRequest::GetLogStatus => RequestKind::GetLogStatus(wire::GetLogStatus {}),
         PeerRequest::SetVoteFloor(floor) => {
@@ -118,6 +120,8 @@ pub(crate) fn decode_request(frame: &Arrived) -> Result<Decoded, PeerError> {
             node_incarnation: Incarnation(message.node_incarnation),
             replica_incarnation: Incarnation(message.replica_incarnation),
         })),
+        RequestKind::FetchHistory(from) => Body::Whole(PeerRequest::FetchHistory(Offset(from))),
+        RequestKind::GetCleanerStatus(()) => Body::Whole(PeerRequest::GetCleanerStatus),
         RequestKind::Identify(_) => Body::Whole(PeerRequest::Identify),
         RequestKind::GetLogStatus(_) => Body::Whole(PeerRequest::GetLogStatus),
         RequestKind::SetVoteFloor(message) => {

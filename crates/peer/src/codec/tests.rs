@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_consensus::{
+use highwater_consensus::{HistoryChunk, Cleanliness, CleanerStatus, 
     AppendEntries, AppendReply, Entry, FetchBatches, LogId, LogStatus, MemberInfo, Payload, PeerReply,
     PeerRequest, Ping, Pong, Rejoin, SnapshotTransfer, TransferLeader, Vote, VoteReply, VoteRequest,
 };
@@ -82,7 +82,7 @@ fn requests() -> Vec<PeerRequest> {
         PeerRequest::GetLogStatus,
         PeerRequest::SetVoteFloor(None),
         PeerRequest::SetVoteFloor(Some(id(4))),
-        PeerRequest::FetchBatches(FetchBatches {
+        PeerRequest::FetchHistory(Offset(0)), PeerRequest::GetCleanerStatus, PeerRequest::FetchBatches(FetchBatches {
             from: RaftIndex(3),
             below: RaftIndex(u64::MAX),
             bytes_max: 7,
@@ -96,7 +96,8 @@ fn replies() -> Vec<PeerReply> {
     let vote_request = VoteReply { vote: vote(), is_granted: true, last: Some(id(3)) };
     vec![
         PeerReply::Batches(append().entries),
-        PeerReply::Batches(Vec::new()),
+        PeerReply::Batches(Vec::new()), PeerReply::History(HistoryChunk { batches: "batches".into(), next: Offset(9), cleanliness: Cleanliness { clean_below: Offset(7), tombstones_from: Offset(3) } }),
+PeerReply::CleanerStatus(CleanerStatus { clean_below: Offset(7), erased_below: Offset(3), pass_percent: 40, failure: Some("no space".to_owned()) }),
         PeerReply::AppendEntries(AppendReply::Stored),
         PeerReply::AppendEntries(AppendReply::StoredUpTo(None)),
         PeerReply::AppendEntries(AppendReply::StoredUpTo(Some(id(12)))),

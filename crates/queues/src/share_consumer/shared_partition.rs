@@ -19,7 +19,7 @@ use highwater_consumer_groups::share::{
 };
 use highwater_gateway::access::Rights;
 use highwater_gateway::to;
-use highwater_records::{BatchBuilder, Record, split_batches};
+use highwater_records::{BatchBuilder, Record, split_compacted_batches};
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, Random};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
@@ -218,7 +218,7 @@ impl SharedPartition {
         let Some(queue) = self.queue(context) else { return };
         let limit = context.delivery_limit();
         // If a batch cannot be decoded, the client gets it, and reports the damage.
-        let batches = batches.iter().cloned().flat_map(split_batches).map_while(Result::ok);
+        let batches = batches.iter().cloned().flat_map(split_compacted_batches).map_while(Result::ok);
         let records = batches.flat_map(|batch| batch.records().map_while(Result::ok));
         let death = |record: Record| {
             let returns = self.waiting.get(&record.offset)?.returns;
@@ -395,7 +395,7 @@ impl SharedPartition {
                 Err(error) if error.code == ErrorCode::OffsetOutOfRange => break,
                 fetched => fetched?,
             };
-            for batch in fetched.batches.into_iter().flat_map(split_batches) {
+            for batch in fetched.batches.into_iter().flat_map(split_compacted_batches) {
                 let Ok(batch) = batch else { break };
                 let rest = &records[read..];
                 let wanted = rest.iter().take_while(|offset| **offset <= batch.last_offset()).count();

@@ -22,6 +22,14 @@ pub(super) fn families(mut topics: Vec<TopicMetrics>) -> Vec<Family> {
         "highwater_topic_log_bytes",
         "Total size of the topic's segments on this node, in bytes, by topic.",
     );
+    let backlog_bytes = Family::gauge(
+        "highwater_topic_compaction_backlog_bytes",
+        "Size of the records that are due for compaction on this node, in bytes, by topic.",
+    );
+    let failures = Family::gauge(
+        "highwater_topic_compaction_failures",
+        "Number of replicas on this node whose last compaction failed, by topic.",
+    );
     vec![
         counted(
             counter(
@@ -53,6 +61,10 @@ pub(super) fn families(mut topics: Vec<TopicMetrics>) -> Vec<Family> {
             |counted| counted.bytes_out,
         ),
         topics.iter().fold(size, |family, topic| family.with(by(topic), topic.log_bytes)),
+        topics
+            .iter()
+            .fold(backlog_bytes, |family, topic| family.with(by(topic), topic.compaction_backlog_bytes)),
+        topics.iter().fold(failures, |family, topic| family.with(by(topic), topic.compaction_failures)),
     ]
 }
 

@@ -130,6 +130,11 @@ impl CommitLoop {
 
     /// Writes the batch and completes the submissions that need no sync.
     fn write(&self, writer: &mut Writer, batch: CommitBatch) -> Result<Written, Failure> {
+        if self.space.take_file_request()
+            && let Err(error) = writer.leave_file()
+        {
+            return Err(Failure { waiting: batch.into_submissions(), error });
+        }
         let written = match batch.has_frames() {
             true => writer.write(batch.frames()),
             false => Ok(writer.progress().next),

@@ -3,9 +3,10 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_types::limits;
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::checkpoint_trigger::CheckpointTrigger;
@@ -38,6 +39,7 @@ pub(super) struct JournalSpace {
     /// Wakes the commit task, which prepares files on a simulated disk.
     wake_task: Arc<Notify>,
     checkpoint: CheckpointTrigger,
+    is_next_file_requested: AtomicBool,
 }
 
 /// Free and used space of the journal. All sizes are in bytes.
@@ -78,6 +80,7 @@ impl JournalSpace {
             file_requested: Condvar::new(),
             wake_task,
             checkpoint: CheckpointTrigger::default(),
+            is_next_file_requested: AtomicBool::new(false),
         }
     }
 
@@ -189,6 +192,27 @@ impl JournalSpace {
         self.count_files();
         self.changed.notify_waiters();
         Ok(())
+    }
+
+    pub(super) fn files(&self) -> MutexGuard<'_, JournalFiles> {
+        self.files.lock()
+    }
+
+    pub(super) fn request_blank_file(&self) -> io::Result<()> {
+        // Reservations count on a spare file, so the new one comes first.
+        if !self.files().has_blank_spare() {
+            self.prepare_above_reserve()?;
+        }
+        std::iter::from_fn(|| self.files().take_used_spare())
+            .try_for_each(|path| self.disk.remove_file(&path))?;
+        self.count_files();
+        self.is_next_file_requested.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    /// Returns true once after each [`JournalSpace::request_blank_file`].
+    pub(super) fn take_file_request(&self) -> bool {
+        self.is_next_file_requested.swap(false, Ordering::AcqRel)
     }
 
     /// Prepares spare files on request until the journal is closed. Runs on its own thread.

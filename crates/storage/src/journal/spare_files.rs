@@ -30,6 +30,8 @@ const ZEROS_LEN: usize = 64 << 10;
 struct Spare {
     path: PathBuf,
     capacity: u64,
+    /// Whether the file is known to contain only zeros.
+    is_blank: bool,
 }
 
 /// Tracks the journal's files. Only [`JournalFiles::read`] does I/O.
@@ -39,6 +41,10 @@ pub(super) struct JournalFiles {
     /// Capacity of each live file, by generation.
     live: BTreeMap<u64, u64>,
     last_spare_number: u64,
+    /// Files before this generation are deleted instead of recycled.
+    pub(super) erase_before: u64,
+    /// All files before this generation are recycled or deleted.
+    pub(super) erased_before: u64,
 }
 
 impl JournalFiles {
@@ -51,7 +57,7 @@ impl JournalFiles {
             match file_name::classify(&name) {
                 FileKind::Spare(number) => {
                     files.last_spare_number = files.last_spare_number.max(number);
-                    files.spares.push_back(Spare { capacity: disk.open(&path)?.len()?, path });
+                    files.spares.push_back(Spare { capacity: disk.open(&path)?.len()?, path, is_blank: false });
                 }
                 FileKind::Unfinished => disk.remove_file(&path)?,
                 FileKind::Live(_) | FileKind::Foreign => {}
@@ -64,6 +70,16 @@ impl JournalFiles {
     fn take_spare(&mut self, needed: u64) -> Option<Spare> {
         let fitting = self.spares.iter().position(|spare| spare.capacity >= needed)?;
         self.spares.remove(fitting)
+    }
+
+    pub(super) fn has_blank_spare(&self) -> bool {
+        self.spares.iter().any(|spare| spare.is_blank)
+    }
+
+    /// Removes a recycled file from the list, and returns its path.
+    pub(super) fn take_used_spare(&mut self) -> Option<PathBuf> {
+        let used = self.spares.iter().position(|spare| !spare.is_blank)?;
+        self.spares.remove(used).map(|spare| spare.path)
     }
 
     fn spare_bytes(&self) -> u64 {
@@ -132,17 +148,23 @@ pub(super) fn recycle_before(
     let file_bytes = options.file_bytes;
     let spare_bytes_max = options.checkpoint_bytes + file_bytes;
     let unneeded = files.lock().take_live_before(first);
+    let erase_before = files.lock().erase_before;
+    let erases = unneeded.keys().any(|generation| *generation < erase_before);
     for (generation, capacity) in unneeded {
         let path = file_name::live_path(directory, generation);
         let spare_bytes = files.lock().spare_bytes();
-        if capacity >= file_bytes && spare_bytes + capacity <= spare_bytes_max {
+        if generation >= erase_before && capacity >= file_bytes && spare_bytes + capacity <= spare_bytes_max {
             let spare = files.lock().next_spare_path(directory);
             disk.rename(&path, &spare)?;
-            files.lock().spares.push_back(Spare { path: spare, capacity });
+            files.lock().spares.push_back(Spare { path: spare, capacity, is_blank: false });
         } else {
             disk.remove_file(&path)?;
         }
     }
+    if erases {
+        disk.sync_dir(directory)?;
+    }
+    files.lock().erased_before = first;
     Ok(())
 }
 
@@ -166,7 +188,7 @@ pub(super) fn prepare_spare(
         let _ = disk.remove_file(&unfinished);
         return Err(error);
     }
-    files.lock().spares.push_back(Spare { path, capacity });
+    files.lock().spares.push_back(Spare { path, capacity, is_blank: true });
     Ok(())
 }
 

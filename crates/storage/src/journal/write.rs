@@ -152,6 +152,12 @@ impl Writer {
         Ok(())
     }
 
+    /// Continues in the next file although this one has room. The empty commit batch makes the next sync cover its header.
+    pub(super) fn leave_file(&mut self) -> Result<(), JournalError> {
+        self.begin_next_file(0)?;
+        self.write_commit_batch(&[], 0, false).map(drop)
+    }
+
     /// Writes a commit batch at the current position. The file must have room for it.
     fn write_commit_batch(
         &mut self,

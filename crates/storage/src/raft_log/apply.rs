@@ -60,6 +60,7 @@ impl AppliedState {
             next_offset,
             log_start: log.log_start,
             state: self.encode(),
+            history: None,
         })
     }
 }

@@ -9,6 +9,7 @@ use super::retained_snapshots::{CapturedSnapshots, UnwrittenSnapshots};
 use super::{LogState, RaftLog};
 use crate::disk::Disk;
 use crate::entry::Entry;
+use crate::history::CapturedHistory;
 use crate::journal::frame::{Change, Frame};
 use crate::journal::{Position, Progress};
 use crate::layout;
@@ -20,6 +21,7 @@ pub(crate) struct CapturedLog {
     pub(crate) work: SyncWork,
     /// Retained snapshots listed in the section.
     pub(crate) snapshots: CapturedSnapshots,
+    pub(crate) history: CapturedHistory,
     /// Journal position from which this group must be replayed.
     pub(crate) replay_from: Position,
 }
@@ -57,6 +59,7 @@ impl RaftLog {
         let applied = self.applied.lock();
         let mut state = self.state.lock();
         let encoded = applied.encode();
+        let (manifest, history) = self.history.capture(state.log_start);
         self.retain_snapshot_at_end(&applied, &mut state);
         let replay_from = match state.tail.is_empty() {
             true => progress.next,
@@ -83,18 +86,25 @@ impl RaftLog {
             snapshots: state.snapshots.records(),
             incarnation: state.identity.incarnation.map(|incarnation| incarnation.0),
             may_lack_acked_entries: state.identity.may_lack_acked_entries,
+            history: manifest,
         };
-        CapturedLog { section, work: SyncWork { segments, snapshots: unwritten }, snapshots, replay_from }
+        CapturedLog {
+            section,
+            work: SyncWork { segments, snapshots: unwritten },
+            snapshots,
+            history,
+            replay_from,
+        }
     }
 
-    /// Retains a snapshot as of the last applied entry if all records are before the log start and a purge is
+    /// Retains a snapshot as of the last applied entry if all records are deleted or in the history, and a purge is
     /// worthwhile. Otherwise, nothing could be purged until an append starts the next segment.
     fn retain_snapshot_at_end(&self, applied: &AppliedState, state: &mut LogState) {
         let Some(segments) = &self.segments else { return };
         let end = state.high_watermark;
         let has_much_to_purge = segments.start_offset() < end || state.kept.len() > KEPT_ENTRIES_MAX;
-        let is_all_deleted = state.log_start >= end && segments.next_offset() == end;
-        if !is_all_deleted || !has_much_to_purge || state.snapshots.reach(end) {
+        let is_unneeded = state.log_start.max(self.history.end()) >= end && segments.next_offset() == end;
+        if !is_unneeded || !has_much_to_purge || state.snapshots.reach(end) {
             return;
         }
         if let Some(snapshot) = applied.snapshot(state, end) {

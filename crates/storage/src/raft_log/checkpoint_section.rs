@@ -5,6 +5,7 @@ use highwater_types::{NodeId, RaftIndex, Term};
 use prost::Message;
 
 use crate::entry::{Entry, LogId, Payload, Vote};
+use crate::history::HistoryManifest;
 use crate::segment::SegmentManifest;
 
 /// A Raft group's section of a checkpoint. It contains the group's state as of the entry `applied`, and
@@ -59,6 +60,9 @@ pub struct RaftLogSection {
     /// Whether the replica might lack entries that it has acknowledged.
     #[prost(bool, tag = "16")]
     pub may_lack_acked_entries: bool,
+    /// Absent unless the log has been compacted.
+    #[prost(message, optional, tag = "17")]
+    pub history: Option<HistoryManifest>,
 }
 
 /// A retained snapshot and its file.

@@ -22,6 +22,7 @@ use super::snapshot::RaftLogSnapshot;
 use super::snapshot_file::SnapshotFile;
 use super::{LogError, RaftLog};
 use crate::disk::{Disk, blocking};
+use crate::history::{Contents, HistoryManifest};
 use crate::journal::frame::{Change, Frame, Install};
 use crate::journal::{Completion, completion};
 use crate::layout;
@@ -40,8 +41,8 @@ impl RaftLog {
     /// - The disk is full ([`LogError::is_no_space`]). Nothing has changed, and the call can be retried.
     /// - The snapshot is unusable ([`LogError::Install`] or [`LogError::Restore`]). Nothing has changed.
     /// - Something else failed. The process must exit.
-    pub async fn install_snapshot(self: &Arc<Self>, encoded: Bytes) -> Result<(), LogError> {
-        let snapshot = RaftLogSnapshot::decode(&encoded).map_err(|error| self.refuse(error.to_string()))?;
+    pub async fn install_snapshot(self: &Arc<Self>, mut encoded: Bytes) -> Result<(), LogError> {
+        let mut snapshot = RaftLogSnapshot::decode(&encoded).map_err(|error| self.refuse(error.to_string()))?;
         if encoded.len() > PEER_SNAPSHOT_BYTES_MAX {
             return Err(self
                 .refuse(format!("its {} bytes exceed the limit of {PEER_SNAPSHOT_BYTES_MAX}", encoded.len())));
@@ -50,12 +51,24 @@ impl RaftLog {
             return Ok(());
         }
         self.check_follows(&snapshot)?;
+        let history = snapshot.history.as_ref().map(|_| {
+            self.history
+                .staged(snapshot.next_offset)
+                .ok_or_else(|| self.refuse("the records before it have not been copied".to_owned()))
+        });
+        let history = history.transpose()?;
+        if let Some(history) = &history {
+            // One frame then installs both (C2).
+            snapshot.history = Some(HistoryManifest::of(history));
+            snapshot.log_start = snapshot.log_start.max(self.watermarks().log_start());
+            encoded = snapshot.encode();
+        }
         let file = SnapshotFile::of(snapshot.last, &encoded);
         let (disk, directory) = (self.services.disk.clone(), layout::group_directory(self.id));
         let written = blocking(&*self.services.disk, move || write(&*disk, &directory, file, &encoded)).await;
         written.map_err(|source| LogError::InstallIo { group: self.id, source: Arc::new(source) })?;
         let (done, durable) = completion();
-        self.switch_to(snapshot, file, done)?;
+        self.switch_to(snapshot, history.as_deref(), file, done)?;
         durable.await?;
         Ok(())
     }
@@ -82,6 +95,7 @@ impl RaftLog {
     fn switch_to(
         &self,
         snapshot: RaftLogSnapshot,
+        history: Option<&Contents>,
         file: SnapshotFile,
         done: Completion,
     ) -> Result<(), LogError> {
@@ -103,7 +117,8 @@ impl RaftLog {
             let install = Install { last, next_offset, state_len: file.length, state_crc: file.crc };
             if let Some(segments) = &self.segments {
                 segments.reset(next_offset)?;
-                state.log_start = next_offset;
+                self.history.install(history);
+                state.log_start = if history.is_some() { snapshot.log_start } else { next_offset };
             } else {
                 state.log_start = state.log_start.max(snapshot.log_start);
             }

@@ -1,7 +1,7 @@
 //! Purges the start of a log: determines the purge point and removes the entries and segments up to it.
 //!
 //! A log with record batches is purged up to a [retained snapshot](super::retained_snapshots) at or before
-//! its log start, once a durable checkpoint lists that snapshot. A log without record batches is purged up to
+//! its log start or its history's end, once a durable checkpoint lists that snapshot. A log without record batches is purged up to
 //! the last applied entry of the newest checkpoint.
 
 use highwater_types::limits::KEPT_ENTRIES_BYTES_MAX;
@@ -10,6 +10,7 @@ use highwater_types::{Offset, mutant};
 use super::retained_snapshots::{CapturedSnapshots, RetainedSnapshot, remove_files};
 use super::{LogError, LogState, RaftLog};
 use crate::entry::LogId;
+use crate::history::CapturedHistory;
 use crate::journal::frame::{Change, Frame};
 use crate::layout;
 use crate::segment::{SegmentError, SegmentedLog};
@@ -80,29 +81,44 @@ impl RaftLog {
         Ok(())
     }
 
-    /// Called after a checkpoint has become durable. Removes snapshot files that the checkpoint no longer
+    /// Returns the offset below which no segment is needed, if there still is such a segment. A checkpoint purges it.
+    pub fn unneeded_segments_below(&self) -> Option<Offset> {
+        let below = self.watermarks().log_start().max(self.history.end());
+        self.segments.as_ref()?.has_segment_before(below).then_some(below)
+    }
+
+    /// Returns whether the next checkpoint frees disk space.
+    pub fn awaits_checkpoint(&self) -> bool {
+        self.segments.as_ref().is_some_and(|segments| segments.detached_bytes() > segments.pinned_bytes())
+            || self.history.has_garbage(self.watermarks().log_start())
+    }
+
+    /// Called after a checkpoint has become durable. Removes the files that the checkpoint no longer
     /// lists. `applied` is the last applied entry in the checkpoint.
     pub(crate) fn checkpointed(
         &self,
         applied: Option<LogId>,
         snapshots: &CapturedSnapshots,
+        history: CapturedHistory,
     ) -> Result<(), SegmentError> {
         let unlisted = {
             let mut state = self.state.lock();
             state.checkpointed = state.checkpointed.max(applied);
+            state.durable_history_end = state.durable_history_end.max(history.end);
             state.snapshots.checkpointed(snapshots)
         };
+        self.history.checkpointed(history)?;
         remove_files(&*self.services.disk, &layout::group_directory(self.id), &unlisted)
     }
 }
 
 /// Returns true if the log can be purged up to the snapshot: the snapshot is durable, readable, and at or
-/// before the log start.
+/// before the log start or the end of the history.
 fn can_purge_to(snapshot: &RetainedSnapshot, state: &LogState) -> bool {
     let point = Some(snapshot.last());
     snapshot.is_durable()
         && !snapshot.is_unreadable
-        && (snapshot.offset <= state.log_start || mutant!(PurgePastStart))
+        && (snapshot.offset <= state.purgeable_below() || mutant!(PurgePastStart))
         && point > state.purged
         && point <= state.checkpointed
 }

@@ -6,9 +6,8 @@
 //!  ├─magic─┼─version─┼─crc──┼─body_len────┼─ body (protobuf `SnapshotMessage`) ─┤
 //! ```
 //!
-//! A snapshot depends only on the log up to its last entry, so all replicas build identical snapshots as of the
-//! same entry. It contains no record batches, because it is used only after the log start has moved past all
-//! batches up to that entry.
+//! Apart from its history, a snapshot depends only on the log up to its last entry. It contains no record batches, because
+//! it is used only after all batches up to that entry are deleted or in the history.
 
 use bytes::{Buf, BufMut, Bytes};
 use highwater_types::Offset;
@@ -16,9 +15,11 @@ use prost::Message;
 
 use super::checkpoint_section::{EntryMessage, LogIdMessage};
 use crate::entry::{Entry, LogId, Payload};
+use crate::history::HistoryManifest;
 
 const MAGIC: [u8; 8] = *b"HWSTATE\0";
-const VERSION: u32 = 1;
+/// Version 2 has a history. A snapshot without one is written as version 1, which older nodes read.
+const VERSION: u32 = 2;
 const HEADER_LEN: usize = 24;
 
 /// A snapshot of a Raft group's log as of the entry `last`.
@@ -34,6 +35,9 @@ pub struct RaftLogSnapshot {
     pub log_start: Offset,
     /// Encoded state of the state machine.
     pub state: Bytes,
+    /// Set if there are compacted records before `next_offset`. A leader sends an empty manifest. The follower copies the
+    /// records, and stores the snapshot with the manifest of its own files.
+    pub history: Option<HistoryManifest>,
 }
 
 /// Error returned when a snapshot cannot be decoded.
@@ -84,6 +88,8 @@ struct SnapshotMessage {
     log_start: i64,
     #[prost(bytes = "bytes", tag = "5")]
     state: Bytes,
+    #[prost(message, optional, tag = "6")]
+    history: Option<HistoryManifest>,
 }
 
 impl RaftLogSnapshot {
@@ -95,11 +101,12 @@ impl RaftLogSnapshot {
             next_offset: self.next_offset.0,
             log_start: self.log_start.0,
             state: self.state.clone(),
+            history: self.history.clone(),
         };
         let body_len = message.encoded_len();
         let mut out = Vec::with_capacity(HEADER_LEN + body_len);
         out.put_slice(&MAGIC);
-        out.put_u32_le(VERSION);
+        out.put_u32_le(if self.history.is_some() { VERSION } else { 1 });
         out.put_u32_le(0);
         out.put_u64_le(body_len as u64);
         out.put_slice(&message.encode_to_vec());
@@ -163,6 +170,7 @@ impl SnapshotMessage {
             next_offset: Offset(self.next_offset),
             log_start: Offset(self.log_start),
             state: self.state,
+            history: self.history,
         })
     }
 }
@@ -181,7 +189,7 @@ mod tests {
     fn snapshot() -> RaftLogSnapshot {
         let id = |index| LogId { term: Term(2), index: RaftIndex(index) };
         let members = Payload::Membership(Bytes::from_static(b"members"));
-        RaftLogSnapshot {
+        RaftLogSnapshot { history: None,
             last: id(9),
             membership: Some(Entry { id: id(4), payload: members }),
             next_offset: Offset(70),

@@ -75,7 +75,7 @@ impl RaftLog {
             // log start. The snapshot at `point` is always usable, and its offset is deliberately not checked:
             // after a restart, the log start is too low until the entry that advanced it is applied again.
             let is_usable = |snapshot: &&RetainedSnapshot| {
-                let is_later = snapshot.last() > point && snapshot.offset <= state.log_start;
+                let is_later = snapshot.last() > point && snapshot.offset <= state.purgeable_below();
                 snapshot.last() == point || is_later
             };
             (point, state.snapshots.iter().filter(is_usable).cloned().collect::<Vec<_>>())
@@ -100,11 +100,22 @@ impl RaftLog {
         Some(BuiltSnapshot::new(snapshot, bytes))
     }
 
+    /// Tells the follower whether there are records before the snapshot. This was unknown when the snapshot was retained.
+    fn for_follower(&self, mut snapshot: RaftLogSnapshot, mut bytes: Bytes) -> BuiltSnapshot {
+        let log_start = self.watermarks().log_start().min(snapshot.next_offset);
+        let has_history = log_start < snapshot.next_offset && snapshot.next_offset <= self.history.end();
+        if has_history || snapshot.history.is_some() {
+            (snapshot.history, snapshot.log_start) = (has_history.then(Default::default), log_start);
+            bytes = snapshot.encode();
+        }
+        BuiltSnapshot::new(snapshot, bytes)
+    }
+
     /// Reads a retained snapshot. If the snapshot is corrupt, logs a warning, returns `None`, and never uses
     /// the snapshot again.
     pub(super) fn read_retained(&self, snapshot: &RetainedSnapshot) -> Option<BuiltSnapshot> {
         match snapshot.read(&*self.services.disk, &layout::group_directory(self.id)) {
-            Ok((bytes, decoded)) => Some(BuiltSnapshot::new(decoded, bytes)),
+            Ok((bytes, decoded)) => Some(self.for_follower(decoded, bytes)),
             Err(reason) => {
                 tracing::warn!(group = %self.id, reason, "a retained snapshot is damaged and will not be used");
                 self.state.lock().snapshots.mark_unreadable(snapshot.last());

@@ -196,6 +196,9 @@ pub enum Damage {
         /// Offset after the last batch.
         found: Offset,
     },
+    /// A block of a history file differs from what was written.
+    #[error("the block's checksum is wrong")]
+    Block,
     /// The manifest is inconsistent.
     #[error("the manifest contradicts itself: {0}")]
     Manifest(&'static str),

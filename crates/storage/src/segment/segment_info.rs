@@ -27,6 +27,15 @@ pub struct SegmentInfo {
     pub sealed: bool,
 }
 
+impl SegmentInfo {
+    /// Estimates the total size of the records in a range, in bytes. Assumes that all offsets take the same space.
+    #[must_use]
+    pub fn bytes_in(&self, offsets: Range<Offset>) -> u64 {
+        let within = (self.next.min(offsets.end).0 - self.base.max(offsets.start).0).max(0);
+        (self.size.0 as f64 * within as f64 / (self.next.0 - self.base.0).max(1) as f64) as u64
+    }
+}
+
 impl SegmentedLog {
     /// Returns all segments, in order.
     #[must_use]
@@ -57,19 +66,6 @@ impl SegmentedLog {
             .segments
             .first()
             .is_some_and(|first| first.extent.size > 0 && first.extent.next <= offset)
-    }
-
-    /// Estimates the total size of the records in a range, in bytes. Assumes that all records of a segment have the same
-    /// size.
-    #[must_use]
-    pub fn bytes_in(&self, offsets: Range<Offset>) -> u64 {
-        let published = self.published.read();
-        let extents = published.segments.iter().map(|segment| &segment.extent);
-        let parts = extents.filter_map(|extent| {
-            let within = extent.next.min(offsets.end).0 - extent.base.max(offsets.start).0;
-            (within > 0).then(|| extent.size as f64 * within as f64 / (extent.next.0 - extent.base.0) as f64)
-        });
-        parts.sum::<f64>() as u64
     }
 
     /// Estimates the total size of the batches after `index`, in bytes. For the segment that contains `index`,

@@ -22,6 +22,7 @@ use super::OpenError;
 use super::raft_log_replay::{InstalledSnapshot, RaftLogReplay};
 use crate::directory::clear_unreadable;
 use crate::disk::Disk;
+use crate::history::Folder;
 use crate::layout;
 use crate::raft_log::{InitialState, remove_unlisted};
 use crate::segment::{Damage, MapBudget, SegmentError, SegmentManifest, SegmentOptions, SegmentedLog};
@@ -71,11 +72,18 @@ impl RaftLogReplay {
                 crate::raft_log::detach(segments, purged)?;
             }
         }
+        // The files of a quarantined group stay as they are.
+        let history_files = match segments.is_some() && quarantine.is_none() {
+            true => Folder::new(Arc::clone(disk), id).list().map_err(OpenError::io("listing history files"))?,
+            false => Vec::new(),
+        };
         Ok(InitialState {
             id,
             options: self.options,
             segments,
             manifest: self.segments,
+            history: self.history,
+            history_files,
             broken: self.broken,
             vote: self.vote,
             committed: self.committed,

@@ -114,6 +114,7 @@ impl Store {
                 let missing = std::io::ErrorKind::NotFound.into();
                 return Err(StoreError::io("resetting a replica that does not exist")(missing));
             }
+            groups[&id].history().close();
             let reset = Change::NewIncarnation(NewIncarnation { incarnation, is_empty: true });
             let changes = [reset, Change::Options(options.encode())];
             let frames = changes.iter().map(|change| Frame::new(id, change)).collect();
@@ -142,7 +143,9 @@ impl Store {
         let (done, durable) = completion();
         {
             let mut groups = self.groups.write();
-            if groups.remove(&id).is_none() && !self.removed.lock().contains(&id) {
+            if groups.remove(&id).inspect(|log| log.history().close()).is_none()
+                && !self.removed.lock().contains(&id)
+            {
                 return Ok(());
             }
             self.removed.lock().insert(id);

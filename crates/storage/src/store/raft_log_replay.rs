@@ -13,6 +13,7 @@ use highwater_types::{Incarnation, Offset, RaftIndex, mutant};
 use super::OpenError;
 use crate::disk::Disk;
 use crate::entry::{Entry, LogId, Payload, Vote};
+use crate::history::HistoryManifest;
 use crate::journal::frame::{Change, Install, NewIncarnation};
 use crate::raft_log::{
     Durability, JournaledEntry, RaftLogOptions, RaftLogSection, RaftLogSnapshot, ReplicaIdentity,
@@ -31,6 +32,7 @@ pub(super) struct RaftLogReplay {
     /// Applied entries other than record batches.
     pub(super) kept: BTreeMap<RaftIndex, Entry>,
     pub(super) segments: Option<SegmentManifest>,
+    pub(super) history: HistoryManifest,
     pub(super) log_start: Offset,
     pub(super) state: Bytes,
     pub(super) replay_from_lsn: u64,
@@ -56,6 +58,7 @@ impl RaftLogReplay {
             membership: None,
             kept: BTreeMap::new(),
             segments: options.segments.map(|_| SegmentManifest::empty(Offset::ZERO)),
+            history: HistoryManifest::default(),
             log_start: Offset::ZERO,
             state: Bytes::new(),
             replay_from_lsn: 0,
@@ -89,6 +92,7 @@ impl RaftLogReplay {
             membership,
             kept,
             segments: section.segments.clone(),
+            history: section.history.clone().unwrap_or_default(),
             log_start: Offset(if mutant!(LogStartForgotten) { 0 } else { section.log_start }),
             state: section.state.clone(),
             replay_from_lsn: section.replay_from_lsn,
@@ -196,12 +200,15 @@ impl RaftLogReplay {
                 return None;
             }
         };
-        let RaftLogSnapshot { membership, log_start, state, .. } = snapshot;
+        let RaftLogSnapshot { membership, log_start, state, history, .. } = snapshot;
         let old_segments = self.segments.take();
         self.log_start = match old_segments {
-            Some(_) => next_offset,
-            None => self.log_start.max(log_start),
+            Some(_) if history.is_none() => next_offset,
+            _ => self.log_start.max(log_start),
         };
+        if let Some(history) = history {
+            self.history = history;
+        }
         self.segments = old_segments.as_ref().map(|_| SegmentManifest::empty(next_offset));
         (self.applied, self.purged) = (Some(last), Some(last));
         self.committed = self.committed.max(Some(last));

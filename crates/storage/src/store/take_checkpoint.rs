@@ -85,7 +85,9 @@ impl Store {
         let captured: Vec<CapturedLog> = groups.iter().map(|log| log.capture(&progress)).collect();
         let marks: Vec<_> = captured
             .iter()
-            .map(|log| (log.section.applied.map(Into::into), log.work.mark(), log.snapshots.clone()))
+            .map(|log| {
+                (log.section.applied.map(Into::into), log.work.mark(), log.snapshots.clone(), log.history)
+            })
             .collect();
         let removed: Vec<RaftGroupId> = self.removed.lock().iter().copied().collect();
         let durable_lsn = sync_journal(journal).await?;
@@ -106,8 +108,8 @@ impl Store {
             let Some(journal) = services.journal.get() else {
                 return Ok(());
             };
-            for (log, (applied, mark, snapshots)) in groups.iter().zip(marks) {
-                log.checkpointed(applied, &snapshots).map_err(Arc::new)?;
+            for (log, (applied, mark, snapshots, history)) in groups.iter().zip(marks) {
+                log.checkpointed(applied, &snapshots, history).map_err(Arc::new)?;
                 if let (Some(segments), Some(mark)) = (log.segments(), mark) {
                     segments.delete_detached(mark).map_err(Arc::new)?;
                 }
@@ -125,7 +127,7 @@ impl Store {
 }
 
 /// Waits until all earlier submissions are durable. Returns the highest durable LSN.
-async fn sync_journal(journal: &Journal) -> Result<u64, JournalError> {
+pub(super) async fn sync_journal(journal: &Journal) -> Result<u64, JournalError> {
     let (done, completed) = completion();
     let sync = !mutant!(AppliedPastDurable);
     journal.submit(Submission { group: RaftGroupId::Metadata, frames: Vec::new(), sync, done });

@@ -17,7 +17,6 @@ pub const SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
     without_effect("compression.gzip.level", number(-1, 9), "-1", PRODUCERS_LEVEL),
     without_effect("compression.lz4.level", number(1, 17), "9", PRODUCERS_LEVEL),
     without_effect("compression.zstd.level", number(-131_072, 22), "3", PRODUCERS_LEVEL),
-    without_effect("delete.retention.ms", number(0, i64::MAX), "86400000", COMPACTION),
     without_effect(
         "errors.deadletterqueue.group.enable",
         ALWAYS_OFF,
@@ -30,15 +29,12 @@ pub const SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
     without_effect("leader.replication.throttled.replicas", SettingType::Replicas, "", THROTTLED_REPLICAS),
     without_effect("local.retention.bytes", number(-2, i64::MAX), "-2", TIERING),
     without_effect("local.retention.ms", number(-2, i64::MAX), "-2", TIERING),
-    without_effect("max.compaction.lag.ms", number(1, i64::MAX), "9223372036854775807", COMPACTION),
     without_effect(
         "max.decompressed.message.bytes",
         number(0, i32::MAX as i64),
         "67108864",
         "Has no effect: in all topics, a batch can have 64 MiB after decompression.",
     ),
-    without_effect("min.cleanable.dirty.ratio", SettingType::Ratio, "0.5", COMPACTION),
-    without_effect("min.compaction.lag.ms", number(0, i64::MAX), "0", COMPACTION),
     without_effect(
         "preallocate",
         ON_OR_OFF,
@@ -76,7 +72,6 @@ pub const SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
 ];
 
 const PRODUCERS_LEVEL: &str = "Has no effect: every batch keeps the producer's compression.";
-const COMPACTION: &str = "Has no effect yet: compaction does not run. See cleanup.policy.";
 const FLUSHING: &str = "Has no effect: 'durability' decides when records are synced to disk.";
 const THROTTLED_REPLICAS: &str =
     "Has no effect: a node's throttled rate applies to all replicas that catch up.";

@@ -131,7 +131,9 @@ impl Setting {
         match self.name {
             "cleanup.policy" => value.is_some_and(|value| value != "delete"),
             "compression.type" => value.is_some_and(|value| value != "producer"),
-            name => SETTINGS_WITHOUT_EFFECT.iter().any(|setting| setting.name == name),
+            name => {
+                self.tunes_compaction() || SETTINGS_WITHOUT_EFFECT.iter().any(|setting| setting.name == name)
+            }
         }
     }
 
@@ -154,6 +156,16 @@ impl Setting {
                     && text.is_some_and(|text| text.chars().any(|letter| letter.is_ascii_uppercase()))
             }
         }
+    }
+
+    pub(super) fn tunes_compaction(&self) -> bool {
+        matches!(
+            self.name,
+            "delete.retention.ms"
+                | "max.compaction.lag.ms"
+                | "min.cleanable.dirty.ratio"
+                | "min.compaction.lag.ms"
+        )
     }
 
     /// Returns whether the setting is either on or off.
@@ -252,6 +264,14 @@ impl Value {
         match self {
             Self::Number(number) => number,
             other => unreachable!("the setting is a whole number, not {other:?}"),
+        }
+    }
+
+    /// Returns the value of a [`SettingType::Ratio`].
+    pub(super) fn millionths(self) -> u32 {
+        match self {
+            Self::Ratio(ratio) => (ratio * 1e6).round() as u32,
+            other => unreachable!("the setting is a ratio, not {other:?}"),
         }
     }
 

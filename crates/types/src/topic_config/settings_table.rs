@@ -24,9 +24,8 @@ pub const SETTINGS: &[Setting] = &[
         },
         default: "delete",
         documentation: "What happens to old records. 'delete' removes old segments by retention.ms \
-                        and retention.bytes. 'compact' accepts only records with a key, and will \
-                        keep the newest record of each key. Compaction does not run yet, so a topic \
-                        with 'compact' alone keeps all records. With both, old segments are removed. \
+                        and retention.bytes. 'compact' accepts only records with a key, and keeps \
+                        the newest record of each key. With both, retention also removes those. \
                         With neither, all records are kept.",
         store: |config, value| {
             config.cleanup_policy = match value.word() {
@@ -48,6 +47,14 @@ pub const SETTINGS: &[Setting] = &[
                         compression, so other values than 'producer' are accepted for Kafka's tools \
                         and have no effect. Set compression.type in the producer instead.",
         store: |_, _| {},
+    },
+    Setting {
+        name: "delete.retention.ms",
+        kind: SettingType::Number { min: 0, max: i64::MAX },
+        default: "86400000",
+        documentation: "Minimum time for which a tombstone stays after compaction has removed its \
+                        values. A reader must reach the end of the topic within this time.",
+        store: |config, value| config.delete_retention_ms = value.number(),
     },
     Setting::without_field(
         DELETION_PROTECTION,
@@ -84,6 +91,14 @@ pub const SETTINGS: &[Setting] = &[
         documentation: "Bytes of log between two entries of the offset index. A smaller value \
                         finds offsets faster but makes the index larger.",
         store: |config, value| config.index_interval_bytes = value.unsigned(),
+    },
+    Setting {
+        name: "max.compaction.lag.ms",
+        kind: SettingType::Number { min: 1, max: i64::MAX },
+        default: "9223372036854775807",
+        documentation: "Age at which a record is compacted, whatever the dirty ratio, and even in \
+                        the newest segment.",
+        store: |config, value| config.max_compaction_lag_ms = value.number(),
     },
     Setting {
         name: "max.message.bytes",
@@ -124,6 +139,21 @@ pub const SETTINGS: &[Setting] = &[
                 _ => TimestampType::CreateTime,
             };
         },
+    },
+    Setting {
+        name: "min.cleanable.dirty.ratio",
+        kind: SettingType::Ratio,
+        default: "0.5",
+        documentation: "Share of a partition, without its newest segment, that must be new before \
+                        the partition is compacted again.",
+        store: |config, value| config.dirty_millionths_min = value.millionths(),
+    },
+    Setting {
+        name: "min.compaction.lag.ms",
+        kind: SettingType::Number { min: 0, max: i64::MAX },
+        default: "0",
+        documentation: "Age that a record must have before compaction looks at it.",
+        store: |config, value| config.min_compaction_lag_ms = value.number(),
     },
     Setting {
         name: "min.insync.replicas",

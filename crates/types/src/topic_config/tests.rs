@@ -29,6 +29,10 @@ fn a_topic_without_overrides_has_kafkas_defaults() {
 fn every_setting_takes_effect() {
     let config = configure(&[
         ("cleanup.policy", "compact, delete"),
+        ("delete.retention.ms", "11"),
+        ("max.compaction.lag.ms", "13"),
+        ("min.cleanable.dirty.ratio", "0.25"),
+        ("min.compaction.lag.ms", "12"),
         ("durability", "memory"),
         ("file.delete.delay.ms", "1"),
         ("index.interval.bytes", "2"),
@@ -44,6 +48,10 @@ fn every_setting_takes_effect() {
     ]);
     let expected = TopicConfig {
         cleanup_policy: CleanupPolicy::CompactAndDelete,
+        delete_retention_ms: 11,
+        dirty_millionths_min: 250_000,
+        max_compaction_lag_ms: 13,
+        min_compaction_lag_ms: 12,
         durability: Durability::Memory,
         file_delete_delay_ms: 1,
         index_interval_bytes: 2,
@@ -135,7 +143,7 @@ fn compacted_topics_of_kafkas_tools_are_accepted() {
         ("unclean.leader.election.enable", "false"),
     ]);
     let config = config.expect("all are accepted");
-    assert!(config.cleanup_policy.requires_keys() && !config.cleanup_policy.deletes_segments());
+    assert!(config.cleanup_policy.compacts() && !config.cleanup_policy.deletes_segments());
     let ratio = Setting::find("min.cleanable.dirty.ratio").expect("it exists");
     assert_eq!(ratio.canonical("0.10").as_deref(), Ok("0.1"));
 }

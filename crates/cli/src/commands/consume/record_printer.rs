@@ -53,6 +53,12 @@ impl RecordPrinter {
         }
     }
 
+    /// Prints a tab between key and value, unless the user has chosen another separator.
+    pub(super) fn with_keys(mut self) -> Self {
+        self.key_separator.get_or_insert_with(|| "\t".to_owned());
+        self
+    }
+
     pub(super) fn print(
         &self,
         out: &mut impl Write,

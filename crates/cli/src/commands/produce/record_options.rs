@@ -11,6 +11,9 @@ pub(crate) struct RecordOptions {
     /// Split each line at this separator into a key and a value; \t is a tab
     #[arg(long, short = 'K', value_name = "TEXT", value_parser = parse_separator)]
     key_separator: Option<String>,
+    /// Treat each line as a key, and delete it from a compacted topic
+    #[arg(long, conflicts_with_all = ["key_separator", "key", "format"])]
+    tombstones: bool,
     /// Use this key for records without one, including lines that do not contain the key separator
     #[arg(long, short, value_name = "TEXT")]
     key: Option<String>,
@@ -44,6 +47,9 @@ impl RecordOptions {
     /// Returns an error if the line does not contain the key separator and there is no default key.
     pub(super) fn parse_line(&self, line: Vec<u8>) -> Result<ProducerRecord, String> {
         let line = Bytes::from(line);
+        if self.tombstones {
+            return Ok(ProducerRecord::tombstone(line));
+        }
         let Some(separator) = &self.key_separator else { return Ok(ProducerRecord::value(line)) };
         let separator = separator.as_bytes();
         match line.windows(separator.len()).position(|window| window == separator) {

@@ -1,0 +1,43 @@
+//! Starts and describes the compaction of a partition that this node leads.
+
+use highwater_controller::FeatureLevel;
+use highwater_partition::CompactionDescription;
+use highwater_types::{ErrorCode, Offset, PartitionIndex};
+
+use super::Partitions;
+use super::route::Route;
+use crate::error::BrokerError;
+use crate::request::TopicRef;
+
+impl Partitions {
+    /// See [`highwater_partition::Partition::compact_now`].
+    ///
+    /// # Errors
+    /// Also returns an error while the cluster has nodes of a version without compaction.
+    pub async fn compact_now(&self, topic: &TopicRef, index: PartitionIndex) -> Result<Offset, BrokerError> {
+        let route = self.route_to_cleaner(topic, index)?;
+        route.partition.compact_now().await.map_err(|error| self.explain(&error, &route))
+    }
+
+    /// See [`highwater_partition::Partition::describe_compaction`].
+    ///
+    /// # Errors
+    /// Also returns an error while the cluster has nodes of a version without compaction.
+    pub async fn describe_compaction(
+        &self,
+        topic: &TopicRef,
+        index: PartitionIndex,
+    ) -> Result<CompactionDescription, BrokerError> {
+        let route = self.route_to_cleaner(topic, index)?;
+        self.replicas.host().cleaner_wanted().notify_one();
+        route.partition.describe_compaction().await.map_err(|error| self.explain(&error, &route))
+    }
+
+    fn route_to_cleaner(&self, topic: &TopicRef, index: PartitionIndex) -> Result<Route, BrokerError> {
+        if !self.cluster.image().has_level(FeatureLevel::COMPACTION) {
+            let message = "compaction starts once all nodes run a version that has it: upgrade the older nodes";
+            return Err(BrokerError::new(ErrorCode::Unsupported, message));
+        }
+        self.route(topic, index)
+    }
+}

@@ -1,0 +1,186 @@
+//! Compacts this node's replicas up to their goals, one pass at a time, and erases the journal when an operator has asked.
+//!
+//! A failure affects only its partition, which is tried again later.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_consensus::Throttle;
+use highwater_partition::Partition;
+use highwater_storage::disk::blocking;
+use highwater_storage::history::{HistoryError, Pass, PassPlan};
+use highwater_types::dynamic_settings::{CLEANER_MEMORY, CLEANER_RATE};
+use highwater_types::{Offset, PartitionId, Random};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::SETTLE;
+use super::checkpoints::Checkpoints;
+use crate::cluster::Cluster;
+use crate::replicas::LocalReplicas;
+
+/// Once the new files add up to this size, checkpoints free those that they replace. Less waits for the next maintenance.
+const UNRELEASED_BYTES_MAX: u64 = 32 << 20;
+/// After a failed pass, a partition waits this many times as long as the pass took. Others get most of the cleaner's time.
+const RETRY_FACTOR: u32 = 4;
+/// Each question about a replica's progress wakes the cleaner, and a round may take checkpoints.
+const ROUND_PAUSE: Duration = Duration::from_millis(200);
+
+pub(super) struct Cleaner {
+    cluster: Arc<Cluster>,
+    replicas: Arc<LocalReplicas>,
+    random: Arc<dyn Random>,
+    checkpoints: Checkpoints,
+    throttle: Throttle,
+    retry_at: BTreeMap<PartitionId, Instant>,
+    unreleased_bytes: u64,
+}
+
+impl Cleaner {
+    pub(super) fn new(
+        cluster: Arc<Cluster>,
+        replicas: Arc<LocalReplicas>,
+        random: Arc<dyn Random>,
+        checkpoints: Checkpoints,
+    ) -> Self {
+        Self {
+            cluster,
+            replicas,
+            random,
+            checkpoints,
+            throttle: Throttle::new(0),
+            retry_at: BTreeMap::new(),
+            unreleased_bytes: 0,
+        }
+    }
+
+    pub(super) async fn run(mut self, every: Duration) {
+        loop {
+            self.retry_at.retain(|_, at| *at > Instant::now());
+            let mut partitions = self.replicas.partitions();
+            partitions.retain(|partition| {
+                partition.compaction_goals().exist() && partition.status().quarantined.is_none()
+            });
+            // Readers or an operator wait for these.
+            let (urgent, others): (Vec<_>, Vec<_>) = partitions.into_iter().partition(|partition| {
+                let (goals, status) = (partition.compaction_goals(), partition.log().history().status());
+                status.clean_below < goals.mark || status.erased_below < goals.erase_below
+            });
+            let has_cleaned = self.clean_each(&urgent, every).await;
+            self.erase(urgent).await;
+            if !self.clean_each(&others, every).await && !has_cleaned {
+                drop(others);
+                sleep(ROUND_PAUSE).await;
+                let _ = timeout(every, self.replicas.host().cleaner_wanted().notified()).await;
+            }
+        }
+    }
+
+    /// Runs one pass over each partition that is due. Returns whether any has succeeded.
+    async fn clean_each(&mut self, partitions: &[Partition], retry_min: Duration) -> bool {
+        let mut has_cleaned = false;
+        for partition in partitions {
+            let (id, log, plan) = (partition.id(), partition.log(), self.plan(partition));
+            if self.retry_at.contains_key(&id) || !plan.is_due(log) {
+                continue;
+            }
+            let (began, size) = (Instant::now(), || log.bytes_in(Offset::ZERO..plan.clean_below));
+            let bytes_before = size();
+            match self.run_pass(partition, plan).await {
+                Ok(()) => {
+                    let (below, bytes_after) = (log.history().cleanliness().clean_below, size());
+                    tracing::info!(partition = %id, %below, bytes_before, bytes_after, took = ?began.elapsed(), "compacted");
+                    log.history().note_outcome(None);
+                    has_cleaned = true;
+                }
+                Err(HistoryError::Outdated) => log.history().note_outcome(None),
+                Err(error) => {
+                    tracing::warn!(partition = %id, %error, "compaction failed and will be tried again; no record is lost");
+                    log.history().note_outcome(Some(error.to_string()));
+                    self.retry_at.insert(id, Instant::now() + retry_min.max(began.elapsed() * RETRY_FACTOR));
+                }
+            }
+        }
+        has_cleaned
+    }
+
+    fn plan(&self, partition: &Partition) -> PassPlan {
+        let (goals, mut hash_key) = (partition.compaction_goals(), [0; 16]);
+        self.random.fill(&mut hash_key);
+        let memory = self.cluster.settings().number_on(self.cluster.node(), &CLEANER_MEMORY);
+        PassPlan {
+            clean_below: goals.clean_below,
+            drop_tombstones_below: goals.drop_tombstones_below,
+            merges_files: !partition.config().cleanup_policy.deletes_segments(),
+            map_bytes_max: usize::try_from(memory).unwrap_or(usize::MAX),
+            hash_key,
+        }
+    }
+
+    async fn run_pass(&mut self, partition: &Partition, plan: PassPlan) -> Result<(), HistoryError> {
+        let (log, disk) = (Arc::clone(partition.log()), partition.log().disk());
+        let mut pass = blocking(disk, move || Pass::begin(log, plan).map(Box::new)).await?;
+        while self.replicas.group(partition.id()).is_some() {
+            self.throttle.set(self.cluster.settings().number_on(self.cluster.node(), &CLEANER_RATE).max(1));
+            let turn = self.throttle.turn().await;
+            let step;
+            (step, pass) = blocking(disk, move || pass.step().map(|step| (step, pass))).await?;
+            turn.used(step.read_bytes + step.replacing_bytes);
+            self.unreleased_bytes += step.replacing_bytes;
+            if self.unreleased_bytes >= UNRELEASED_BYTES_MAX {
+                self.unreleased_bytes = 0;
+                self.purge_segments().await;
+                if partition.log().awaits_checkpoint() {
+                    self.checkpoints.take().await;
+                }
+            }
+            if step.is_last {
+                return Ok(());
+            }
+        }
+        Err(HistoryError::Outdated)
+    }
+
+    /// Takes the checkpoint after which the Raft groups purge their compacted segments. Another one deletes them.
+    async fn purge_segments(&self) {
+        self.checkpoints.take().await;
+        sleep(SETTLE).await;
+    }
+
+    /// Deletes the last copies of superseded records: in replaced files, and in the journal.
+    async fn erase(&self, partitions: Vec<Partition>) {
+        let due = partitions.iter().filter_map(|partition| {
+            let (below, status) =
+                (partition.compaction_goals().erase_below, partition.log().history().status());
+            (status.erased_below < below && below <= status.clean_below).then_some((partition.log(), below))
+        });
+        let mut due: Vec<_> = due.collect();
+        if due.is_empty() {
+            return;
+        }
+        self.purge_segments().await;
+        // A leader keeps its segments while it sends them to a follower.
+        due.retain(|(log, below)| log.segments().is_some_and(|segments| segments.start_offset() >= *below));
+        if due.is_empty() {
+            return;
+        }
+        let store = self.replicas.host().store();
+        let failure = match store.erase_journal().await {
+            Ok(()) if self.checkpoints.take().await && store.is_journal_erased() => None,
+            Ok(()) => Some("no checkpoint has freed the journal yet".to_owned()),
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(reason) = &failure {
+            tracing::warn!(
+                reason,
+                "superseded records are still in the journal; erasing them will be tried again"
+            );
+        }
+        for (log, below) in due {
+            log.history().note_outcome(failure.clone());
+            if failure.is_none() {
+                log.history().note_erased(below);
+            }
+        }
+    }
+}

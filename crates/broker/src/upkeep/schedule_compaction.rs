@@ -1,0 +1,32 @@
+//! Lets the partitions that this node leads decide whether they are due for compaction.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_controller::FeatureLevel;
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::Cluster;
+use crate::replicas::LocalReplicas;
+
+pub(super) async fn schedule_compaction(cluster: Arc<Cluster>, replicas: Arc<LocalReplicas>, every: Duration) {
+    let (host, started) = (replicas.host(), Instant::now());
+    loop {
+        sleep(every).await;
+        if !cluster.image().has_level(FeatureLevel::COMPACTION) {
+            continue;
+        }
+        for partition in replicas.partitions() {
+            match partition
+                .schedule_compaction(|node| host.last_heard(node).unwrap_or_else(|| started.elapsed()))
+                .await
+            {
+                Ok(true) => host.cleaner_wanted().notify_one(),
+                Ok(false) => {}
+                Err(error) => {
+                    tracing::debug!(partition = %partition.id(), %error, "compaction is not scheduled yet")
+                }
+            }
+        }
+    }
+}

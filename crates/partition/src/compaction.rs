@@ -1,0 +1,159 @@
+//! The leader's part of compaction: it commits goals, which the cleaner of each node then reaches on its own.
+//!
+//! Older nodes ignore goals, so the caller must check the feature level.
+
+mod goals;
+mod when_to_compact;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_storage::RaftLog;
+use highwater_storage::disk::blocking;
+use highwater_storage::history::CleanerStatus;
+use highwater_types::limits::ADMIN_TIMEOUT_MS;
+use highwater_types::{NodeId, Offset, TimestampMs};
+use tokio::time::timeout;
+
+use crate::replica::Replica;
+use crate::{OffsetQuery, Partition, PartitionCommand, PartitionError};
+
+pub use goals::CompactionGoals;
+pub(crate) use goals::GoalsMessage;
+
+/// How long a node that does not answer holds back the mark, at most. A replica behind the mark serves no old records until it
+/// has compacted them, which a mere restart should not cause.
+const ABSENCE_MAX: Duration = Duration::from_secs(15 * 60);
+
+/// The state of a partition's compaction, according to its leader.
+#[derive(Debug, Clone)]
+pub struct CompactionDescription {
+    /// Size of the records that no pass has seen.
+    pub dirty_bytes: u64,
+    /// What a pass would free if it did as well as the last one.
+    pub reclaimable_bytes: Option<u64>,
+    /// Each member's status, or `None` if its node is not reachable.
+    pub replicas: Vec<(NodeId, Option<CleanerStatus>)>,
+}
+
+impl<R: Replica> Partition<R> {
+    /// Returns the goals that this replica has applied.
+    pub fn compaction_goals(&self) -> CompactionGoals {
+        *self.inner.applied.compaction.lock()
+    }
+
+    /// Returns whether the topic is compacted, or once was. Only a serving leader then serves reads (C5).
+    pub fn is_compacted(&self) -> bool {
+        self.config().cleanup_policy.compacts() || self.compaction_goals().exist()
+    }
+}
+
+impl Partition {
+    /// Returns the log that this node's cleaner works on.
+    pub fn log(&self) -> &Arc<RaftLog> {
+        self.inner.replica.log()
+    }
+
+    /// Commits the goals that the topic's settings demand now, if this node leads. Returns whether there are new ones.
+    /// `silence` tells for how long a node has not answered. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the goals were not committed.
+    pub async fn schedule_compaction(
+        &self,
+        silence: impl Fn(NodeId) -> Duration,
+    ) -> Result<bool, PartitionError> {
+        let (config, before, now) = (self.config(), self.compaction_goals(), self.inner.clock.now());
+        if !config.cleanup_policy.compacts() || self.inner.serving_status().is_err() {
+            return Ok(false);
+        }
+        let (log, mut goals) = (self.log(), before);
+        let (watermarks, clean_below) = (log.watermarks(), log.history().cleanliness().clean_below);
+        if clean_below >= goals.clean_below
+            && let Some(end) =
+                when_to_compact::next_goal(&log.files(), clean_below.max(watermarks.log_start()), &config, now)
+        {
+            goals.clean_below = end.min(watermarks.high_watermark());
+        }
+        if now.0.saturating_sub(goals.marked_at.0) >= config.delete_retention_ms {
+            goals.drop_tombstones_below = goals.mark;
+        }
+        // There is one mark at a time, so a tombstone may wait for the previous mark first.
+        if goals.drop_tombstones_below == goals.mark && log.history().has_tombstones(goals.mark..clean_below) {
+            let patience = ABSENCE_MAX.min(Duration::from_millis(config.delete_retention_ms.unsigned_abs()));
+            let reached = self.cleaner_statuses().await.into_iter().filter_map(|(node, status)| match status {
+                Some(status) => Some(status.clean_below),
+                None => (silence(node) < patience).then_some(Offset::ZERO),
+            });
+            if let Some(mark) = reached.min().filter(|mark| log.history().has_tombstones(goals.mark..*mark)) {
+                (goals.mark, goals.marked_at) = (mark, self.inner.clock.now());
+            }
+        }
+        self.raise_goals(before, goals).await
+    }
+
+    /// Lets all replicas compact and erase now. Returns the offset below which they will: the high watermark, or the first
+    /// record within `min.compaction.lag.ms`. If the future is dropped, they may still do so.
+    ///
+    /// # Errors
+    /// Returns an error if the topic is not compacted, or if this node does not serve the partition.
+    pub async fn compact_now(&self) -> Result<Offset, PartitionError> {
+        let config = self.config();
+        if !config.cleanup_policy.compacts() {
+            return Err(PartitionError::NotCompacted);
+        }
+        self.inner.serving_status()?;
+        let mut end = self.log().watermarks().high_watermark();
+        if config.min_compaction_lag_ms > 0 {
+            let (partition, since) =
+                (self.clone(), self.inner.clock.now().0.saturating_sub(config.min_compaction_lag_ms));
+            let young = blocking(self.log().disk(), move || {
+                partition.list_offset(OffsetQuery::AtTime(TimestampMs(since)))
+            });
+            end = young.await?.map_or(end, |(offset, _)| offset.min(end));
+        }
+        let before = self.compaction_goals();
+        self.raise_goals(before, CompactionGoals { clean_below: end, erase_below: end, ..before }).await?;
+        Ok(end)
+    }
+
+    /// Asks all members how far they have come. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if this node does not serve the partition.
+    pub async fn describe_compaction(&self) -> Result<CompactionDescription, PartitionError> {
+        self.inner.serving_status()?;
+        let (log, dirty_bytes) = (self.log(), self.dirty_bytes_below(Offset(i64::MAX)));
+        let share = log.history().freed_share().or((dirty_bytes == 0).then_some(0.0));
+        let reclaimable_bytes =
+            share.map(|share| ((dirty_bytes as f64 * f64::from(share)) as u64).min(log.size_bytes()));
+        Ok(CompactionDescription { dirty_bytes, reclaimable_bytes, replicas: self.cleaner_statuses().await })
+    }
+
+    /// Estimates the size of the records below `end` that no pass on this node has seen.
+    pub fn dirty_bytes_below(&self, end: Offset) -> u64 {
+        self.log().bytes_in(self.log().history().cleanliness().clean_below.max(self.log_start())..end)
+    }
+
+    async fn cleaner_statuses(&self) -> Vec<(NodeId, Option<CleanerStatus>)> {
+        let (status, mut statuses) = (self.status(), Vec::new());
+        for &node in status.all_voters().union(&status.learners) {
+            statuses.push((node, self.inner.replica.cleaner_status(node).await));
+        }
+        statuses
+    }
+
+    async fn raise_goals(
+        &self,
+        before: CompactionGoals,
+        goals: CompactionGoals,
+    ) -> Result<bool, PartitionError> {
+        if goals != before {
+            let proposed = self.inner.propose(PartitionCommand::Compact(goals));
+            timeout(Duration::from_millis(ADMIN_TIMEOUT_MS), proposed)
+                .await
+                .map_err(|_| PartitionError::DeadlinePassed)??;
+        }
+        Ok(goals != before)
+    }
+}

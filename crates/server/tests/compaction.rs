@@ -1,0 +1,138 @@
+//! Tests compacted topics on three nodes: no key returns after an absence or a repair.
+
+use std::time::Duration;
+
+use highwater_client::{Client, PartitionIndex, ProducerConfig, ProducerRecord, v1};
+use highwater_server::NodeConfig;
+use highwater_types::NodeId;
+use tempfile::TempDir;
+use tokio::time::sleep;
+
+use crate::support::{self, TestNode, busy_upkeep, contents, log_files, soon, until_healthy};
+
+const TOPIC: &str = "users";
+const PARTITION: PartitionIndex = PartitionIndex(0);
+const KEYS: usize = 60;
+
+struct Scene {
+    nodes: Vec<TestNode>,
+    client: Client,
+    topic_id: String,
+}
+
+async fn start(id: u64, directory: TempDir, seeds: Vec<String>) -> TestNode {
+    TestNode::start_in(directory, |config| NodeConfig { node: NodeId(id), seeds, ..busy_upkeep(config) }).await
+}
+
+async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
+    soon(what, async {
+        while !holds().await {
+            sleep(Duration::from_millis(50)).await;
+        }
+    })
+    .await;
+}
+
+impl Scene {
+    /// Sets all keys. Each third one has a secret value.
+    async fn new(settings: &[(&str, &str)]) -> Self {
+        let mut nodes: Vec<TestNode> = Vec::new();
+        for id in 1..=3 {
+            let seeds = nodes.iter().map(|node| node.node.grpc_address().to_string()).collect();
+            nodes.push(start(id, tempfile::tempdir().unwrap(), seeds).await);
+        }
+        until_healthy(&nodes[0], 3).await;
+        let settings = [&[("cleanup.policy", "compact"), ("delete.retention.ms", "0")], settings].concat();
+        let topic_id = nodes[0].create_replicated(TOPIC, 1, 3, &settings).await;
+        let scene = Self { client: Client::connect([nodes[0].node.grpc_address().to_string()]).unwrap(), nodes, topic_id };
+        let value = |key| if key % 3 == 0 { "a secret" } else { "kept" };
+        scene.send((0..KEYS).map(|key| ProducerRecord::key_value(key.to_string(), value(key)))).await;
+        scene
+    }
+
+    async fn send(&self, records: impl Iterator<Item = ProducerRecord>) {
+        let producer = self.client.producer(ProducerConfig::default()).unwrap();
+        for record in records {
+            producer.send(TOPIC, record).await.unwrap();
+        }
+        producer.close().await.unwrap();
+    }
+
+    async fn delete_secrets(&self) {
+        let tombstones = (0..KEYS).step_by(3).map(|key| ProducerRecord::tombstone(key.to_string()));
+        self.send(tombstones.chain([ProducerRecord::key_value("1", "kept")])).await;
+    }
+
+    async fn erase(&self) {
+        eventually("the running replicas have erased", async || {
+            let admin = self.client.admin();
+            let Ok(below) = admin.compact_partition(TOPIC, PARTITION).await else { return false };
+            let replicas = admin.describe_compaction(TOPIC, PARTITION).await.unwrap_or_default().replicas;
+            replicas.iter().filter(|replica| replica.erased_below_offset >= below.0).count() == self.nodes.len()
+        })
+        .await;
+    }
+
+    async fn fetch(&self) -> Result<v1::RecordData, String> {
+        let request = v1::FetchRequest { format: v1::RecordFormat::Records.into(), ..support::fetch(TOPIC, 0, 0) };
+        support::data(self.nodes[0].log().await.fetch(request).await.unwrap().into_inner().results.remove(0))
+    }
+
+    async fn until_tombstones_are_gone(&self) {
+        let is_clean = |data: v1::RecordData| data.next_offset == data.high_watermark && data.records.len() == KEYS * 2 / 3;
+        eventually("only the kept values are left", async || self.fetch().await.is_ok_and(is_clean)).await;
+    }
+
+    async fn read_from(&self, to_node_id: u64) {
+        let request = v1::TransferLeaderRequest { topic: TOPIC.to_owned(), to_node_id, ..Default::default() };
+        eventually("the node leads", async || self.nodes[0].admin().await.transfer_leader(request.clone()).await.is_ok()).await;
+        let table = soon("the table is read", self.client.table(TOPIC)).await.unwrap();
+        let values: Vec<_> = table.records().map(|row| row.record.value.clone().unwrap()).collect();
+        assert_eq!(values, vec!["kept"; KEYS * 2 / 3], "node {to_node_id}");
+    }
+}
+
+#[tokio::test]
+async fn a_replica_that_has_missed_the_whole_life_of_tombstones_serves_and_stores_no_deleted_value() {
+    let mut scene = Scene::new(&[]).await;
+    scene.erase().await;
+    let away = scene.nodes.pop().unwrap().stop().await;
+    scene.delete_secrets().await;
+    scene.erase().await;
+    scene.until_tombstones_are_gone().await;
+    let has_secret = |directory: &TempDir| contents(directory.path()).values().any(|bytes| String::from_utf8_lossy(bytes).contains("a secret"));
+    assert!(has_secret(&away));
+    scene.nodes.push(start(3, away, Vec::new()).await);
+    scene.read_from(3).await;
+    scene.erase().await;
+    for node in scene.nodes {
+        assert!(!has_secret(&node.stop().await));
+    }
+}
+
+#[tokio::test]
+async fn the_maximum_lag_compacts_an_idle_topic_and_a_lost_history_file_is_fetched_again() {
+    let mut scene = Scene::new(&[("max.compaction.lag.ms", "1")]).await;
+    scene.delete_secrets().await;
+    scene.until_tombstones_are_gone().await;
+    let history = scene.nodes[2].partition_directory(&scene.topic_id, 0).join("history");
+    scene.erase().await;
+    let directory = scene.nodes.pop().unwrap().stop().await;
+    std::fs::remove_file(log_files(&history).remove(0)).unwrap();
+    scene.nodes.push(start(3, directory, Vec::new()).await);
+    eventually("it is repaired", async || scene.nodes[2].http("/metrics").await.1.contains("highwater_repaired_segments_total 1")).await;
+    scene.read_from(3).await;
+}
+
+#[tokio::test]
+async fn with_both_policies_retention_deletes_compacted_records_and_their_files() {
+    let scene = Scene::new(&[("cleanup.policy", "compact,delete")]).await;
+    scene.erase().await;
+    let files = || scene.nodes.iter().flat_map(|node| log_files(&node.partition_directory(&scene.topic_id, 0).join("history"))).count();
+    assert_eq!(files(), 3);
+    let set = [("retention.ms".to_owned(), "1".to_owned())].into();
+    let request = v1::AlterTopicConfigsRequest { topic: TOPIC.to_owned(), set, ..Default::default() };
+    scene.client.admin().alter_topic_configs(request).await.unwrap();
+    support::until("the files are deleted", || files() == 0).await;
+    assert_eq!(soon("the table is read", scene.client.table(TOPIC)).await.unwrap().records().len(), 0);
+}

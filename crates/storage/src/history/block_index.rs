@@ -1,0 +1,80 @@
+//! The index of a history file, with one entry for each block of whole batches. All integers are little-endian.
+//!
+//! ```text
+//!  0                8                  16                  24       28
+//!  ├─ next offset ──┼── end position ──┼── max timestamp ──┼─ CRC ──┤
+//! ```
+//!
+//! The CRC32C of a block also covers what a batch's own checksum leaves out (R5). The index depends only on the file's bytes,
+//! so it can be rebuilt (R6). Its version is that of the checkpoint that lists the file.
+
+use bytes::{Buf as _, BufMut as _};
+use highwater_records::Batch;
+use highwater_types::{Offset, TimestampMs};
+
+/// A block ends with the batch that reaches this size. Even the smallest read verifies a whole block.
+const BLOCK_BYTES: u64 = 64 << 10;
+const ENTRY_LEN: usize = 28;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Block {
+    /// Offset after the last record.
+    pub(super) next: Offset,
+    pub(super) start: u64,
+    /// Exclusive.
+    pub(super) end: u64,
+    pub(super) max_timestamp: TimestampMs,
+    pub(super) crc: u32,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct BlockIndex(Vec<Block>);
+
+impl BlockIndex {
+    /// Adds the file's next batch.
+    pub(super) fn push(&mut self, batch: &Batch) {
+        let open = self.0.pop_if(|last| last.end - last.start < BLOCK_BYTES);
+        let start = self.0.last().map_or(0, |last| last.end);
+        self.0.push(Block {
+            next: batch.next_offset(),
+            start,
+            end: open.map_or(start, |open| open.end) + batch.size_in_bytes() as u64,
+            max_timestamp: open.map_or(TimestampMs::NONE, |open| open.max_timestamp).max(batch.max_timestamp()),
+            crc: crc32c::crc32c_append(open.map_or(0, |open| open.crc), batch.bytes()),
+        });
+    }
+
+    /// Returns the blocks that end after `offset`.
+    pub(super) fn blocks_from(&self, offset: Offset) -> &[Block] {
+        &self.0[self.0.partition_point(|block| block.next <= offset)..]
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(self.0.len() * ENTRY_LEN);
+        for block in &self.0 {
+            out.put_i64_le(block.next.0);
+            out.put_u64_le(block.end);
+            out.put_i64_le(block.max_timestamp.0);
+            out.put_u32_le(block.crc);
+        }
+        out
+    }
+
+    /// Returns `None` unless the bytes have this checksum, and their blocks cover a file of this size.
+    pub(super) fn decode(bytes: &[u8], crc: u32, file_size: u64) -> Option<Self> {
+        let (mut blocks, mut start) = (Vec::with_capacity(bytes.len() / ENTRY_LEN), 0);
+        for mut entry in bytes.chunks_exact(ENTRY_LEN) {
+            let (next, end) =
+                (Offset(entry.get_i64_le()), Some(entry.get_u64_le()).filter(|end| *end > start)?);
+            blocks.push(Block {
+                next,
+                start,
+                end,
+                max_timestamp: TimestampMs(entry.get_i64_le()),
+                crc: entry.get_u32_le(),
+            });
+            start = end;
+        }
+        (start == file_size && crc32c::crc32c(bytes) == crc).then_some(Self(blocks))
+    }
+}

@@ -1,0 +1,192 @@
+//! Reads a history file, which contains nothing but batches.
+//!
+//! Each read opens the file, uses `pread`, and verifies whole blocks. An idle history therefore needs no descriptor and hardly
+//! any memory, and a slow reader never keeps the disk space of erased values.
+
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use highwater_records::{RecordsError, split_compacted_batches};
+use highwater_types::{FilePosition, Offset, TimestampMs};
+
+use super::HistoryManifest;
+use super::block_index::{Block, BlockIndex};
+use super::folder::{FileName, Folder, INDEX, LOG};
+use super::manifest::FileRecord;
+use crate::disk::{DiskFile, is_transient};
+use crate::segment::{Damage, DamagedSegment, LogSlices, SegmentError};
+
+pub(super) struct HistoryFile {
+    pub(super) record: FileRecord,
+    folder: Arc<Folder>,
+    /// Until a history lists the file, dropping this value deletes it.
+    is_kept: AtomicBool,
+    /// Takes the place of a damaged index.
+    rebuilt: OnceLock<BlockIndex>,
+    damage: OnceLock<Box<(u64, Damage)>>,
+}
+
+impl HistoryFile {
+    pub(super) fn new(folder: Arc<Folder>, record: FileRecord) -> Self {
+        Self {
+            record,
+            folder,
+            is_kept: AtomicBool::new(false),
+            rebuilt: OnceLock::new(),
+            damage: OnceLock::new(),
+        }
+    }
+
+    pub(super) fn keep(&self) {
+        self.is_kept.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn name(&self) -> FileName {
+        FileName { base: Offset(self.record.base), number: self.record.number }
+    }
+
+    pub(super) fn offsets(&self) -> Range<Offset> {
+        Offset(self.record.base)..Offset(self.record.next)
+    }
+
+    /// Reads the batches that end after `from`, up to `bytes_max` but at least one. Ends before a damaged block.
+    pub(super) fn read(&self, from: Offset, bytes_max: usize) -> Result<LogSlices, SegmentError> {
+        let (file, index) = self.open()?;
+        let mut out = LogSlices::empty(from);
+        for block in index.blocks_from(from) {
+            let bytes = match self.read_block(&*file, block) {
+                Err(_) if !out.is_empty() => break,
+                read => read?,
+            };
+            let mut taken = 0..0;
+            for batch in split_compacted_batches(bytes.clone()) {
+                let header = *batch.map_err(|error| self.damaged_at(block.start, error.into()))?.header();
+                if !out.is_empty() && out.bytes + header.size_in_bytes > bytes_max {
+                    break;
+                }
+                taken.end += header.size_in_bytes;
+                match header.next_offset() > from {
+                    true => out.count(&header),
+                    false => taken.start = taken.end,
+                }
+            }
+            let is_full = taken.end < bytes.len() || out.bytes >= bytes_max;
+            out.slices.extend((!taken.is_empty()).then(|| bytes.slice(taken)));
+            if is_full {
+                break;
+            }
+        }
+        Ok(out)
+    }
+
+    /// Returns the first record at or after `from` whose timestamp is at or after `time` (R9).
+    pub(super) fn offset_for_time(
+        &self,
+        time: TimestampMs,
+        from: Offset,
+    ) -> Result<Option<(Offset, TimestampMs)>, SegmentError> {
+        let (file, index) = self.open()?;
+        for block in index.blocks_from(from).iter().filter(|block| block.max_timestamp >= time) {
+            let damaged = |error: RecordsError| self.damaged_at(block.start, error.into());
+            for batch in split_compacted_batches(self.read_block(&*file, block)?) {
+                for record in batch.map_err(damaged)?.records() {
+                    let record = record.map_err(damaged)?;
+                    if record.offset >= from && record.timestamp >= time {
+                        return Ok(Some((record.offset, record.timestamp)));
+                    }
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Describes the first damage that a read has found.
+    pub(super) fn damage(&self) -> Option<DamagedSegment> {
+        let (position, damage) = &**self.damage.get()?;
+        let Range { start: base, end: next } = self.offsets();
+        let (file, position) = (self.folder.path(self.name(), LOG), FilePosition(*position));
+        Some(DamagedSegment {
+            base,
+            next,
+            first_index: None,
+            size_bytes: self.record.size,
+            file,
+            position,
+            damage: damage.clone(),
+        })
+    }
+
+    fn open(&self) -> Result<(Arc<dyn DiskFile>, BlockIndex), SegmentError> {
+        let open = |extension| self.folder.disk.open(&self.folder.path(self.name(), extension));
+        let file = open(LOG).map_err(|source| self.unreadable(0, source))?;
+        let (expected, actual) = (self.record.size, file.len().map_err(|source| self.unreadable(0, source))?);
+        let decode = |bytes: &[u8]| BlockIndex::decode(bytes, self.record.index_crc, expected);
+        let stored = match open(INDEX).and_then(|index| read_range(&*index, 0..index.len()?.min(expected))) {
+            Err(source) if is_transient(&source) => return Err(self.unreadable(0, source)),
+            read => read.ok().and_then(|bytes| decode(&bytes)),
+        };
+        if let Some(index) = stored.or_else(|| self.rebuilt.get().cloned()) {
+            return Ok((file, index));
+        }
+        let bytes = read_range(&*file, 0..expected.min(actual)).map_err(|source| self.unreadable(0, source))?;
+        let mut index = BlockIndex::default();
+        split_compacted_batches(bytes).map_while(Result::ok).for_each(|batch| index.push(&batch));
+        let index = decode(&index.encode()).ok_or_else(|| self.damaged_at(0, Damage::Block))?;
+        Ok((file, self.rebuilt.get_or_init(|| index).clone()))
+    }
+
+    fn read_block(&self, file: &dyn DiskFile, block: &Block) -> Result<Bytes, SegmentError> {
+        let bytes =
+            read_range(file, block.start..block.end).map_err(|source| self.unreadable(block.start, source))?;
+        if crc32c::crc32c(&bytes) == block.crc {
+            Ok(bytes)
+        } else {
+            Err(self.damaged_at(block.start, Damage::Block))
+        }
+    }
+
+    fn unreadable(&self, position: u64, source: io::Error) -> SegmentError {
+        match source.kind() {
+            _ if is_transient(&source) => SegmentError::io("read", self.folder.path(self.name(), LOG), source),
+            io::ErrorKind::NotFound => self.damaged_at(position, Damage::Missing),
+            _ => self.damaged_at(position, Damage::Unreadable { reason: source.to_string() }),
+        }
+    }
+
+    fn damaged_at(&self, position: u64, damage: Damage) -> SegmentError {
+        self.damage.get_or_init(|| Box::new((position, damage.clone())));
+        SegmentError::Corrupt {
+            file: self.folder.path(self.name(), LOG),
+            position: FilePosition(position),
+            damage,
+        }
+    }
+}
+
+impl Drop for HistoryFile {
+    fn drop(&mut self) {
+        if !*self.is_kept.get_mut()
+            && let Err(error) = self.folder.remove(self.name())
+        {
+            tracing::warn!(%error, "an unfinished history file stays until the next start");
+        }
+    }
+}
+
+/// Reads all files of a manifest, and returns the first problem of each.
+pub(crate) fn verify(folder: Folder, manifest: HistoryManifest) -> Vec<SegmentError> {
+    let verify = |history: &Arc<HistoryFile>| {
+        let (file, index) = history.open()?;
+        index.blocks_from(Offset::ZERO).iter().try_for_each(|block| history.read_block(&*file, block).map(drop))
+    };
+    manifest.into_contents(&Arc::new(folder)).files.iter().filter_map(|file| verify(file).err()).collect()
+}
+
+fn read_range(file: &dyn DiskFile, range: Range<u64>) -> io::Result<Bytes> {
+    let mut bytes = vec![0; usize::try_from(range.end - range.start).map_err(io::Error::other)?];
+    file.read_exact_at(&mut bytes, range.start)?;
+    Ok(bytes.into())
+}

@@ -1,0 +1,296 @@
+//! One pass of compaction over a replica, in steps that the caller throttles.
+//!
+//! 1. Map the keys of the records that no pass has seen. If the map fills up, the pass ends there, and the next one continues.
+//! 2. Rewrite history files and segments from oldest to newest. Each new file takes effect on its own.
+//! 3. Raise `clean_below`.
+//!
+//! A pass may be dropped at any step. It only removes superseded records, and tombstones whose values an earlier pass has
+//! removed (C3), so every state in between is a valid log.
+
+use std::collections::VecDeque;
+use std::io::ErrorKind;
+use std::ops::Range;
+use std::sync::Arc;
+
+use highwater_records::{Batch, EncodedRecord, split_compacted_batches};
+use highwater_types::Offset;
+
+use super::HistoryError;
+use super::key_map::KeyMap;
+use super::writer::Writer;
+use crate::RaftLog;
+use crate::segment::SegmentError;
+
+const STEP_BYTES: usize = 1 << 20;
+
+/// What a pass may do.
+#[derive(Clone, Copy)]
+pub struct PassPlan {
+    /// The records below this offset supersede older ones. At most the high watermark.
+    pub clean_below: Offset,
+    /// The tombstones below this offset have been readable for long enough.
+    pub drop_tombstones_below: Offset,
+    /// Whether small files are merged. Retention deletes whole files, so it would never reach one that gets new records.
+    pub merges_files: bool,
+    /// Memory for keys, of which each takes 19 bytes.
+    pub map_bytes_max: usize,
+    /// Must be random.
+    pub hash_key: [u8; 16],
+}
+
+/// The work of one step.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct PassStep {
+    /// About a mebibyte, unless a batch is larger.
+    pub read_bytes: u64,
+    /// Size of the files that have taken effect. A checkpoint frees those that they replace.
+    pub replacing_bytes: u64,
+    /// No further step may follow.
+    pub is_last: bool,
+}
+
+/// A running pass. After an error, drop it.
+pub struct Pass {
+    log: Arc<RaftLog>,
+    version: u64,
+    merges_files: bool,
+    filter: Filter,
+    phase: Phase,
+    /// What the current phase has yet to read.
+    unread: Range<Offset>,
+    inputs: VecDeque<Input>,
+    /// Offset after the last record of the history when the pass began.
+    files_end: Offset,
+    writer: Writer,
+    /// The offsets that the writer's unfinished file stands for.
+    rewritten: Range<Offset>,
+    step: PassStep,
+    dirty_bytes: u64,
+    freed_bytes: i64,
+    read_bytes: u64,
+    expected_bytes: u64,
+}
+
+enum Phase {
+    Map,
+    /// Looks for a record that the file at this offset would lose. Without one, the file stays.
+    Check(Offset),
+    RewriteFile,
+    RewriteSegment,
+}
+
+struct Input {
+    /// The first offset in the file. An earlier pass may have moved the start of a segment to the history.
+    base: Offset,
+    offsets: Range<Offset>,
+    /// `None` for a segment.
+    file_bytes: Option<u64>,
+    /// Whether the input has deleted records, or tombstones that are due.
+    is_stale: bool,
+}
+
+struct Filter {
+    map: KeyMap,
+    log_start: Offset,
+    drop_tombstones_below: Offset,
+}
+
+impl Filter {
+    fn keeps(&self, record: &EncodedRecord<'_>) -> bool {
+        let is_due = record.is_tombstone && record.offset < self.drop_tombstones_below;
+        record.offset >= self.log_start && !is_due && !self.map.supersedes(record)
+    }
+}
+
+impl PassPlan {
+    /// Returns whether a pass would advance or drop a tombstone.
+    pub fn is_due(&self, log: &RaftLog) -> bool {
+        let (history, clean_below) = (log.history(), log.history().cleanliness().clean_below);
+        clean_below < self.clean_below || history.has_tombstones(Offset::ZERO..self.droppable(log, clean_below))
+    }
+
+    /// The last record of the log always stays, because a reader finds the end only by reading it.
+    fn droppable(&self, log: &RaftLog, clean_below: Offset) -> Offset {
+        self.drop_tombstones_below.min(clean_below).min(Offset(log.watermarks().high_watermark().0 - 1))
+    }
+}
+
+impl Pass {
+    /// Seals the segment in which the pass ends. The rest of it moves to the history unchanged, so that no segment with a
+    /// superseded record remains. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// Returns an error if the segment cannot be sealed.
+    pub fn begin(log: Arc<RaftLog>, plan: PassPlan) -> Result<Self, HistoryError> {
+        let ((version, contents), watermarks) = (log.history().current(), log.watermarks());
+        let (log_start, clean_below) = (watermarks.log_start(), contents.cleanliness.clean_below);
+        let end = plan.clean_below.min(watermarks.high_watermark()).max(clean_below);
+        let segments = log.segments().ok_or(HistoryError::Outdated)?;
+        let reached = || segments.segments().into_iter().filter(|segment| segment.base < end);
+        let is_open = || reached().any(|segment| !segment.sealed);
+        if is_open() && !segments.seal_active()? && is_open() {
+            let directory = crate::layout::group_directory(log.id());
+            return Err(SegmentError::io("begin a segment in", directory, ErrorKind::StorageFull.into()).into());
+        }
+        let drop_tombstones_below = plan.droppable(&log, clean_below);
+        let files = contents.files.iter().map(|file| Input {
+            base: file.offsets().start,
+            offsets: file.offsets(),
+            file_bytes: Some(file.record.size),
+            is_stale: file.offsets().start < log_start
+                || file.record.first_tombstone.is_some_and(|first| first < drop_tombstones_below.0),
+        });
+        let new = reached().filter(|segment| segment.next > contents.end).map(|segment| Input {
+            base: segment.base,
+            offsets: segment.base.max(contents.end)..segment.next,
+            file_bytes: None,
+            is_stale: true,
+        });
+        let inputs: VecDeque<Input> = files.chain(new).collect();
+        let map = KeyMap::new(clean_below.max(log_start).min(end)..end, plan.map_bytes_max, &plan.hash_key);
+        Ok(Self {
+            version,
+            merges_files: plan.merges_files,
+            phase: Phase::Map,
+            unread: map.offsets(),
+            expected_bytes: log.bytes_in(map.offsets()) + log.bytes_in(log_start..end),
+            filter: Filter { map, log_start, drop_tombstones_below },
+            inputs,
+            files_end: contents.files.last().map_or(Offset::ZERO, |file| file.offsets().end),
+            writer: Writer::new(&log),
+            rewritten: Offset::ZERO..Offset::ZERO,
+            step: PassStep::default(),
+            dirty_bytes: 0,
+            freed_bytes: 0,
+            read_bytes: 0,
+            log,
+        })
+    }
+
+    /// Reads and handles the next batches. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// Returns an error if a file is damaged, the disk is full or fails, or the history has been replaced.
+    pub fn step(&mut self) -> Result<PassStep, HistoryError> {
+        // Retention goes on during a pass.
+        self.unread.start = self.unread.start.max(self.log.watermarks().log_start());
+        if self.unread.is_empty() {
+            self.next_input()?;
+            return Ok(std::mem::take(&mut self.step));
+        }
+        let read = self.log.read_records(self.unread.start, STEP_BYTES)?;
+        if read.next_offset <= self.unread.start {
+            return Err(HistoryError::Outdated);
+        }
+        self.unread.start = read.next_offset;
+        for batch in read.slices.into_iter().flat_map(split_compacted_batches) {
+            let batch = batch?;
+            self.step.read_bytes += batch.size_in_bytes() as u64;
+            if batch.base_offset() >= self.unread.end || !self.handle(batch)? {
+                break;
+            }
+        }
+        self.read_bytes += self.step.read_bytes;
+        self.log.history().state.lock().pass_percent =
+            (100 * self.read_bytes / self.expected_bytes.max(1)).min(99) as u32;
+        Ok(std::mem::take(&mut self.step))
+    }
+
+    /// Returns whether the phase continues with the next batch.
+    fn handle(&mut self, batch: Batch) -> Result<bool, HistoryError> {
+        let (offsets, size) = (batch.base_offset()..batch.next_offset(), batch.size_in_bytes());
+        match self.phase {
+            Phase::Map => {
+                batch.verify()?;
+                self.filter.map.add(&batch.unpack()?.records()?);
+                self.dirty_bytes += size as u64;
+                self.unread.end = self.filter.map.offsets().end;
+            }
+            Phase::Check(start) => {
+                if !batch.unpack()?.records()?.iter().all(|record| self.filter.keeps(record)) {
+                    (self.phase, self.unread.start, self.rewritten) = (Phase::RewriteFile, start, start..start);
+                    return Ok(false);
+                }
+            }
+            Phase::RewriteFile | Phase::RewriteSegment => {
+                // After a snapshot or a repair, the batches may be cut at other offsets.
+                if offsets.start < self.rewritten.end || offsets.end > self.unread.end {
+                    return Err(HistoryError::Outdated);
+                }
+                (self.rewritten.end, self.freed_bytes) = (offsets.end, self.freed_bytes + size as i64);
+                if !self.filter.map.supersedes_all(offsets) {
+                    self.writer.append(batch, |record| self.filter.keeps(record))?;
+                }
+                if matches!(self.phase, Phase::RewriteSegment) && self.writer.size() >= self.writer.file_bytes {
+                    self.commit()?;
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    fn next_input(&mut self) -> Result<(), HistoryError> {
+        let mapped = self.filter.map.offsets();
+        match self.phase {
+            Phase::Map => self.inputs.retain(|input| input.base < mapped.end),
+            Phase::Check(_) => {}
+            Phase::RewriteFile | Phase::RewriteSegment => self.rewritten.end = self.unread.end,
+        }
+        let Some(input) = self.inputs.pop_front() else { return self.finish() };
+        let (size, size_max) = (input.file_bytes.unwrap_or(0), self.writer.file_bytes);
+        let is_merged = self.merges_files && size < size_max / 2;
+        if !is_merged || self.writer.size() + size > size_max {
+            self.commit()?;
+        }
+        let start = input.offsets.start;
+        // A replacement must not span files that the pass leaves out, and a segment follows all files.
+        if input.file_bytes.is_none() && self.rewritten.end < self.files_end {
+            self.commit()?;
+        }
+        if self.rewritten.is_empty() {
+            self.rewritten = start..start;
+        }
+        self.unread = input.offsets;
+        self.phase = match input.file_bytes {
+            None => Phase::RewriteSegment,
+            Some(_) if is_merged || input.is_stale => Phase::RewriteFile,
+            Some(_) => Phase::Check(start),
+        };
+        if matches!(self.phase, Phase::Check(_)) && mapped.is_empty() {
+            self.unread.start = self.unread.end;
+        }
+        Ok(())
+    }
+
+    /// Puts the writer's file in the place of its inputs.
+    fn commit(&mut self) -> Result<(), HistoryError> {
+        if self.rewritten.is_empty() {
+            return Ok(());
+        }
+        self.step.replacing_bytes += self.writer.size();
+        self.freed_bytes -= self.writer.size() as i64;
+        let files = self.writer.finish()?.into_iter().collect();
+        self.version = self.log.history().change(self.version, |contents| {
+            contents.replace(self.rewritten.clone(), files);
+            let tombstones_from = &mut contents.cleanliness.tombstones_from;
+            *tombstones_from = self.filter.drop_tombstones_below.max(*tombstones_from);
+        })?;
+        self.rewritten.start = self.rewritten.end;
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Result<(), HistoryError> {
+        self.commit()?;
+        let (clean_below, log_start) = (self.filter.map.offsets().end, self.log.watermarks().log_start());
+        let freed_share =
+            (self.dirty_bytes > 0).then(|| self.freed_bytes.max(0) as f32 / self.dirty_bytes as f32);
+        self.log.history().change(self.version, |contents| {
+            // The end moves only if retention has deleted the segments.
+            contents.end = contents.end.max(clean_below.min(log_start));
+            contents.cleanliness.clean_below = clean_below.min(contents.end);
+            contents.freed_share = freed_share.or(contents.freed_share);
+        })?;
+        self.step.is_last = true;
+        Ok(())
+    }
+}

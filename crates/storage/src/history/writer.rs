@@ -1,0 +1,140 @@
+//! Writes history files, one after the other. After an error the writer must be dropped, which deletes its unfinished file.
+//! A failed sync is therefore never repeated (R2).
+
+use std::io::{self, IoSlice};
+use std::sync::Arc;
+
+use highwater_records::{Batch, EncodedRecord};
+use highwater_types::limits::DISK_RESERVE_BYTES;
+use highwater_types::{Offset, TimestampMs};
+
+use super::HistoryError;
+use super::block_index::BlockIndex;
+use super::file::HistoryFile;
+use super::folder::{Folder, INDEX, LOG};
+use super::manifest::{EpochStart, FileRecord};
+use crate::RaftLog;
+use crate::disk::DiskFile;
+use crate::segment::SegmentError;
+
+/// A pass rewrites a whole file to remove one record, and a repair fetches a whole file.
+const FILE_BYTES_MAX: u64 = 64 << 20;
+/// Each write is flushed to the device at once, so that the final sync does not hold up the journal.
+const WRITE_BYTES: usize = 1 << 20;
+
+pub(super) struct Writer {
+    folder: Arc<Folder>,
+    /// The size at which the caller should finish a file.
+    pub(super) file_bytes: u64,
+    open: Option<OpenFile>,
+}
+
+struct OpenFile {
+    file: HistoryFile,
+    handle: Arc<dyn DiskFile>,
+    index: BlockIndex,
+    unwritten: Vec<u8>,
+}
+
+impl Writer {
+    pub(super) fn new(log: &RaftLog) -> Self {
+        let segment_bytes = log.options().segments.unwrap_or_default().segment_bytes;
+        Self {
+            folder: Arc::clone(&log.history().folder),
+            file_bytes: segment_bytes.min(FILE_BYTES_MAX),
+            open: None,
+        }
+    }
+
+    /// Returns the size of the unfinished file.
+    pub(super) fn size(&self) -> u64 {
+        self.open.as_ref().map_or(0, |open| open.file.record.size)
+    }
+
+    /// Appends those records of a batch that `keeps` accepts. A batch that loses none is not compressed again.
+    pub(super) fn append(
+        &mut self,
+        batch: Batch,
+        keeps: impl Fn(&EncodedRecord<'_>) -> bool,
+    ) -> Result<(), HistoryError> {
+        // A new checksum would hide the damage for good.
+        batch.verify()?;
+        let unpacked = batch.unpack()?;
+        let mut records = unpacked.records()?;
+        let count = records.len();
+        records.retain(keeps);
+        let Some(first) = records.first() else { return Ok(()) };
+        let open = match &mut self.open {
+            Some(open) => open,
+            none => none.insert(OpenFile::create(&self.folder, first.offset)?),
+        };
+        for tombstone in records.iter().filter(|record| record.is_tombstone) {
+            open.file.record.first_tombstone.get_or_insert(tombstone.offset.0);
+            open.file.record.last_tombstone = Some(tombstone.offset.0);
+        }
+        match records.len() == count {
+            true => open.push(&batch),
+            false => unpacked.pack(&records, batch.compression())?.iter().for_each(|part| open.push(part)),
+        }
+        if open.unwritten.len() >= WRITE_BYTES {
+            open.flush(&self.folder)?;
+        }
+        Ok(())
+    }
+
+    /// Makes the file, its index and their names durable. Returns `None` if no record was kept since the last call.
+    pub(super) fn finish(&mut self) -> Result<Option<Arc<HistoryFile>>, HistoryError> {
+        let (folder, Some(mut open)) = (&self.folder, self.open.take()) else { return Ok(None) };
+        open.flush(folder)?;
+        let (index, index_file) = (open.index.encode(), folder.create(open.file.name(), INDEX)?);
+        let sync = || -> io::Result<()> {
+            index_file.write_all_at(&mut [IoSlice::new(&index)], 0)?;
+            open.handle.sync_data()?;
+            index_file.sync_data()?;
+            folder.disk.sync_dir(&folder.directory())
+        };
+        sync().map_err(|source| SegmentError::io("finish", folder.path(open.file.name(), LOG), source))?;
+        open.file.record.index_crc = crc32c::crc32c(&index);
+        Ok(Some(Arc::new(open.file)))
+    }
+}
+
+impl OpenFile {
+    fn create(folder: &Arc<Folder>, base: Offset) -> Result<Self, HistoryError> {
+        let name = folder.new_name(base)?;
+        let (number, max_timestamp) = (name.number, TimestampMs::NONE.0);
+        let record = FileRecord { number, base: base.0, next: base.0, max_timestamp, ..FileRecord::default() };
+        let (handle, file) = (folder.create(name, LOG)?, HistoryFile::new(Arc::clone(folder), record));
+        Ok(Self { file, handle, index: BlockIndex::default(), unwritten: Vec::new() })
+    }
+
+    fn push(&mut self, batch: &Batch) {
+        let record = &mut self.file.record;
+        assert!(batch.base_offset().0 >= record.next, "the batches of a history file do not overlap");
+        let term = u64::try_from(batch.partition_leader_epoch().0).unwrap_or(0);
+        if record.epochs.last().is_none_or(|last| last.term != term) {
+            record.epochs.push(EpochStart { term, offset: batch.base_offset().0 });
+        }
+        record.next = batch.next_offset().0;
+        record.size += batch.size_in_bytes() as u64;
+        record.max_timestamp = record.max_timestamp.max(batch.max_timestamp().0);
+        self.index.push(batch);
+        self.unwritten.extend_from_slice(batch.bytes());
+    }
+
+    fn flush(&mut self, folder: &Folder) -> Result<(), SegmentError> {
+        let failed = |source| SegmentError::io("write", folder.path(self.file.name(), LOG), source);
+        let (needed, end) = (self.unwritten.len() as u64, self.file.record.size);
+        if needed == 0 {
+            return Ok(());
+        }
+        let free = folder.disk.free_bytes().map_err(failed)?;
+        if free < needed + DISK_RESERVE_BYTES {
+            return Err(SegmentError::NoSpace { needed, free, reserve: DISK_RESERVE_BYTES });
+        }
+        self.handle.write_all_at(&mut [IoSlice::new(&self.unwritten)], end - needed).map_err(failed)?;
+        self.handle.start_writeback(end - needed..end);
+        self.unwritten.clear();
+        Ok(())
+    }
+}
