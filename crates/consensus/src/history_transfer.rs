@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use highwater_storage::disk::blocking;
 use highwater_storage::history::{CleanerStatus, Contents, HistoryChunk, HistoryCopy, HistoryError};
+use highwater_storage::segment::DamagedSegment;
 use highwater_storage::{RaftLog, RaftLogSnapshot};
 use highwater_types::{Incarnation, NodeId, Offset};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
+use crate::raft_group::run_to_end;
 use crate::{
     ConsensusError, Member, PeerReply, PeerRequest, RaftGroup, RaftHost, RefusedRequest, RepairError,
-    RepairedSegment, SnapshotTransfer,
+    RepairedSegment, SnapshotTransfer, Throttle,
 };
 
 const CHUNK_BYTES: usize = 1 << 20;
@@ -50,27 +52,12 @@ impl RaftHost {
         let Some(snapshot) = RaftLogSnapshot::decode(&transfer.state).ok().filter(is_needed) else {
             return Ok(None);
         };
-        let refused = |reason: String| RefusedRequest::HistoryMissing { reason };
-        let mut turn = Arc::clone(&group.shared.history_copy).lock_owned().await;
-        let mut copy = HistoryCopy::up_to(group.log(), snapshot.next_offset, turn.take().map(|copy| *copy));
         let others = self.sources(group).into_iter().map(|member| member.node).filter(|node| *node != leader);
-        let (sources, deadline): (Vec<_>, _) =
-            ([leader].into_iter().chain(others).collect(), Instant::now() + COPY_TIME_MAX);
-        while !copy.missing().is_empty() {
-            let fetched;
-            (copy, fetched) =
-                self.fetch_chunk(group, copy, &sources).await.map_err(|error| refused(error.to_string()))?;
-            let reason = match fetched {
-                Fetched::Bytes(_) if Instant::now() < deadline => continue,
-                Fetched::Bytes(_) => format!("the copy has reached offset {}", copy.missing().start),
-                Fetched::Unavailable(reason) => reason,
-            };
-            tracing::info!(group = %group.id(), below = %snapshot.next_offset, reason, "the replica still copies compacted records");
-            *turn = Some(Box::new(copy));
-            return Err(refused(reason));
-        }
-        let contents = copy.stage().map_err(|error| refused(error.to_string()))?;
-        Ok(Some(StagedHistory { _contents: contents, _turn: turn }))
+        let sources = [leader].into_iter().chain(others).collect();
+        // A broken connection drops this future. The copy, which may be the work of hours, must outlive it.
+        run_to_end(stage(group.clone(), Arc::clone(&self.catch_up), sources, snapshot.next_offset))
+            .await?
+            .map(Some)
     }
 
     /// Replaces the first damaged history file. Returns `None` if there is none.
@@ -79,59 +66,48 @@ impl RaftHost {
         group: &RaftGroup,
     ) -> Result<Option<RepairedSegment>, RepairError> {
         let first = group.log().history().damaged().into_iter().next();
-        let Some((damaged, mut copy)) = first.zip(HistoryCopy::of_damaged_file(group.log())) else {
+        let Some((damaged, copy)) = first.zip(HistoryCopy::of_damaged_file(group.log())) else {
             return Ok(None);
         };
+        self.complete_repair(group, damaged, copy).await.map(Some)
+    }
+
+    /// Extends the history beyond a damaged segment that another replica has compacted, and therefore cannot supply. The next
+    /// purge then removes the segment. Returns `None` if no replica has compacted it.
+    pub(crate) async fn replace_by_history(
+        &self,
+        group: &RaftGroup,
+        damaged: DamagedSegment,
+    ) -> Result<Option<RepairedSegment>, RepairError> {
+        for source in self.sources(group) {
+            if group.cleaner_status(source.node).await.is_some_and(|status| status.clean_below > Offset::ZERO) {
+                let copy = HistoryCopy::up_to(group.log(), damaged.next, None);
+                return self.complete_repair(group, damaged, copy).await.map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    async fn complete_repair(
+        &self,
+        group: &RaftGroup,
+        damaged: DamagedSegment,
+        mut copy: HistoryCopy,
+    ) -> Result<RepairedSegment, RepairError> {
         let sources: Vec<_> = self.sources(group).into_iter().map(|member| member.node).collect();
         if sources.is_empty() {
             return Err(RepairError::Alone { next: damaged.next });
         }
         let (failed, mut fetched_bytes) = (|error: HistoryError| RepairError::History(error.to_string()), 0);
         while !copy.missing().is_empty() {
-            match self.fetch_chunk(group, copy, &sources).await.map_err(failed)? {
+            match fetch_chunk(group, self.catch_up(), copy, &sources).await.map_err(failed)? {
                 (longer, Fetched::Bytes(bytes)) => (copy, fetched_bytes) = (longer, fetched_bytes + bytes),
                 (_, Fetched::Unavailable(reason)) => return Err(RepairError::History(reason)),
             }
         }
         copy.adopt().map_err(failed)?;
         self.cleaner_wanted().notify_one();
-        Ok(Some(RepairedSegment { damaged, fetched_bytes }))
-    }
-
-    /// Extends a copy from the first source that can. If only incompatible ones have the records, the copy starts over.
-    async fn fetch_chunk(
-        &self,
-        group: &RaftGroup,
-        mut copy: HistoryCopy,
-        sources: &[NodeId],
-    ) -> Result<(HistoryCopy, Fetched), HistoryError> {
-        drop(self.catch_up().turn().await);
-        let (from, mut reason, mut is_incompatible) = (copy.missing().start, None, false);
-        for &node in sources {
-            let chunk = match group.ask_any_incarnation(node, PeerRequest::FetchHistory(from), CHUNK_DEADLINE).await {
-                Ok(PeerReply::History(chunk)) if chunk.next > from => chunk,
-                other => {
-                    reason.get_or_insert(
-                        other.err().unwrap_or_else(|| format!("node {node} does not have offset {from} yet")),
-                    );
-                    continue;
-                }
-            };
-            let (bytes, appended) = (
-                chunk.batches.len() as u64,
-                blocking(group.log().disk(), move || (copy.append(chunk), copy)).await,
-            );
-            self.catch_up().charge(bytes);
-            match appended {
-                (Err(HistoryError::Incompatible), unchanged) => (copy, is_incompatible) = (unchanged, true),
-                (result, copy) => return result.map(|()| (copy, Fetched::Bytes(bytes))),
-            }
-        }
-        if !is_incompatible {
-            return Ok((copy, Fetched::Unavailable(reason.unwrap_or_default())));
-        }
-        tracing::info!(group = %group.id(), "the replica has missed tombstones, and copies all compacted records again");
-        Ok((blocking(group.log().disk(), move || copy.start_over()).await, Fetched::Bytes(0)))
+        Ok(RepairedSegment { damaged, fetched_bytes })
     }
 }
 
@@ -157,7 +133,12 @@ impl RaftGroup {
     }
 
     /// Sends a request that any incarnation of a replica answers.
-    async fn ask_any_incarnation(&self, node: NodeId, request: PeerRequest, deadline: Duration) -> Result<PeerReply, String> {
+    async fn ask_any_incarnation(
+        &self,
+        node: NodeId,
+        request: PeerRequest,
+        deadline: Duration,
+    ) -> Result<PeerReply, String> {
         let any = Member { node, incarnation: Incarnation(0) };
         self.shared.transport.call(any, self.id(), request, deadline).await.map_err(|error| error.to_string())
     }
@@ -167,4 +148,73 @@ pub(crate) async fn read_chunk(log: &Arc<RaftLog>, from: Offset) -> Result<Histo
     let reader = Arc::clone(log);
     let read = blocking(log.disk(), move || HistoryChunk::read(&reader, from, CHUNK_BYTES)).await;
     read.map_err(|error| ConsensusError::Log(error.into()))
+}
+
+async fn stage(
+    group: RaftGroup,
+    throttle: Arc<Throttle>,
+    sources: Vec<NodeId>,
+    end: Offset,
+) -> Result<StagedHistory, RefusedRequest> {
+    let refused = |reason: String| RefusedRequest::HistoryMissing { reason };
+    let mut turn = Arc::clone(&group.shared.history_copy).lock_owned().await;
+    let mut copy = HistoryCopy::up_to(group.log(), end, turn.take().map(|copy| *copy));
+    let deadline = Instant::now() + COPY_TIME_MAX;
+    while !copy.missing().is_empty() {
+        let fetched;
+        (copy, fetched) =
+            fetch_chunk(&group, &throttle, copy, &sources).await.map_err(|error| refused(error.to_string()))?;
+        let reason = match fetched {
+            Fetched::Bytes(_) if Instant::now() < deadline => continue,
+            Fetched::Bytes(_) => format!("the copy has reached offset {}", copy.missing().start),
+            Fetched::Unavailable(reason) => reason,
+        };
+        tracing::info!(group = %group.id(), below = %end, reason, "the replica still copies compacted records");
+        *turn = Some(Box::new(copy));
+        return Err(refused(reason));
+    }
+    let contents = copy.stage().map_err(|error| refused(error.to_string()))?;
+    Ok(StagedHistory { _contents: contents, _turn: turn })
+}
+
+/// Extends a copy from the first source that can. If none can, and one has dropped tombstones that the copy needs, the copy
+/// starts over. A source that is behind is waited for, because its cleaner catches up.
+async fn fetch_chunk(
+    group: &RaftGroup,
+    throttle: &Throttle,
+    mut copy: HistoryCopy,
+    sources: &[NodeId],
+) -> Result<(HistoryCopy, Fetched), HistoryError> {
+    drop(throttle.turn().await);
+    let (from, mut reason, mut is_incompatible) = (copy.missing().start, None, false);
+    for &node in sources {
+        let chunk = match group.ask_any_incarnation(node, PeerRequest::FetchHistory(from), CHUNK_DEADLINE).await
+        {
+            Ok(PeerReply::History(chunk)) if chunk.next > from => chunk,
+            other => {
+                reason.get_or_insert(
+                    other.err().unwrap_or_else(|| format!("node {node} does not have offset {from} yet")),
+                );
+                continue;
+            }
+        };
+        let is_ahead = copy.has_missed_tombstones_of(&chunk);
+        let (bytes, appended) = (
+            chunk.batches.len() as u64,
+            blocking(group.log().disk(), move || (copy.append(chunk), copy)).await,
+        );
+        throttle.charge(bytes);
+        match appended {
+            (Err(HistoryError::Incompatible), unchanged) => {
+                reason.get_or_insert(format!("node {node} has not compacted far enough yet"));
+                (copy, is_incompatible) = (unchanged, is_incompatible || is_ahead);
+            }
+            (result, copy) => return result.map(|()| (copy, Fetched::Bytes(bytes))),
+        }
+    }
+    if !is_incompatible {
+        return Ok((copy, Fetched::Unavailable(reason.unwrap_or_default())));
+    }
+    tracing::info!(group = %group.id(), "the replica has missed tombstones, and copies all compacted records again");
+    Ok((blocking(group.log().disk(), move || copy.start_over()).await, Fetched::Bytes(0)))
 }

@@ -91,7 +91,9 @@ impl RaftHost {
     /// Returns a [`RepairError`] if the segment was not repaired.
     pub async fn repair_segment(&self, group: &RaftGroup) -> Result<Option<RepairedSegment>, RepairError> {
         let Some(segments) = group.log().segments().cloned() else { return Ok(None) };
-        let Some(damaged) = segments.damaged().into_iter().next() else {
+        let Some(damaged) =
+            segments.damaged().into_iter().find(|damaged| damaged.next > group.log().history().end())
+        else {
             return self.repair_history(group).await;
         };
         let sources = self.sources(group);
@@ -112,7 +114,13 @@ impl RaftHost {
                 RepairStep::Complete => break,
                 RepairStep::Missing { from, below } => {
                     let wanted = FetchBatches { from, below, bytes_max: TURN_BYTES };
-                    let (supplied, bytes) = self.supply(group, &segments, repair, wanted, &sources).await?;
+                    let (supplied, bytes) = match self.supply(group, &segments, repair, wanted, &sources).await
+                    {
+                        Err(error @ RepairError::NoSource { .. }) => {
+                            return self.replace_by_history(group, damaged).await?.ok_or(error).map(Some);
+                        }
+                        supplied => supplied?,
+                    };
                     repair = supplied;
                     self.catch_up().charge(bytes);
                 }

@@ -31,8 +31,7 @@ struct Chunk {
 impl Chunk {
     /// Returns a record. Offsets have no gaps.
     fn get(&self, offset: Offset) -> Option<&Record> {
-        let place = usize::try_from(offset.0 - self.records.first()?.offset.0).ok()?;
-        self.records.get(place).filter(|record| record.offset == offset)
+        self.records.get(self.records.binary_search_by_key(&offset, |record| record.offset).ok()?)
     }
 
     /// Returns the offset after the last record.

@@ -147,6 +147,14 @@ impl History {
         (state.pass_percent, state.failure) = (0, failure);
     }
 
+    /// Keeps a power cut from bringing back deleted segments and history files. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// Returns an error if the disk fails.
+    pub fn sync_deletions(&self) -> Result<(), SegmentError> {
+        self.folder.sync_with_parent()
+    }
+
     /// Raises [`CleanerStatus::erased_below`]. The next checkpoint makes this durable.
     pub fn note_erased(&self, below: Offset) {
         let contents = &mut self.state.lock().contents;

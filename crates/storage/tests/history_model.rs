@@ -106,9 +106,9 @@ impl Model {
             State { purged: purgeable.end, ..state },
             with(state.checkpointed),
             State { applied: 0, purged: 0, ..with(History::default()) },
-            ];
-let copying = |copy| State { copy: Some(copy), purged: own.end, ..with(own) };
-next.extend([own, History { clean_below: self.end(), ..History::default() }].map(copying));
+        ];
+        let copying = |copy| State { copy: Some(copy), purged: own.end, ..with(own) };
+        next.extend([own, History { clean_below: self.end(), ..History::default() }].map(copying));
         if self.allows(Rule::SnapshotWithHistory, false) && second.end > state.applied {
             next.push(State { applied: second.end, purged: second.end, ..state });
         }
@@ -134,8 +134,8 @@ next.extend([own, History { clean_below: self.end(), ..History::default() }].map
 
     fn successors(&self, state: State) -> Vec<State> {
         let mut next = self.faults_and_copies(state);
-// A copy has no effect until it is complete, so only its sources need to act in the meantime.
-let is_copying = state.copy.is_some();
+        // A copy has no effect until it is complete, so only its sources need to act in the meantime.
+        let is_copying = state.copy.is_some();
         for (replica, history) in state.histories.into_iter().enumerate().skip(is_copying.into()) {
             let applied = if replica == 0 { state.applied } else { self.end() };
             for changed in self.passes(&state, history, applied) {
@@ -145,7 +145,8 @@ let is_copying = state.copy.is_some();
                 next.push(State { histories, ..state });
             }
             // Only a replica with the whole log can lead.
-            if applied < self.end() || !self.allows(Rule::CleanBeforeServed, history.clean_below >= state.mark) {
+            if applied < self.end() || !self.allows(Rule::CleanBeforeServed, history.clean_below >= state.mark)
+            {
                 continue;
             }
             next.push(State { mark: state.mark.max(history.clean_below), ..state });
@@ -159,7 +160,10 @@ let is_copying = state.copy.is_some();
             }
             next.push(State { reader: Some(Reader { position: reader.position + 1, ..reader }), ..state });
         }
-        next.push(State { drop_below: state.reader.map_or(state.mark, |reader| reader.mark_at_start), ..state });
+        next.push(State {
+            drop_below: state.reader.map_or(state.mark, |reader| reader.mark_at_start),
+            ..state
+        });
         next
     }
 
@@ -173,9 +177,9 @@ let is_copying = state.copy.is_some();
 
     fn violation(&self) -> Option<State> {
         // Whether a record is in a segment or in the history matters only to the replica that crashes.
-let other = History { end: self.end(), ..History::default() };
-let first = State { histories: [History::default(), other, other], ..State::default() };
-let (mut seen, mut open) = (HashSet::new(), VecDeque::from([first]));
+        let other = History { end: self.end(), ..History::default() };
+        let first = State { histories: [History::default(), other, other], ..State::default() };
+        let (mut seen, mut open) = (HashSet::new(), VecDeque::from([first]));
         while let Some(state) = open.pop_front() {
             if !self.is_right(&state) {
                 return Some(state);
@@ -198,7 +202,8 @@ fn every_replica_and_reader_ends_with_the_newest_value_and_no_deleted_one() {
 #[test]
 fn each_rule_is_needed() {
     use Rule::*;
-    for rule in [DurableBeforeDeleted, SnapshotWithHistory, TombstonesWait, CompatibleParts, CleanBeforeServed] {
+    for rule in [DurableBeforeDeleted, SnapshotWithHistory, TombstonesWait, CompatibleParts, CleanBeforeServed]
+    {
         assert!(Model { log: b"VT.", broken: Some(rule) }.violation().is_some(), "{rule:?}");
     }
 }

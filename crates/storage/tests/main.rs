@@ -5,13 +5,15 @@ mod support;
 
 mod data_directory;
 mod disk_conformance;
-mod history_model; mod store_history; mod replica_identity;
+mod history_model;
+mod replica_identity;
 mod segments;
 mod sigbus;
 mod sim_disk;
 mod store_damage;
 mod store_entries;
 mod store_full_disk;
+mod store_history;
 mod store_jump;
 mod store_large_append;
 mod store_power_cuts;

@@ -55,21 +55,38 @@ impl Replica {
     async fn write(&mut self, batches: u64) {
         for _ in 0..batches {
             let (random, base) = (&self.random, self.end());
-            let mut builder = BatchBuilder::new().compression(Compression::ALL[random.below(9).saturating_sub(4) as usize]);
+            let mut builder =
+                BatchBuilder::new().compression(Compression::ALL[random.below(9).saturating_sub(4) as usize]);
             for _ in 0..=random.below(8) {
                 let (key, value) = ([random.below(120) as u8], format!("{:0150}", random.next()));
                 let time = TimestampMs(random.below(10_000) as i64);
-                builder.append(random.chance(97).then_some(&key), random.chance(75).then_some(value.as_bytes()), &[], time).unwrap();
+                builder
+                    .append(
+                        random.chance(97).then_some(&key),
+                        random.chance(75).then_some(value.as_bytes()),
+                        &[],
+                        time,
+                    )
+                    .unwrap();
             }
             let batch = builder.build().unwrap();
-            self.written.extend(batch.records().flatten().map(|record| Record { offset: base.plus(record.offset.0), ..record }));
+            self.written.extend(
+                batch.records().flatten().map(|record| Record { offset: base.plus(record.offset.0), ..record }),
+            );
             self.commit(NewPayload::Proposed(batch)).await;
         }
     }
 
     fn plan(&self, drops_tombstones: bool) -> PassPlan {
-        let (clean_below, drop_tombstones_below) = (self.end(), if drops_tombstones { self.end() } else { Offset::ZERO });
-        PassPlan { clean_below, drop_tombstones_below, merges_files: true, map_bytes_max: 1 << 20, hash_key: [7; 16] }
+        let (clean_below, drop_tombstones_below) =
+            (self.end(), if drops_tombstones { self.end() } else { Offset::ZERO });
+        PassPlan {
+            clean_below,
+            drop_tombstones_below,
+            merges_files: true,
+            map_bytes_max: 1 << 20,
+            hash_key: [7; 16],
+        }
     }
 
     async fn compact(&self, plan: PassPlan) -> Outcome {
@@ -117,8 +134,13 @@ impl Replica {
     }
 
     fn read(&self, from: Offset, bytes_max: usize) -> Outcome<Vec<Record>> {
-        let batches = self.log.read_records(from, bytes_max)?.slices.into_iter().flat_map(split_compacted_batches);
-        Ok(batches.flat_map(|batch| batch.unwrap().records()).map(Result::unwrap).filter(|record| record.offset >= from).collect())
+        let batches =
+            self.log.read_records(from, bytes_max)?.slices.into_iter().flat_map(split_compacted_batches);
+        Ok(batches
+            .flat_map(|batch| batch.unwrap().records())
+            .map(Result::unwrap)
+            .filter(|record| record.offset >= from)
+            .collect())
     }
 
     fn records(&self) -> Outcome<Vec<Record>> {
@@ -133,17 +155,24 @@ impl Replica {
 
     /// Returns the records that must remain after a complete pass.
     fn survivors(&self, plan: PassPlan) -> Vec<Record> {
-        let below = self.written.iter().filter(|record| record.offset < plan.clean_below && record.key.is_some());
+        let below =
+            self.written.iter().filter(|record| record.offset < plan.clean_below && record.key.is_some());
         let newest: BTreeMap<_, _> = below.map(|record| (&record.key, record.offset)).collect();
         let survives = |record: &&Record| {
-            let is_due = record.value.is_none() && record.offset < plan.drop_tombstones_below && record.offset.plus(1) < self.end();
+            let is_due = record.value.is_none()
+                && record.offset < plan.drop_tombstones_below
+                && record.offset.plus(1) < self.end();
             newest.get(&record.key).is_none_or(|newest| *newest <= record.offset && !is_due)
         };
         self.written[self.log.watermarks().log_start().0 as usize..].iter().filter(survives).cloned().collect()
     }
 
     fn history_files(&self, extension: &str) -> Vec<String> {
-        self.disk.files().into_iter().filter(|path| path.contains("/history/") && path.ends_with(extension)).collect()
+        self.disk
+            .files()
+            .into_iter()
+            .filter(|path| path.contains("/history/") && path.ends_with(extension))
+            .collect()
     }
 }
 
@@ -158,18 +187,24 @@ fn exactly_the_newest_records_survive_and_are_found_from_every_offset_time_and_e
         in_runtime(async {
             let (mut replica, random, mut terms) = (Replica::new(seed, seed), Seeded::new(!seed), Vec::new());
             let mut plan = replica.plan(false);
-            let between = |low: Offset, high: Offset| low.plus(random.below((high.0 - low.0 + 1) as u64) as i64);
+            let between =
+                |low: Offset, high: Offset| low.plus(random.below((high.0 - low.0 + 1) as u64) as i64);
             for _ in 0..6 {
                 replica.write(1 + random.below(30)).await;
-                terms.extend((terms.len() as i64..replica.end().0).map(|offset| replica.log.term_at(Offset(offset)).unwrap()));
+                terms.extend(
+                    (terms.len() as i64..replica.end().0)
+                        .map(|offset| replica.log.term_at(Offset(offset)).unwrap()),
+                );
                 if random.chance(20) {
                     let start = between(Offset::ZERO, replica.end()).0.to_le_bytes();
                     replica.commit(NewPayload::Ready(Payload::Control(start.to_vec().into()))).await;
                     replica.release().await.unwrap();
                 }
-                plan.clean_below = if random.chance(40) { replica.end() } else { between(plan.clean_below, replica.end()) };
+                plan.clean_below =
+                    if random.chance(40) { replica.end() } else { between(plan.clean_below, replica.end()) };
                 plan.drop_tombstones_below = between(plan.drop_tombstones_below, plan.clean_below);
-                (plan.merges_files, plan.map_bytes_max) = (random.chance(70), [0, 400, 1 << 20, 1 << 20][random.below(4) as usize]);
+                (plan.merges_files, plan.map_bytes_max) =
+                    (random.chance(70), [0, 400, 1 << 20, 1 << 20][random.below(4) as usize]);
                 replica.compact(plan).await.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
                 replica = if random.chance(30) { replica.cut_power() } else { replica };
                 assert_eq!(replica.records().unwrap(), replica.survivors(plan), "seed {seed}");
@@ -177,12 +212,20 @@ fn exactly_the_newest_records_survive_and_are_found_from_every_offset_time_and_e
             }
             let (log, survivors) = (&replica.log, replica.survivors(plan));
             for from in (log.watermarks().log_start().0..replica.end().0).map(Offset) {
-                let (mut rest, time) = (survivors.iter().filter(|record| record.offset >= from), TimestampMs(random.below(10_100) as i64));
+                let (mut rest, time) = (
+                    survivors.iter().filter(|record| record.offset >= from),
+                    TimestampMs(random.below(10_100) as i64),
+                );
                 assert_eq!(replica.read(from, 0).unwrap().first(), rest.clone().next(), "seed {seed}");
-                let found = rest.find(|record| record.timestamp >= time).map(|record| (record.offset, record.timestamp));
+                let found = rest
+                    .find(|record| record.timestamp >= time)
+                    .map(|record| (record.offset, record.timestamp));
                 assert_eq!(log.offset_for_time(time, from, replica.end()).unwrap(), found, "seed {seed}");
                 let term: Term = terms[from.0 as usize];
-                assert!(log.end_offset_for_term(term).is_some_and(|(found, end)| found <= term && end > from), "seed {seed}");
+                assert!(
+                    log.end_offset_for_term(term).is_some_and(|(found, end)| found <= term && end > from),
+                    "seed {seed}"
+                );
             }
         });
     }
@@ -198,7 +241,9 @@ fn a_power_cut_at_any_operation_of_a_pass_or_an_erasure_loses_nothing_and_leaves
             replica.write(12).await;
             let plan = replica.plan(true);
             replica.disk.crash_after_ops(operations);
-            let is_done = replica.compact(plan).await.is_ok() && replica.store.erase_journal().await.is_ok() && replica.release().await.is_ok();
+            let is_done = replica.compact(plan).await.is_ok()
+                && replica.store.erase_journal().await.is_ok()
+                && replica.release().await.is_ok();
             if !replica.disk.is_power_cut() {
                 return assert!(is_done && operations > 100);
             }
@@ -206,7 +251,11 @@ fn a_power_cut_at_any_operation_of_a_pass_or_an_erasure_loses_nothing_and_leaves
             assert_eq!(table(&replica.records().unwrap()), table(&replica.written), "{operations} operations");
             replica.compact(plan).await.and(replica.release().await).unwrap();
             assert_eq!(replica.records().unwrap(), replica.survivors(plan), "{operations} operations");
-            assert_eq!(replica.history_files("").len(), 2 * replica.log.files().len(), "{operations} operations");
+            assert_eq!(
+                replica.history_files("").len(),
+                2 * replica.log.files().len(),
+                "{operations} operations"
+            );
         }
     });
 }
@@ -226,7 +275,11 @@ fn a_follower_keeps_its_history_unless_it_has_missed_tombstones_and_survives_a_p
                 let followed = follower.follow(&leader).await;
                 let is_done = follower.release().await.is_ok() && !follower.disk.is_power_cut();
                 let follower = follower.cut_power();
-                assert!(followed.ok().is_none_or(|is_whole| is_whole == drops_tombstones && follower.end() == leader.end()));
+                assert!(
+                    followed
+                        .ok()
+                        .is_none_or(|is_whole| is_whole == drops_tombstones && follower.end() == leader.end())
+                );
                 let expected = if follower.end() == leader.end() { &leader.written } else { &follower.written };
                 assert_eq!(table(&follower.records().unwrap()), table(expected), "{operations} operations");
                 if is_done {
@@ -259,9 +312,14 @@ fn a_damaged_index_is_harmless_and_a_damaged_file_is_repaired_without_reviving_a
                 }
             }
             assert!(replica.records().is_err(), "seed {seed}");
-            let (copy, is_whole) = Replica::fill(HistoryCopy::of_damaged_file(&replica.log).unwrap(), &source).unwrap();
+            let (copy, is_whole) =
+                Replica::fill(HistoryCopy::of_damaged_file(&replica.log).unwrap(), &source).unwrap();
             copy.adopt().unwrap();
-            assert_eq!((table(&replica.records().unwrap()), is_whole), (table(&replica.written), seed % 2 == 1), "seed {seed}");
+            assert_eq!(
+                (table(&replica.records().unwrap()), is_whole),
+                (table(&replica.written), seed % 2 == 1),
+                "seed {seed}"
+            );
         }
     });
 }
@@ -277,13 +335,19 @@ fn a_pass_on_a_full_disk_leaves_nothing_and_after_an_erasure_no_file_has_an_old_
         let plan = replica.plan(false);
         replica.disk.set_capacity(Some(replica.disk.owned_bytes() + (1 << 20)));
         assert!(replica.compact(plan).await.unwrap_err().to_string().contains("no space"));
-        assert_eq!((replica.history_files(""), table(&replica.records().unwrap())), (Vec::new(), table(&replica.written)));
+        assert_eq!(
+            (replica.history_files(""), table(&replica.records().unwrap())),
+            (Vec::new(), table(&replica.written))
+        );
         replica.disk.set_capacity(None);
         replica.compact(plan).await.unwrap();
         let survivors = replica.survivors(plan);
         let old = replica.written.iter().filter(|record| !survivors.contains(record));
-        let old: std::collections::HashSet<&[u8]> = old.filter_map(|record| record.value.as_deref()?.get(130..)).collect();
-        let has_old = |path: &String| replica.disk.read_cached(path).unwrap().windows(20).any(|bytes| old.contains(bytes));
+        let old: std::collections::HashSet<&[u8]> =
+            old.filter_map(|record| record.value.as_deref()?.get(130..)).collect();
+        let has_old = |path: &String| {
+            replica.disk.read_cached(path).unwrap().windows(20).any(|bytes| old.contains(bytes))
+        };
         assert!(replica.disk.files().iter().any(|path| path.ends_with(".spare") && has_old(path)));
         replica.store.erase_journal().await.unwrap();
         assert!(!replica.store.is_journal_erased());

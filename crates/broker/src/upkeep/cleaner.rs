@@ -81,7 +81,7 @@ impl Cleaner {
         let mut has_cleaned = false;
         for partition in partitions {
             let (id, log, plan) = (partition.id(), partition.log(), self.plan(partition));
-            if self.retry_at.contains_key(&id) || !plan.is_due(log) {
+            if self.retry_at.contains_key(&id) || !self.still_hosts(partition) || !plan.is_due(log) {
                 continue;
             }
             let (began, size) = (Instant::now(), || log.bytes_in(Offset::ZERO..plan.clean_below));
@@ -104,6 +104,11 @@ impl Cleaner {
         has_cleaned
     }
 
+    /// A round can take minutes, in which a replica may be removed, and another one may get its folder.
+    fn still_hosts(&self, partition: &Partition) -> bool {
+        self.replicas.group(partition.id()).is_some_and(|group| Arc::ptr_eq(group.log(), partition.log()))
+    }
+
     fn plan(&self, partition: &Partition) -> PassPlan {
         let (goals, mut hash_key) = (partition.compaction_goals(), [0; 16]);
         self.random.fill(&mut hash_key);
@@ -120,7 +125,7 @@ impl Cleaner {
     async fn run_pass(&mut self, partition: &Partition, plan: PassPlan) -> Result<(), HistoryError> {
         let (log, disk) = (Arc::clone(partition.log()), partition.log().disk());
         let mut pass = blocking(disk, move || Pass::begin(log, plan).map(Box::new)).await?;
-        while self.replicas.group(partition.id()).is_some() {
+        while self.still_hosts(partition) {
             self.throttle.set(self.cluster.settings().number_on(self.cluster.node(), &CLEANER_RATE).max(1));
             let turn = self.throttle.turn().await;
             let step;
@@ -177,6 +182,9 @@ impl Cleaner {
             );
         }
         for (log, below) in due {
+            let synced = Arc::clone(log);
+            let synced = blocking(log.disk(), move || synced.history().sync_deletions()).await;
+            let failure = failure.clone().or(synced.err().map(|error| error.to_string()));
             log.history().note_outcome(failure.clone());
             if failure.is_none() {
                 log.history().note_erased(below);

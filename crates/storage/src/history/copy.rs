@@ -91,6 +91,11 @@ impl HistoryCopy {
         self.position..self.offsets.end
     }
 
+    /// Returns whether the chunk's source has dropped tombstones whose values this copy may have.
+    pub fn has_missed_tombstones_of(&self, chunk: &HistoryChunk) -> bool {
+        chunk.cleanliness.tombstones_from > self.cleanliness.clean_below
+    }
+
     /// Writes the chunk that was requested at the start of [`HistoryCopy::missing`]. Blocks on disk I/O.
     ///
     /// # Errors

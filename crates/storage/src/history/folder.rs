@@ -88,6 +88,18 @@ impl Folder {
         Ok(())
     }
 
+    /// Syncs this folder, if it exists, and that of the segments.
+    pub(super) fn sync_with_parent(&self) -> Result<(), SegmentError> {
+        [self.directory(), layout::group_directory(self.group)].into_iter().try_for_each(|path| {
+            match self.disk.sync_dir(&path) {
+                Err(source) if source.kind() != io::ErrorKind::NotFound => {
+                    Err(SegmentError::io("sync", path, source))
+                }
+                _ => Ok(()),
+            }
+        })
+    }
+
     pub(super) fn close(&self) {
         *self.next_number.lock() = None;
     }

@@ -85,7 +85,7 @@ struct Input {
     offsets: Range<Offset>,
     /// `None` for a segment.
     file_bytes: Option<u64>,
-    /// Whether the input has deleted records, or tombstones that are due.
+    /// Whether the input has tombstones that are due.
     is_stale: bool,
 }
 
@@ -137,8 +137,7 @@ impl Pass {
             base: file.offsets().start,
             offsets: file.offsets(),
             file_bytes: Some(file.record.size),
-            is_stale: file.offsets().start < log_start
-                || file.record.first_tombstone.is_some_and(|first| first < drop_tombstones_below.0),
+            is_stale: file.record.first_tombstone.is_some_and(|first| first < drop_tombstones_below.0),
         });
         let new = reached().filter(|segment| segment.next > contents.end).map(|segment| Input {
             base: segment.base,
@@ -173,7 +172,13 @@ impl Pass {
     /// Returns an error if a file is damaged, the disk is full or fails, or the history has been replaced.
     pub fn step(&mut self) -> Result<PassStep, HistoryError> {
         // Retention goes on during a pass.
-        self.unread.start = self.unread.start.max(self.log.watermarks().log_start());
+        self.filter.log_start = self.log.watermarks().log_start();
+        if let Phase::Check(start) = self.phase
+            && start < self.filter.log_start
+        {
+            self.rewrite_file_from(start);
+        }
+        self.unread.start = self.unread.start.max(self.filter.log_start);
         if self.unread.is_empty() {
             self.next_input()?;
             return Ok(std::mem::take(&mut self.step));
@@ -208,7 +213,7 @@ impl Pass {
             }
             Phase::Check(start) => {
                 if !batch.unpack()?.records()?.iter().all(|record| self.filter.keeps(record)) {
-                    (self.phase, self.unread.start, self.rewritten) = (Phase::RewriteFile, start, start..start);
+                    self.rewrite_file_from(start);
                     return Ok(false);
                 }
             }
@@ -227,6 +232,10 @@ impl Pass {
             }
         }
         Ok(true)
+    }
+
+    fn rewrite_file_from(&mut self, start: Offset) {
+        (self.phase, self.unread.start, self.rewritten) = (Phase::RewriteFile, start, start..start);
     }
 
     fn next_input(&mut self) -> Result<(), HistoryError> {

@@ -227,7 +227,8 @@ mod tests {
     use super::*;
 
     fn snapshot(index: u64, state_bytes: usize) -> RaftLogSnapshot {
-        RaftLogSnapshot { history: None,
+        RaftLogSnapshot {
+            history: None,
             last: LogId { term: Term(1), index: RaftIndex(index) },
             membership: None,
             next_offset: Offset(i64::try_from(index).unwrap() * 10),

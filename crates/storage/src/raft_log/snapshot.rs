@@ -189,7 +189,8 @@ mod tests {
     fn snapshot() -> RaftLogSnapshot {
         let id = |index| LogId { term: Term(2), index: RaftIndex(index) };
         let members = Payload::Membership(Bytes::from_static(b"members"));
-        RaftLogSnapshot { history: None,
+        RaftLogSnapshot {
+            history: None,
             last: id(9),
             membership: Some(Entry { id: id(4), payload: members }),
             next_offset: Offset(70),
