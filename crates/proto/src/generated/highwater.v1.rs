@@ -446,6 +446,75 @@ pub mod delete_records_result {
         Error(super::ErrorDetail),
     }
 }
+/// The partition to compact.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompactPartitionRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Expected id of the topic. Not checked if empty.
+    #[prost(string, tag = "2")]
+    pub topic_id: ::prost::alloc::string::String,
+    /// Partition index, starting at 0.
+    #[prost(uint32, tag = "3")]
+    pub partition: u32,
+}
+/// The request is committed, so a replica that is down follows it when it returns.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompactPartitionResponse {
+    /// The records below this offset supersede older ones: the high watermark, or the first record within
+    /// min.compaction.lag.ms.
+    #[prost(int64, tag = "1")]
+    pub below_offset: i64,
+}
+/// The partition to describe.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeCompactionRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Expected id of the topic. Not checked if empty.
+    #[prost(string, tag = "2")]
+    pub topic_id: ::prost::alloc::string::String,
+    /// Partition index, starting at 0.
+    #[prost(uint32, tag = "3")]
+    pub partition: u32,
+}
+/// The state of a partition's compaction.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DescribeCompactionResponse {
+    /// Size of the leader's records that have not been compacted yet.
+    #[prost(uint64, tag = "1")]
+    pub dirty_bytes: u64,
+    /// What a pass would free if it did as well as the last one. Absent before the first pass.
+    #[prost(uint64, optional, tag = "2")]
+    pub reclaimable_bytes: ::core::option::Option<u64>,
+    /// All replicas, ordered by node.
+    #[prost(message, repeated, tag = "3")]
+    pub replicas: ::prost::alloc::vec::Vec<ReplicaCompaction>,
+}
+/// The state of a replica's compaction.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplicaCompaction {
+    /// Node of the replica.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// If false, the other fields are unknown.
+    #[prost(bool, tag = "2")]
+    pub is_reachable: bool,
+    /// No record below this offset has an older one with the same key.
+    #[prost(int64, tag = "3")]
+    pub clean_below_offset: i64,
+    /// What the records below this offset have superseded is in no file of the node.
+    #[prost(int64, tag = "4")]
+    pub erased_below_offset: i64,
+    /// Progress of the running pass, or 0.
+    #[prost(uint32, tag = "5")]
+    pub pass_percent: u32,
+    /// Why the last attempt failed, or empty. The node tries again.
+    #[prost(string, tag = "6")]
+    pub failure: ::prost::alloc::string::String,
+}
 /// Requests a description of the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DescribeClusterRequest {
@@ -1746,6 +1815,61 @@ pub mod admin_service_client {
                 .insert(GrpcMethod::new("highwater.v1.AdminService", "DeleteRecords"));
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Lets all replicas of a partition compact it now, and erase the superseded records from all their files. Does not
+        /// wait for them. Fails with INVALID_REQUEST unless the topic's cleanup.policy contains compact.
+        pub async fn compact_partition(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CompactPartitionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CompactPartitionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/CompactPartition",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.AdminService", "CompactPartition"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Reports how far each replica of a partition has compacted and erased.
+        pub async fn describe_compaction(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DescribeCompactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeCompactionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AdminService/DescribeCompaction",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.AdminService", "DescribeCompaction"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
         /// Describes the cluster and its nodes based on the responding node's metadata. Does not query other nodes.
         pub async fn describe_cluster(
             &mut self,
@@ -2215,6 +2339,23 @@ pub mod admin_service_server {
             request: tonic::Request<super::DeleteRecordsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteRecordsResponse>,
+            tonic::Status,
+        >;
+        /// Lets all replicas of a partition compact it now, and erase the superseded records from all their files. Does not
+        /// wait for them. Fails with INVALID_REQUEST unless the topic's cleanup.policy contains compact.
+        async fn compact_partition(
+            &self,
+            request: tonic::Request<super::CompactPartitionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CompactPartitionResponse>,
+            tonic::Status,
+        >;
+        /// Reports how far each replica of a partition has compacted and erased.
+        async fn describe_compaction(
+            &self,
+            request: tonic::Request<super::DescribeCompactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeCompactionResponse>,
             tonic::Status,
         >;
         /// Describes the cluster and its nodes based on the responding node's metadata. Does not query other nodes.
@@ -2828,6 +2969,98 @@ pub mod admin_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteRecordsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/CompactPartition" => {
+                    #[allow(non_camel_case_types)]
+                    struct CompactPartitionSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::CompactPartitionRequest>
+                    for CompactPartitionSvc<T> {
+                        type Response = super::CompactPartitionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CompactPartitionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::compact_partition(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CompactPartitionSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AdminService/DescribeCompaction" => {
+                    #[allow(non_camel_case_types)]
+                    struct DescribeCompactionSvc<T: AdminService>(pub Arc<T>);
+                    impl<
+                        T: AdminService,
+                    > tonic::server::UnaryService<super::DescribeCompactionRequest>
+                    for DescribeCompactionSvc<T> {
+                        type Response = super::DescribeCompactionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DescribeCompactionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AdminService>::describe_compaction(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DescribeCompactionSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
