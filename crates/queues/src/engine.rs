@@ -25,6 +25,7 @@ use crate::consumer::{Consumer, ConsumerOptions, Message};
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::growth_reports::GrowthReports;
 use crate::length_limit::{LengthLimit, Reservation, rejects_messages};
+use crate::offset_gaps::measure_each;
 use crate::oldest_messages::OldestMessages;
 use crate::publisher::{PublishResults, Publisher};
 use crate::queue_log::{self, QueueLog, read_records};
@@ -396,11 +397,11 @@ impl QueueEngine {
             if records.is_empty() {
                 return Ok(());
             }
-            (first, priorities) = (next, records.into_iter().map(&priority).collect());
+            (first, priorities) = (next, measure_each(next, records, &priority));
         }
     }
 
-    /// Reads consecutive messages of a queue, beginning at an offset. This does not remove them from the queue.
+    /// Reads the messages of a queue, beginning at an offset. This does not remove them from the queue.
     ///
     /// # Errors
     /// Returns `OFFSET_OUT_OF_RANGE` if the first message was deleted.

@@ -35,6 +35,7 @@ mod inspect;
 mod length_limit;
 pub mod message;
 mod message_sizes;
+mod offset_gaps;
 mod oldest_messages;
 mod places;
 mod publication;

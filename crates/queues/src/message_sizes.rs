@@ -10,6 +10,7 @@ use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_proto::v1;
 use highwater_types::{LeaderEpoch, Offset};
 
+use crate::offset_gaps::measure_each;
 use crate::queue_log::end_of_epoch;
 use crate::{QueueEngine, QueueTopic};
 
@@ -60,9 +61,7 @@ impl MessageSizes {
             if records.is_empty() {
                 break;
             }
-            for record in records {
-                self.sizes.push_back(size_of(&record));
-            }
+            self.sizes.extend(measure_each(self.end(), records, |record| size_of(&record)));
         }
         self.find_unfinished(engine, queue, log, &backlog).await?;
         Ok(backlog)

@@ -1,6 +1,7 @@
 //! Reads the records of a queue, and detects new ones. All consumers of the queue on this node share one log,
 //! so each record is usually read once.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -8,7 +9,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::{Broker, BrokerError, LeaderHint};
-use highwater_consumer_groups::share::{PartitionLog, ShareDelivery};
+use highwater_consumer_groups::GroupName;
+use highwater_consumer_groups::share::{
+    DeliveredRecords, Outcome, PartitionLog, ShareDelivery, ShareSettle, upkeep_member,
+};
 use highwater_gateway::calls::fetch::fetch_from;
 use highwater_gateway::calls::list_offsets::list_offsets;
 use highwater_gateway::calls::produce::produce;
@@ -59,6 +63,8 @@ struct Reader {
 }
 
 struct State {
+    /// The offsets that were last found to be removed by compaction.
+    gap: Range<Offset>,
     /// The last known start and end of the log.
     ends: PartitionLog,
     recent: RecentRecords,
@@ -127,7 +133,13 @@ impl QueueLog {
         ends: PartitionLog,
         stopping: CancellationToken,
     ) -> Arc<Self> {
-        let state = State { ends, recent: RecentRecords::default(), epoch: ends.epoch, next: None };
+        let state = State {
+            ends,
+            recent: RecentRecords::default(),
+            epoch: ends.epoch,
+            next: None,
+            gap: Range::default(),
+        };
         let reader = Arc::new(Reader {
             source: Source { broker, forwarding, queue, is_decoded_by_leader: AtomicBool::default() },
             calls,
@@ -179,11 +191,17 @@ impl QueueLog {
             if let Some(found) = self.find(&delivery) {
                 return Ok(Some(found));
             }
+            if self.reader.state.lock().gap.contains(&delivery.offset) {
+                return Ok(None);
+            }
             match self.reader.load(delivery.offset).await {
                 Ok(Some(first)) if first == delivery.offset => {}
                 // The leader has just been elected and does not serve the record yet, or there is already another one.
                 Ok(None) => sleep(RETRY_INTERVAL).await,
-                Ok(Some(_)) => return Ok(None),
+                Ok(Some(first)) => {
+                    self.reader.finish_gap(delivery, first).await?;
+                    return Ok(None);
+                }
                 Err(error) if error.code == ErrorCode::OffsetOutOfRange => return Ok(None),
                 Err(error) if is_deleted(&error) => return Err(error),
                 Err(_) => sleep(RETRY_INTERVAL).await,
@@ -217,6 +235,22 @@ impl Reader {
             state.recent.add(records);
         }
         Ok(first)
+    }
+
+    /// Finishes the removed offsets from a delivery up to `end`. If that fails, the coordinator delivers the next one.
+    async fn finish_gap(&self, delivery: ShareDelivery, end: Offset) -> Result<(), BrokerError> {
+        let ShareDelivery { partition, offset, epoch, .. } = delivery;
+        let outcomes = vec![(DeliveredRecords { partition, offsets: offset..end, epoch }, Outcome::Finished)];
+        let group = GroupName::new(self.source.queue.name.as_str())?;
+        if self
+            .calls
+            .settle(partition, ShareSettle { group, consumer: upkeep_member(), outcomes })
+            .await
+            .is_ok()
+        {
+            self.state.lock().gap = offset..end;
+        }
+        Ok(())
     }
 
     /// Reads the records that consumers will need next, so that they rarely have to wait for them.

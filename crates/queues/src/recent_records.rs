@@ -29,7 +29,6 @@ struct Chunk {
 }
 
 impl Chunk {
-    /// Returns a record. Offsets have no gaps.
     fn get(&self, offset: Offset) -> Option<&Record> {
         self.records.get(self.records.binary_search_by_key(&offset, |record| record.offset).ok()?)
     }

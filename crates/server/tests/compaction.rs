@@ -1,4 +1,4 @@
-//! Tests compacted topics on three nodes: no key returns after an absence or a repair.
+//! Tests compacted topics: no key returns after an absence or a repair.
 
 use std::time::Duration;
 
@@ -8,7 +8,9 @@ use highwater_types::NodeId;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use crate::support::{self, TestNode, busy_upkeep, contents, log_files, soon, until_healthy};
+use crate::support::share_member::Member;
+use crate::support::work_queues::{Taker, create, queues};
+use crate::support::{self, TestNode, busy_upkeep, contents, log_files, soon, until_healthy, with_kafka};
 
 const TOPIC: &str = "users";
 const PARTITION: PartitionIndex = PartitionIndex(0);
@@ -21,7 +23,12 @@ struct Scene {
 }
 
 async fn start(id: u64, directory: TempDir, seeds: Vec<String>) -> TestNode {
-    TestNode::start_in(directory, |config| NodeConfig { node: NodeId(id), seeds, ..busy_upkeep(config) }).await
+    TestNode::start_in(directory, |config| NodeConfig {
+        node: NodeId(id),
+        seeds,
+        ..with_kafka(busy_upkeep(config))
+    })
+    .await
 }
 
 async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
@@ -35,16 +42,20 @@ async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
 
 impl Scene {
     /// Sets all keys. Each third one has a secret value.
-    async fn new(settings: &[(&str, &str)]) -> Self {
+    async fn new(count: u8, settings: &[(&str, &str)]) -> Self {
         let mut nodes: Vec<TestNode> = Vec::new();
-        for id in 1..=3 {
+        for id in 1..=count.into() {
             let seeds = nodes.iter().map(|node| node.node.grpc_address().to_string()).collect();
             nodes.push(start(id, tempfile::tempdir().unwrap(), seeds).await);
         }
-        until_healthy(&nodes[0], 3).await;
+        until_healthy(&nodes[0], count.into()).await;
         let settings = [&[("cleanup.policy", "compact"), ("delete.retention.ms", "0")], settings].concat();
-        let topic_id = nodes[0].create_replicated(TOPIC, 1, 3, &settings).await;
-        let scene = Self { client: Client::connect([nodes[0].node.grpc_address().to_string()]).unwrap(), nodes, topic_id };
+        let topic_id = nodes[0].create_replicated(TOPIC, 1, count.into(), &settings).await;
+        let scene = Self {
+            client: Client::connect([nodes[0].node.grpc_address().to_string()]).unwrap(),
+            nodes,
+            topic_id,
+        };
         let value = |key| if key % 3 == 0 { "a secret" } else { "kept" };
         scene.send((0..KEYS).map(|key| ProducerRecord::key_value(key.to_string(), value(key)))).await;
         scene
@@ -74,18 +85,31 @@ impl Scene {
     }
 
     async fn fetch(&self) -> Result<v1::RecordData, String> {
-        let request = v1::FetchRequest { format: v1::RecordFormat::Records.into(), ..support::fetch(TOPIC, 0, 0) };
+        let request =
+            v1::FetchRequest { format: v1::RecordFormat::Records.into(), ..support::fetch(TOPIC, 0, 0) };
         support::data(self.nodes[0].log().await.fetch(request).await.unwrap().into_inner().results.remove(0))
     }
 
     async fn until_tombstones_are_gone(&self) {
-        let is_clean = |data: v1::RecordData| data.next_offset == data.high_watermark && data.records.len() == KEYS * 2 / 3;
+        let is_clean = |data: v1::RecordData| {
+            data.next_offset == data.high_watermark && data.records.len() == KEYS * 2 / 3
+        };
         eventually("only the kept values are left", async || self.fetch().await.is_ok_and(is_clean)).await;
+    }
+
+    async fn set(&self, name: &str, value: &str) {
+        let set = [(name.to_owned(), value.to_owned())].into();
+        let request = v1::AlterTopicConfigsRequest { topic: TOPIC.to_owned(), set, ..Default::default() };
+        self.client.admin().alter_topic_configs(request).await.unwrap();
     }
 
     async fn read_from(&self, to_node_id: u64) {
         let request = v1::TransferLeaderRequest { topic: TOPIC.to_owned(), to_node_id, ..Default::default() };
-        eventually("the node leads", async || self.nodes[0].admin().await.transfer_leader(request.clone()).await.is_ok()).await;
+        eventually("the node leads", async || {
+            self.nodes[0].admin().await.transfer_leader(request.clone()).await.is_ok()
+        })
+        .await;
+
         let table = soon("the table is read", self.client.table(TOPIC)).await.unwrap();
         let values: Vec<_> = table.records().map(|row| row.record.value.clone().unwrap()).collect();
         assert_eq!(values, vec!["kept"; KEYS * 2 / 3], "node {to_node_id}");
@@ -94,13 +118,15 @@ impl Scene {
 
 #[tokio::test]
 async fn a_replica_that_has_missed_the_whole_life_of_tombstones_serves_and_stores_no_deleted_value() {
-    let mut scene = Scene::new(&[]).await;
+    let mut scene = Scene::new(3, &[]).await;
     scene.erase().await;
     let away = scene.nodes.pop().unwrap().stop().await;
     scene.delete_secrets().await;
     scene.erase().await;
     scene.until_tombstones_are_gone().await;
-    let has_secret = |directory: &TempDir| contents(directory.path()).values().any(|bytes| String::from_utf8_lossy(bytes).contains("a secret"));
+    let has_secret = |directory: &TempDir| {
+        contents(directory.path()).values().any(|bytes| String::from_utf8_lossy(bytes).contains("a secret"))
+    };
     assert!(has_secret(&away));
     scene.nodes.push(start(3, away, Vec::new()).await);
     scene.read_from(3).await;
@@ -112,7 +138,7 @@ async fn a_replica_that_has_missed_the_whole_life_of_tombstones_serves_and_store
 
 #[tokio::test]
 async fn the_maximum_lag_compacts_an_idle_topic_and_a_lost_history_file_is_fetched_again() {
-    let mut scene = Scene::new(&[("max.compaction.lag.ms", "1")]).await;
+    let mut scene = Scene::new(3, &[("max.compaction.lag.ms", "1")]).await;
     scene.delete_secrets().await;
     scene.until_tombstones_are_gone().await;
     let history = scene.nodes[2].partition_directory(&scene.topic_id, 0).join("history");
@@ -120,19 +146,70 @@ async fn the_maximum_lag_compacts_an_idle_topic_and_a_lost_history_file_is_fetch
     let directory = scene.nodes.pop().unwrap().stop().await;
     std::fs::remove_file(log_files(&history).remove(0)).unwrap();
     scene.nodes.push(start(3, directory, Vec::new()).await);
-    eventually("it is repaired", async || scene.nodes[2].http("/metrics").await.1.contains("highwater_repaired_segments_total 1")).await;
+    eventually("it is repaired", async || {
+        scene.nodes[2].http("/metrics").await.1.contains("highwater_repaired_segments_total 1")
+    })
+    .await;
     scene.read_from(3).await;
 }
 
 #[tokio::test]
 async fn with_both_policies_retention_deletes_compacted_records_and_their_files() {
-    let scene = Scene::new(&[("cleanup.policy", "compact,delete")]).await;
+    let scene = Scene::new(3, &[("cleanup.policy", "compact,delete")]).await;
     scene.erase().await;
-    let files = || scene.nodes.iter().flat_map(|node| log_files(&node.partition_directory(&scene.topic_id, 0).join("history"))).count();
+    let files = || {
+        scene
+            .nodes
+            .iter()
+            .flat_map(|node| log_files(&node.partition_directory(&scene.topic_id, 0).join("history")))
+            .count()
+    };
     assert_eq!(files(), 3);
-    let set = [("retention.ms".to_owned(), "1".to_owned())].into();
-    let request = v1::AlterTopicConfigsRequest { topic: TOPIC.to_owned(), set, ..Default::default() };
-    scene.client.admin().alter_topic_configs(request).await.unwrap();
+    scene.set("retention.ms", "1").await;
     support::until("the files are deleted", || files() == 0).await;
     assert_eq!(soon("the table is read", scene.client.table(TOPIC)).await.unwrap().records().len(), 0);
+}
+
+#[tokio::test]
+async fn share_groups_and_queues_skip_a_large_gap_at_once() {
+    const UPDATES: i64 = 100_000;
+    let scene = Scene::new(1, &[]).await;
+    scene.send((0..UPDATES).map(|_| ProducerRecord::key_value("1", ""))).await;
+    scene.erase().await;
+
+    let mut expected: Vec<_> = (0..KEYS as i64).filter(|offset| *offset != 1).collect();
+    expected.push(KEYS as i64 + UPDATES - 1);
+
+    let (mut member, mut received) = (Member::join(&scene.nodes[0], "a", TOPIC).await, Vec::new());
+    while received.len() < expected.len() {
+        received.extend(member.receive().await.into_iter().map(|(_, offset, _)| offset));
+    }
+    assert_eq!(received, expected);
+
+    let mut queues = queues(&scene.nodes[0]).await;
+    create(&mut queues, TOPIC, "").await;
+    let mut taker = Taker::start(&mut queues, TOPIC, 1).await;
+    for offset in expected {
+        let message = taker.next().await;
+        assert_eq!(message.offset, offset);
+        taker.finish(&message).await;
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_segment_that_the_others_have_compacted_is_replaced_by_their_records() {
+    let mut scene = Scene::new(3, &[("segment.bytes", "200"), ("min.compaction.lag.ms", "3600000")]).await;
+    scene.delete_secrets().await;
+    scene.read_from(3).await;
+    let segments = scene.nodes[2].partition_directory(&scene.topic_id, 0);
+    let directory = scene.nodes.pop().unwrap().stop().await;
+    let oldest = log_files(&segments).remove(0);
+    let mut bytes = std::fs::read(&oldest).unwrap();
+    bytes[70] ^= 1;
+    std::fs::write(oldest, bytes).unwrap();
+    scene.set("min.compaction.lag.ms", "0").await;
+    scene.erase().await;
+    scene.nodes.push(start(3, directory, Vec::new()).await);
+    scene.erase().await;
+    scene.read_from(3).await;
 }

@@ -27,6 +27,7 @@ use tokio::time::{Instant, sleep};
 use super::offset_runs::runs;
 use super::{AcknowledgeError, ShareContext};
 use crate::death_header::Death;
+use crate::offset_gaps::gaps;
 use crate::{RulesByOffset, read_straggler, stored};
 
 /// Time after a request to the coordinator in which the session's upkeep, which runs every second, sends no heartbeat. A
@@ -183,6 +184,7 @@ impl SharedPartition {
             (batches, read) = self.read(context, &wanted, bytes_max).await?;
         }
         wanted.truncate(read);
+        wanted.retain(|offset| self.waiting.contains_key(offset));
         self.remove_undeliverable(context, &batches, &mut wanted).await;
         let locked_until = Instant::now() + context.lock_duration();
         let mut acquired = Vec::with_capacity(read);
@@ -367,7 +369,7 @@ impl SharedPartition {
     /// Reads the batches that contain the given records. Returns the batches, and the number of records that they
     /// contain, starting with the first.
     async fn read(
-        &self,
+        &mut self,
         context: &ShareContext,
         records: &[Offset],
         bytes_max: usize,
@@ -395,6 +397,9 @@ impl SharedPartition {
                 Err(error) if error.code == ErrorCode::OffsetOutOfRange => break,
                 fetched => fetched?,
             };
+            if fetched.has_gaps {
+                self.finish_gaps(context, gaps(offset, &fetched.batches)).await;
+            }
             for batch in fetched.batches.into_iter().flat_map(split_compacted_batches) {
                 let Ok(batch) = batch else { break };
                 let rest = &records[read..];
@@ -415,6 +420,16 @@ impl SharedPartition {
             }
         }
         Ok((batches, read))
+    }
+
+    /// Finishes the gaps if a waiting offset is in one of them. If this fails, the client gets these offsets without records,
+    /// and acknowledges them as it does with Kafka.
+    async fn finish_gaps(&mut self, context: &ShareContext, gaps: Vec<Range<Offset>>) {
+        let is_delivered = gaps.iter().any(|gap| self.waiting.range(gap.clone()).next().is_some());
+        let outcomes = gaps.iter().map(|gap| (gap.clone(), (self.log.epoch, Outcome::Finished))).collect();
+        if is_delivered && self.settle(context, outcomes).await.is_ok() {
+            gaps.into_iter().for_each(|gap| self.waiting.extract_if(gap, |_, _| true).for_each(drop));
+        }
     }
 
     /// Stores what the client reports about its records. If it does not hold all of them, changes nothing.

@@ -14,7 +14,7 @@ use highwater_kafka::messages::share_fetch::{
 use highwater_kafka::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
-use highwater_records::split_batches;
+use highwater_records::split_compacted_batches;
 use uuid::Uuid;
 
 use crate::support::kafka_client::KafkaClient;
@@ -143,7 +143,7 @@ pub(crate) fn deliveries(response: ShareFetchResponse) -> Vec<Delivery> {
     let mut deliveries = Vec::new();
     for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
         assert_eq!((data.error_code, data.acknowledge_error_code), (0, 0), "{data:?}");
-        let batches = data.records.0.into_iter().flat_map(split_batches);
+        let batches = data.records.0.into_iter().flat_map(split_compacted_batches);
         let batches: Vec<_> = batches.map(|batch| batch.expect("a whole batch")).collect();
         for acquired in data.acquired_records {
             for offset in acquired.first_offset..=acquired.last_offset {
