@@ -185,6 +185,11 @@ fn settings_that_older_nodes_reject_need_the_feature_level() {
     for command in &too_new {
         accept(&mut state, command);
     }
+
+    let tiny_segments = alter(set("segment.bytes", "200"));
+    assert_eq!(refuse(&mut state, &tiny_segments).code(), ErrorCode::Unsupported);
+    accept(&mut state, &MetadataCommand::RaiseFeatureLevel { level: FeatureLevel::COMPACTION });
+    accept(&mut state, &tiny_segments);
 }
 
 #[test]

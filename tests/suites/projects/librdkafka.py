@@ -10,15 +10,15 @@ from ecosystems import c_library
 from ecosystems.scripts import add_kafka_tools
 from runner.cluster import BOOTSTRAP, Cluster
 from runner.job import Job, Results, Verdict
-from runner.suite import KAFKA_VERSION, NEEDS_TRANSACTIONS, TINY_SEGMENTS, Stage, Suite
+from runner.suite import KAFKA_VERSION, NEEDS_TRANSACTIONS, Stage, Suite
 from tool_runs.program import installed
 
 FAILURES = {
     r"^(0055|0061|0098|0103|0129|0137)_": NEEDS_TRANSACTIONS,
-    r"^0077_": TINY_SEGMENTS,
     r"^0091_": "a gap in Highwater, in some runs: the balancer moves the group's coordinator, and a session of 6 seconds expires",
 }
 SETTINGS = {
+    "topic.auto_create": "true",
     "topic.partitions": "4",
     "groups.classic_session_timeout_min": "1s",
     # Tests that count rebalances need Kafka's default.
@@ -33,6 +33,8 @@ TESTS_WITH_LOGIN = {"0135"}
 LONG_TESTS = ("0081", "0109", "0113", "0119")
 # This one allows only 90 ms for a fetch, so it runs alone.
 TIMED_TEST = "0127"
+# This one needs maintenance, and segments so small that the tools of Kafka 4 refuse to ask for them.
+COMPACTION_TEST, OLD_TOOLS = "0077", "3.9.1"
 CONFIGURATION = f"bootstrap.servers={BOOTSTRAP}\ntest.timeout.multiplier=3\n"
 LOGIN = f"security.protocol=SASL_PLAINTEXT\nsasl.mechanisms=SCRAM-SHA-256\nsasl.username={USER}\nsasl.password={PASSWORD}\n"
 
@@ -43,22 +45,25 @@ def install() -> Path:
     (folder / "anonymous.conf").write_text(CONFIGURATION)
     (folder / "login.conf").write_text(CONFIGURATION + LOGIN)
     add_kafka_tools(folder)
+    add_kafka_tools(folder / OLD_TOOLS, OLD_TOOLS)
     return folder
 
 
 def stages(folder: Path) -> list[Stage]:
     default = sorted(jobs(folder, "default"), key=lambda job: not job.name.startswith(LONG_TESTS))
     timed = [job for job in default if job.name.startswith(TIMED_TEST)]
+    compacting = [job for job in default if job.name.startswith(COMPACTION_TEST)]
     return [
-        stage([job for job in default if job not in timed]),
-        stage(jobs(folder, "noautocreate"), auto_create="false"),
+        stage([job for job in default if job not in timed + compacting]),
+        stage(jobs(folder, "noautocreate"), {"topic.auto_create": "false"}),
+        stage(compacting, {"maintenance.interval": "10s"}),
         stage(timed),
     ]
 
 
-def stage(chosen: list[Job], auto_create: str = "true") -> Stage:
+def stage(chosen: list[Job], settings: dict[str, str] | None = None) -> Stage:
     """Runs the jobs on three nodes. Test 0101 expects these names of racks."""
-    cluster = Cluster(SETTINGS | {"topic.auto_create": auto_create}, [9092, 9093, 9094], lambda node: {"node.rack": f"RACK{node}"})
+    cluster = Cluster(SETTINGS | (settings or {}), [9092, 9093, 9094], lambda node: {"node.rack": f"RACK{node}"})
     return Stage(cluster, chosen, jobs_at_once=8, prepare=lambda nodes: nodes.create_user(USER, PASSWORD))
 
 
@@ -70,7 +75,7 @@ def jobs(folder: Path, scenario: str) -> list[Job]:
     for number, names in names_by_number(tests / "test.c", scenario).items():
         environment = c_library.environment() | {
             "BROKERS": BOOTSTRAP,
-            "KAFKA_PATH": str(folder / "kafka"),
+            "KAFKA_PATH": str(folder / (OLD_TOOLS if number == COMPACTION_TEST else "") / "kafka"),
             "RDKAFKA_TEST_CONF": str(folder / ("login.conf" if number in TESTS_WITH_LOGIN else "anonymous.conf")),
             "TESTS": number,
         }

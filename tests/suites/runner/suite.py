@@ -14,7 +14,6 @@ from .job import Job
 KAFKA_VERSION = "4.2.0"
 
 NEEDS_TRANSACTIONS = "needs transactions"
-TINY_SEGMENTS = "needs a `segment.bytes` so low that Apache Kafka 4.2 rejects it too"
 FAILS_ON_KAFKA = "fails on Apache Kafka 4 too"
 
 # The commands of an installation. Each has ended before the generator continues.

@@ -97,6 +97,9 @@ pub(super) fn check_level(
     setting: &Setting,
     text: Option<&str>,
 ) -> Result<(), MetadataError> {
+    if text.is_some_and(|text| setting.is_rejected_before_compaction(text)) {
+        return image.require(FeatureLevel::COMPACTION);
+    }
     if setting.name == DELETION_PROTECTION || CLUSTER_SETTINGS.iter().any(|own| own.name == setting.name) {
         return image.require(FeatureLevel::SELF_CARE);
     }

@@ -158,6 +158,11 @@ impl Setting {
         }
     }
 
+    /// Returns whether builds without compaction reject this value. Their smallest segment is one page.
+    pub fn is_rejected_before_compaction(&self, text: &str) -> bool {
+        self.name == "segment.bytes" && text.trim().parse::<u64>().is_ok_and(|bytes| bytes < 4096)
+    }
+
     pub(super) fn tunes_compaction(&self) -> bool {
         matches!(
             self.name,

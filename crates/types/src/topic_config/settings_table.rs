@@ -4,8 +4,8 @@ use super::setting::{Setting, SettingType};
 use super::{CleanupPolicy, Durability, TimestampType};
 use crate::limits::BATCH_BYTES_MAX;
 
-/// Minimum segment size: one page.
-const SEGMENT_BYTES_MIN: i64 = 4096;
+/// As in Kafka 3. Tests of compaction use segments that hold a single batch.
+const SEGMENT_BYTES_MIN: i64 = 14;
 /// Maximum segment size. Same as in Kafka, which uses 31 bits for positions in a segment.
 const SEGMENT_BYTES_LARGEST: i64 = i32::MAX as i64;
 
