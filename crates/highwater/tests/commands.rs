@@ -1,7 +1,8 @@
 //! Tests client commands against a running node.
 
 mod bench;
-mod compaction; mod inspect;
+mod compaction;
+mod inspect;
 mod records;
 mod shell;
 mod topics;

@@ -17,7 +17,7 @@ use highwater_cli::examples;
     "highwater inspect highwater-data/topics/TOPIC-ID/0/00000000000000000000.log",
 ))]
 pub(crate) struct InspectArgs {
-    /// The data directory of a stopped node, or the .log file of one segment
+    /// The data directory of a stopped node, or one of its .log files
     #[arg(default_value = "highwater-data", value_name = "DIR|FILE")]
     path: PathBuf,
     /// Also list the batches in every segment. For a single segment file, list only its batches, without

@@ -55,14 +55,24 @@ fn upgrade(released: &Path) {
     let is_first_release = machines.status()["feature_level"] == FIRST_RELEASE_LEVEL;
 
     let fill_table = || {
-let lines = machines.folder.path().join("table.txt");
-std::fs::write(&lines, "x:1\na:2\nx:3\nb:4\nx:5\n").expect("the folder exists");
-machines.stdout(&["topic", "create", "table", "--partitions", "1", "--config", "cleanup.policy=compact"]);
-machines.stdout(&["produce", "table", "-K", ":", &lines.display().to_string()]);
-};
-if !is_first_release { fill_table(); }
+        let lines = machines.folder.path().join("table.txt");
+        std::fs::write(&lines, "x:1\na:2\nx:3\nb:4\nx:5\n").expect("the folder exists");
+        machines.stdout(&[
+            "topic",
+            "create",
+            "table",
+            "--partitions",
+            "1",
+            "--config",
+            "cleanup.policy=compact",
+        ]);
+        machines.stdout(&["produce", "table", "-K", ":", &lines.display().to_string()]);
+    };
+    if !is_first_release {
+        fill_table();
+    }
 
-let producer = Producing::start(released, PRODUCE, &machines.servers());
+    let producer = Producing::start(released, PRODUCE, &machines.servers());
     let mut consumer = Consuming::start(released, CONSUME, &machines.servers());
     let queue_load = (!is_first_release).then(|| {
         machines.stdout(&["queue", "create", "emails"]);
@@ -129,10 +139,20 @@ let producer = Producing::start(released, PRODUCE, &machines.servers());
         classic_groups::join(&machines.kafka(0)) == Some(Joined::Accepted)
     });
 
-if is_first_release { fill_table(); }
-wait_for("every node knows the feature level", || machines.run(&["topic", "compact", "table"], &machines.servers()).status.success());
-let read = program(released).args(["consume", "table", "--from", "earliest", "--until-end", "--server", &machines.servers()]).output();
-assert_eq!(read.expect("the binary runs").stdout, b"2\n4\n5\n", "a released client reads a batch with gaps");
+    if is_first_release {
+        fill_table();
+    }
+    wait_for("every node knows the feature level", || {
+        machines.run(&["topic", "compact", "table"], &machines.servers()).status.success()
+    });
+    let read = program(released)
+        .args(["consume", "table", "--from", "earliest", "--until-end", "--server", &machines.servers()])
+        .output();
+    assert_eq!(
+        read.expect("the binary runs").stdout,
+        b"2\n4\n5\n",
+        "a released client reads a batch with gaps"
+    );
 }
 
 /// Addresses and data directories of the nodes, regardless of which build runs them.

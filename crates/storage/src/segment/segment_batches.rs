@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use highwater_records::Compression;
+use highwater_records::{BatchHeader, Compression};
 use highwater_types::{FilePosition, LeaderEpoch, Offset, ProducerId, TimestampMs};
 
-use super::batch_scanner::{BatchLocation, BatchScanner, ScannedBatch};
+use super::batch_scanner::{BatchLocation, BatchScanner};
 use super::byte_source::FileSource;
 use super::error::{Damage, SegmentError};
 use super::segment_file::base_of_log_file;
@@ -74,7 +74,7 @@ impl SegmentBatches {
             Err(SegmentError::Corrupt { .. }) => false,
             Err(error) => return Err(error),
         };
-        Ok(Some(describe(&batch, checksum_is_right)))
+        Ok(Some(SegmentBatch::new(FilePosition(batch.at.position), &batch.header, checksum_is_right)))
     }
 }
 
@@ -92,17 +92,19 @@ impl Iterator for SegmentBatches {
     }
 }
 
-fn describe(batch: &ScannedBatch, checksum_is_right: bool) -> SegmentBatch {
-    let header = &batch.header;
-    SegmentBatch {
-        position: FilePosition(batch.at.position),
-        size_in_bytes: header.size_in_bytes,
-        base_offset: header.base_offset,
-        record_count: header.record_count,
-        leader_epoch: header.partition_leader_epoch,
-        producer_id: header.producer_id,
-        max_timestamp: header.max_timestamp,
-        compression: header.compression(),
-        checksum_is_right,
+impl SegmentBatch {
+    /// Describes the batch with this header.
+    pub fn new(position: FilePosition, header: &BatchHeader, checksum_is_right: bool) -> Self {
+        Self {
+            position,
+            size_in_bytes: header.size_in_bytes,
+            base_offset: header.base_offset,
+            record_count: header.record_count,
+            leader_epoch: header.partition_leader_epoch,
+            producer_id: header.producer_id,
+            max_timestamp: header.max_timestamp,
+            compression: header.compression(),
+            checksum_is_right,
+        }
     }
 }

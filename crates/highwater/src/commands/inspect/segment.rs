@@ -15,10 +15,10 @@ use highwater_cli::commands::consume::JsonRecord;
 use highwater_cli::error::CliError;
 use highwater_cli::output::{Table, abbreviated, counted, print_json};
 use highwater_client::Record;
-use highwater_records::{Batch, RecordsError};
+use highwater_records::{Batch, RecordsError, split_compacted_batches};
 use highwater_storage::disk::{Disk, RealDisk};
 use highwater_storage::segment::{SegmentBatch, SegmentBatches};
-use highwater_types::TimestampMs;
+use highwater_types::{FilePosition, TimestampMs};
 use serde::ser::{Serialize, SerializeMap as _, Serializer};
 
 use super::batch;
@@ -60,18 +60,42 @@ impl Segment {
     /// Returns the batches in the segment. Ends at the first corruption that makes the rest of the file
     /// unreadable.
     fn batches(&self) -> impl Iterator<Item = SegmentBatch> {
+        // The name of a history file has a number between its offset and its extension.
+        let is_history = self
+            .path
+            .with_extension("")
+            .extension()
+            .is_some_and(|number| number.to_string_lossy().parse::<u64>().is_ok());
+        let batches: Box<dyn Iterator<Item = SegmentBatch>> =
+            if is_history { Box::new(self.compacted_batches()) } else { Box::new(self.consecutive_batches()) };
+        batches.inspect(|batch| {
+            if !batch.checksum_is_right {
+                self.note(format!("the checksum of the batch at position {} is wrong", batch.position));
+            }
+        })
+    }
+
+    /// A history file is small enough for the memory.
+    fn compacted_batches(&self) -> impl Iterator<Item = SegmentBatch> {
+        let bytes = std::fs::read(&self.path).map_err(|error| self.note(error.to_string())).unwrap_or_default();
+        split_compacted_batches(bytes.into()).scan(0, |position, batch| {
+            let batch = batch.map_err(|error| self.note(format!("at position {position}: {error}"))).ok()?;
+            let found = SegmentBatch::new(FilePosition(*position), batch.header(), batch.verify().is_ok());
+            *position += found.size_in_bytes as u64;
+            Some(found)
+        })
+    }
+
+    fn consecutive_batches(&self) -> impl Iterator<Item = SegmentBatch> {
         let parent = self.path.parent().unwrap_or(Path::new("")).to_path_buf();
         let name = self.path.file_name().unwrap_or_default();
         let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(parent));
         let opened = SegmentBatches::open(&disk, Path::new(name), None);
         let batches = opened.map_err(|error| self.note(error.to_string())).ok();
-        batches.into_iter().flatten().map_while(|batch| {
-            let batch = batch.map_err(|finding| self.note(finding.to_string())).ok()?;
-            if !batch.checksum_is_right {
-                self.note(format!("the checksum of the batch at position {} is wrong", batch.position));
-            }
-            Some(batch)
-        })
+        batches
+            .into_iter()
+            .flatten()
+            .map_while(|batch| batch.map_err(|finding| self.note(finding.to_string())).ok())
     }
 
     fn note(&self, problem: String) {
@@ -93,7 +117,8 @@ impl Segment {
     fn read(&self, batch: &SegmentBatch) -> Result<Vec<Record>, ReadError> {
         let mut bytes = vec![0; batch.size_in_bytes];
         self.file.read_exact_at(&mut bytes, batch.position.0)?;
-        Ok(Batch::parse(bytes.into())?.records().collect::<Result<_, _>>()?)
+        let batch = split_compacted_batches(bytes.into()).next().transpose()?;
+        Ok(batch.iter().flat_map(Batch::records).collect::<Result<_, _>>()?)
     }
 
     fn print(&self, out: &mut impl Write) -> io::Result<()> {
