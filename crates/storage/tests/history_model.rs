@@ -3,10 +3,13 @@
 //! The log has values and tombstones of one key, and records of other keys. Three replicas compact it independently. The first
 //! one also lags, crashes, is moved to an empty disk, and copies history from either of the others. A reader changes its
 //! replica at any record. Each rule is then broken, and the check must notice.
+//!
+//! Faults and the reader are explored one after the other, because the product of their states is too large. The reader relies
+//! only on what the first part shows for every state: each replica is whole, and as clean as it says.
 
 use std::collections::{HashSet, VecDeque};
 
-const LOGS: [&str; 3] = ["VT.", "VVT", "VTV"];
+const LOGS: [&str; 4] = ["VT.", "VVT", "VTV", "VTV."];
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Rule {
@@ -132,8 +135,8 @@ impl Model {
         next
     }
 
-    fn successors(&self, state: State) -> Vec<State> {
-        let mut next = self.faults_and_copies(state);
+    fn successors(&self, state: State, has_faults: bool) -> Vec<State> {
+        let mut next = if has_faults { self.faults_and_copies(state) } else { Vec::new() };
         // A copy has no effect until it is complete, so only its sources need to act in the meantime.
         let is_copying = state.copy.is_some();
         for (replica, history) in state.histories.into_iter().enumerate().skip(is_copying.into()) {
@@ -144,9 +147,7 @@ impl Model {
                 histories[1..].sort_unstable();
                 next.push(State { histories, ..state });
             }
-            // Only a replica with the whole log can lead.
-            if applied < self.end() || !self.allows(Rule::CleanBeforeServed, history.clean_below >= state.mark)
-            {
+            if has_faults || !self.allows(Rule::CleanBeforeServed, history.clean_below >= state.mark) {
                 continue;
             }
             next.push(State { mark: state.mark.max(history.clean_below), ..state });
@@ -170,7 +171,8 @@ impl Model {
     fn is_right(&self, state: &State) -> bool {
         let hole = below(state.purged) & !below(state.histories[0].end);
         let is_whole = |gone: u8| self.value(gone) == self.value(0) && gone & 1 << (self.end() - 1) == 0;
-        state.histories.iter().all(|history| is_whole(history.gone))
+        let is_clean = |history: &History| self.of_key(history.gone, history.clean_below).count() <= 1;
+        state.histories.iter().all(|history| is_whole(history.gone) && is_clean(history))
             && is_whole(state.histories[0].gone | hole)
             && state.reader.is_none_or(|reader| reader.position < self.end() || reader.value == self.value(0))
     }
@@ -178,19 +180,28 @@ impl Model {
     fn violation(&self) -> Option<State> {
         // Whether a record is in a segment or in the history matters only to the replica that crashes.
         let other = History { end: self.end(), ..History::default() };
-        let first = State { histories: [History::default(), other, other], ..State::default() };
+        let (histories, end) = ([History::default(), other, other], self.end());
+        self.explore(State { histories, mark: end, drop_below: end, ..State::default() }, true)
+            .or_else(|| self.explore(State { histories, applied: end, ..State::default() }, false))
+    }
+
+    fn explore(&self, first: State, has_faults: bool) -> Option<State> {
         let (mut seen, mut open) = (HashSet::new(), VecDeque::from([first]));
         while let Some(state) = open.pop_front() {
             if !self.is_right(&state) {
                 return Some(state);
             }
-            open.extend(self.successors(state).into_iter().filter(|next| *next != state && seen.insert(*next)));
+            open.extend(
+                self.successors(state, has_faults)
+                    .into_iter()
+                    .filter(|next| *next != state && seen.insert(*next)),
+            );
         }
         None
     }
 }
 
-/// `HIGHWATER_MODEL_LOG=VTV.` checks another log.
+/// `HIGHWATER_MODEL_LOG=VTVT.` checks another log.
 #[test]
 fn every_replica_and_reader_ends_with_the_newest_value_and_no_deleted_one() {
     let chosen = std::env::var("HIGHWATER_MODEL_LOG").ok().map(|log| vec![&*log.leak()]);
