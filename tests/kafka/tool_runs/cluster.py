@@ -55,8 +55,12 @@ class Cluster:
 
     def latest(self, topic: str) -> dict[str, str]:
         """Returns the latest value of each key in a topic."""
+        return dict(self.records(topic))
+
+    def records(self, topic: str) -> list[tuple[str, str]]:
+        """Returns the keys and values of a topic. A tombstone has an empty value."""
         records = self.run("consume", topic, "--from", "earliest", "--until-end", "--format", "json").splitlines()
-        return {record["key"]: record["value"] for record in map(json.loads, records)}
+        return [(record["key"], record.get("value") or "") for record in map(json.loads, records)]
 
     def compact(self, pattern: str) -> None:
         """Compacts the topics whose names match, of which there must be one."""

@@ -22,7 +22,7 @@ def run(stage: Stage) -> str:
         stage.start_java(
             f"worker-{port}",
             "org.apache.kafka.connect.cli.ConnectDistributed",
-            stage.write_settings(f"worker-{port}.properties", worker_settings(stage.cluster.kafka, port)),
+            stage.write_settings(f"worker-{port}.properties", worker_settings(stage.cluster.kafka, "connect", port)),
         )
         for port in ports
     ]
@@ -48,7 +48,7 @@ def run(stage: Stage) -> str:
                 lambda: stage.cluster.kill_leader(TOPIC),
                 stage.cluster.start_killed_node,
                 lambda: stage.cluster.compact("connect-(configs|offsets|status)"),
-            workers[0].kill,
+                workers[0].kill,
                 workers[0].start,
             ],
         )
@@ -56,17 +56,17 @@ def run(stage: Stage) -> str:
     return f"{len(stage.lines)} lines went from file to file, {repeated} again after a fault"
 
 
-def worker_settings(servers: str, port: int) -> dict[str, object]:
+def worker_settings(servers: str, group: str, port: int) -> dict[str, object]:
     """Returns the settings of a worker. After a crash, the other worker takes over within seconds instead of minutes."""
     return {
         "bootstrap.servers": servers,
-        "group.id": "connect",
+        "group.id": group,
         "listeners": f"http://127.0.0.1:{port}",
         "key.converter": "org.apache.kafka.connect.storage.StringConverter",
         "value.converter": "org.apache.kafka.connect.storage.StringConverter",
-        "config.storage.topic": "connect-configs",
-        "offset.storage.topic": "connect-offsets",
-        "status.storage.topic": "connect-status",
+        "config.storage.topic": f"{group}-configs",
+        "offset.storage.topic": f"{group}-offsets",
+        "status.storage.topic": f"{group}-status",
         "offset.flush.interval.ms": 1000,
         "scheduled.rebalance.max.delay.ms": 3000,
         "consumer.session.timeout.ms": 10_000,
