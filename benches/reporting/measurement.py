@@ -11,7 +11,7 @@ from statistics import median
 from tool_runs.program import Failure
 
 from .servers import Cluster, Servers, joined
-from .tools import run
+from .tools import load_generator, run
 
 
 class Turns:
@@ -24,8 +24,7 @@ class Turns:
         return rounded(median(ours[figure] for ours, _ in self._rounds))
 
     def ratio(self, figure: str) -> str:
-        ratios = [ours[figure] / theirs[figure] for ours, theirs in self._rounds]
-        return f"{median(ratios):.2f}x [{min(ratios):.2f} - {max(ratios):.2f}]"
+        return spread([ours[figure] / theirs[figure] for ours, theirs in self._rounds])
 
 
 class Comparison:
@@ -63,6 +62,23 @@ def measure(cluster: Cluster, load: Callable[[Cluster], str]) -> dict[str, float
     return figures | {"cpu_us": (cluster.cpu_seconds() - before) * 1e6 / figures["records"]}
 
 
+def spread(ratios: Sequence[float]) -> str:
+    return f"{median(ratios):.2f}x [{min(ratios):.2f} - {max(ratios):.2f}]"
+
+
 def rounded(number: float) -> str:
     """Keeps two digits, because runs differ by more than that."""
     return f"{float(f'{number:.2g}'):,.10g}"
+
+
+def kafka_load(topic: str, cluster: Cluster, *options: object) -> str:
+    target = ["-brokers", cluster.addresses("kafka"), "-topic", topic, "-replicas", len(cluster.pids)]
+    return run(load_generator("kafka-load"), *target, *options)
+
+
+def heading(*names: str) -> str:
+    return f"{row(*names)}\n{row(*['---'] * len(names))}"
+
+
+def row(*cells: object) -> str:
+    return f"| {' | '.join(map(str, cells))} |"

@@ -87,7 +87,8 @@ class Servers:
                 "controller.quorum.voters": joined(f"{voter}@127.0.0.1:{port}" for voter, port in enumerate(controllers)),
                 "log.dirs": data / "log",
                 "offsets.topic.replication.factor": nodes,
-                # Shortens only the time before a measurement.
+                # These shorten only the time before a measurement.
+                "log.cleaner.backoff.ms": 500,
                 "group.initial.rebalance.delay.ms": 0,
             })
             run(kafka_tools(), "format", "--cluster-id", KAFKA_CLUSTER_ID, "--config", settings)
@@ -133,6 +134,22 @@ class Servers:
             self._wait_for_line([self._running[-nodes]], f"rabbit on node '{name}@localhost' up")
         return Cluster(pids, {"amqp": ports[:nodes]})
 
+    def wait_for_kafkas_cleaner(self, topic: str, below: int) -> None:
+        """Waits until a single broker's cleaner has reached an offset. Requests would cost the broker CPU time."""
+        checkpoint = self._data / "kafka-1-0/log/cleaner-offset-checkpoint"
+        offsets = re.compile(rf"^{topic} 0 (\d+)$", re.MULTILINE)
+        self._wait("Kafka's cleaner", lambda: any(int(end) >= below for end in offsets.findall(checkpoint.read_text())))
+
+    def restart_last(self) -> float:
+        """Stops and starts the single Highwater node that was started last. Returns the seconds until it is ready."""
+        node = self._running[-1]
+        node.stop()
+        node.log.unlink()
+        began = time.monotonic()
+        node.start()
+        self._wait("the node to start", lambda: "Ctrl-C" in node.log.read_text(), poll_seconds=0.002)
+        return time.monotonic() - began
+
     def stop(self) -> None:
         """Stops all servers, and deletes their data."""
         while self._running:
@@ -157,14 +174,14 @@ class Servers:
         for program in programs:
             self._wait(f"{program.name} to print {text!r}", lambda: text in program.log.read_text(errors="replace"))
 
-    def _wait(self, what: str, has_happened: Callable[[], bool]) -> None:
+    def _wait(self, what: str, has_happened: Callable[[], bool], poll_seconds: float = 0.1) -> None:
         deadline = time.monotonic() + PATIENCE_SECONDS
         while not has_happened():
             for program in self._running:
                 program.check()
             if time.monotonic() > deadline:
                 raise Failure(f"waited {PATIENCE_SECONDS} s for {what}")
-            time.sleep(0.1)
+            time.sleep(poll_seconds)
 
 
 def joined(parts: Iterable[object]) -> str:

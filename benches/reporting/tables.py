@@ -7,7 +7,8 @@ import json
 import time
 from collections.abc import Callable, Iterator
 
-from .measurement import Comparison, Turns, cluster_options, rounded
+from .compaction import compaction
+from .measurement import Comparison, Turns, cluster_options, heading, kafka_load, rounded, row
 from .servers import Cluster, Servers
 from .tools import kafka_tools, load_generator, run
 
@@ -30,11 +31,6 @@ def kafka(servers: Servers, rounds: int) -> Iterator[str]:
     clusters = [servers.highwater(1), warmed_up(servers.kafka(1))]
     for workload in ["batches", "reading"]:
         yield from one_partition(servers, clusters, rounds, workload)
-
-
-def kafka_load(topic: str, cluster: Cluster, *options: object) -> str:
-    target = ["-brokers", cluster.addresses("kafka"), "-topic", topic, "-replicas", len(cluster.pids)]
-    return run(load_generator("kafka-load"), *target, *options)
 
 
 def warmed_up(cluster: Cluster) -> Cluster:
@@ -135,14 +131,6 @@ def latency(load: str, other: str, turns: Turns) -> Iterator[str]:
         yield row(name, f"{turns.ours(figure)} {unit}", turns.ratio(figure))
 
 
-def heading(*names: str) -> str:
-    return f"{row(*names)}\n{row(*['---'] * len(names))}"
-
-
-def row(*cells: object) -> str:
-    return f"| {' | '.join(map(str, cells))} |"
-
-
 TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
-    "kafka": kafka, "nats": nats, "queues": queues, "idle-queues": idle_queues, "tls": tls,
+    "kafka": kafka, "nats": nats, "queues": queues, "idle-queues": idle_queues, "tls": tls, "compaction": compaction,
 }

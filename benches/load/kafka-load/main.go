@@ -4,6 +4,8 @@
 //
 //	kafka-load -brokers … -partitions 100 -create    creates the topic, and waits until each partition accepts a record
 //	kafka-load -brokers … [-size 1024] [-rate 1000]  loads it
+//	kafka-load -brokers … -fill 10000 [-keys 1000]   only writes this many records, and measures their acknowledgements
+//	kafka-load -brokers … -set name=value            changes a setting of the topic
 //	kafka-load -brokers … -delete                    deletes it
 package main
 
@@ -14,6 +16,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
@@ -43,6 +46,9 @@ var (
 	replicas   = flag.Int("replicas", 3, "replicas of a new topic")
 	size       = flag.Int("size", 1024, "size of a value, in bytes")
 	rate       = flag.Int("rate", 0, "records per second; 0 means as many as possible")
+	fill       = flag.Int("fill", 0, "only write this many records")
+	keys       = flag.Int("keys", 0, "with -fill: choose each key at random among this many; 0 means that all differ")
+	setting    = flag.String("set", "", "only change this setting of the topic")
 	duration   = flag.Duration("for", 5*time.Second, "how long to produce")
 )
 
@@ -60,6 +66,10 @@ func main() {
 	case *remove:
 		_, err := kadm.NewClient(connect()).DeleteTopic(ctx, *topic)
 		check(err)
+	case *setting != "":
+		changeSetting(ctx)
+	case *fill > 0:
+		fillTopic()
 	default:
 		measure(ctx)
 	}
@@ -76,6 +86,44 @@ func createTopic(ctx context.Context) {
 		probes[partition] = &kgo.Record{Partition: int32(partition)}
 	}
 	check(client.ProduceSync(ctx, probes...).FirstErr())
+}
+
+func changeSetting(ctx context.Context) {
+	name, value, _ := strings.Cut(*setting, "=")
+	results, err := kadm.NewClient(connect()).AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: name, Value: &value}}, *topic)
+	check(err)
+	check(results[0].Err)
+}
+
+// fillTopic prints latencies only at a constant rate. Records then do not linger, which would hide a slower broker.
+func fillTopic() {
+	options := []kgo.Opt{kgo.RecordDeliveryTimeout(patience)}
+	if *rate > 0 {
+		options = append(options, kgo.ProducerLinger(0))
+	}
+	producer, ctx, value := connect(options...), context.Background(), make([]byte, *size)
+	check(producer.ProduceSync(ctx, kgo.KeyStringRecord("connected", "")).FirstErr())
+	var latencies []time.Duration
+	began, acknowledged := time.Now(), func(_ *kgo.Record, err error) { check(err) }
+	for number := range *fill {
+		key := number
+		if *keys > 0 {
+			key = rand.IntN(*keys)
+		}
+		if *rate > 0 {
+			due := began.Add(time.Duration(number) * time.Second / time.Duration(*rate))
+			time.Sleep(time.Until(due))
+			acknowledged = func(_ *kgo.Record, err error) {
+				check(err)
+				latencies = append(latencies, time.Since(due))
+			}
+		}
+		producer.Produce(ctx, kgo.KeySliceRecord(binary.BigEndian.AppendUint64(nil, uint64(key)), value), acknowledged)
+	}
+	check(producer.Flush(ctx))
+	if *rate > 0 {
+		report(latencies, time.Since(began))
+	}
 }
 
 // measure ends when the group has read every record, so the rate is that of the slower side.
@@ -104,8 +152,10 @@ func measure(ctx context.Context) {
 	for records := <-produced; len(latencies) < records; check(ctx.Err()) {
 		consumer.PollFetches(ctx).EachRecord(receive)
 	}
-	elapsed := time.Since(began)
+	report(latencies, time.Since(began))
+}
 
+func report(latencies []time.Duration, elapsed time.Duration) {
 	slices.Sort(latencies)
 	check(json.NewEncoder(os.Stdout).Encode(map[string]float64{
 		"records": float64(len(latencies)),
@@ -145,13 +195,13 @@ func produce(ctx context.Context, producer *kgo.Client, began time.Time) (record
 }
 
 func connect(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options,
+	client, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(strings.Split(*brokers, ",")...),
 		kgo.DefaultProduceTopic(*topic),
 		kgo.ProducerLinger(linger),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.MaxBufferedRecords(max(backlogBytesMax / *size, 1)),
-	)...)
+	}, options...)...)
 	check(err)
 	return client
 }
