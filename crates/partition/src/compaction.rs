@@ -12,7 +12,7 @@ use highwater_storage::RaftLog;
 use highwater_storage::disk::blocking;
 use highwater_storage::history::CleanerStatus;
 use highwater_types::limits::ADMIN_TIMEOUT_MS;
-use highwater_types::{NodeId, Offset, TimestampMs};
+use highwater_types::{NodeId, Offset, TimestampMs, mutant};
 use tokio::time::timeout;
 
 use crate::replica::Replica;
@@ -82,6 +82,7 @@ impl Partition {
         if goals.drop_tombstones_below == goals.mark && log.history().has_tombstones(goals.mark..clean_below) {
             let patience = ABSENCE_MAX.min(Duration::from_millis(config.delete_retention_ms.unsigned_abs()));
             let reached = self.cleaner_statuses().await.into_iter().filter_map(|(node, status)| match status {
+                _ if mutant!(MarkIgnored) => Some(clean_below),
                 Some(status) => Some(status.clean_below),
                 None => (silence(node) < patience).then_some(Offset::ZERO),
             });

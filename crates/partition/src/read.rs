@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_types::limits::FETCH_BYTES_MAX;
-use highwater_types::{LeaderEpoch, Offset, TimestampMs};
+use highwater_types::{LeaderEpoch, Offset, TimestampMs, mutant};
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::PartitionError;
@@ -185,7 +185,7 @@ impl<R: Replica> Partition<R> {
     fn check_clean(&self, offset: Offset, serving: Result<(), PartitionError>) -> Result<bool, PartitionError> {
         let mark = self.compaction_goals().mark;
         match serving {
-            Ok(()) if offset < mark && self.inner.replica.clean_below() < mark => {
+            Ok(()) if offset < mark && self.inner.replica.clean_below() < mark && !mutant!(MarkIgnored) => {
                 Err(PartitionError::CompactionBehind { mark })
             }
             Err(error @ (PartitionError::NotServing | PartitionError::CutOff)) if self.is_compacted() => {

@@ -2,8 +2,8 @@
 //!
 //! `highwater tour` and the crash, chaos and simulation tests use this crate. A [`History`] tracks which
 //! records were sent, acknowledged, rejected and read. A [`GroupHistory`] tracks the assignments, processed
-//! records and commits of a consumer group. A [`QueueHistory`] tracks the messages of a queue and its workers. Together,
-//! they detect violations of these guarantees:
+//! records and commits of a consumer group. A [`QueueHistory`] tracks the messages of a queue and its workers, and a
+//! [`TableHistory`] the keys of a compacted topic. Together, they detect violations of these guarantees:
 //!
 //! | guarantee | violation |
 //! | --- | --- |
@@ -24,6 +24,7 @@
 //! | a returned message waits until its delay is over | [`Violation::TooEarly`] |
 //! | only the first delivery of a message is marked as such | [`Violation::NewTwice`] |
 //! | the length of a queue is the number of its messages | [`Violation::WrongLength`] |
+//! | a key that was deleted from a compacted topic stays deleted | [`Violation::KeyReturned`] |
 //!
 //! This crate performs no I/O and has no clock. It trusts neither the cluster nor the client.
 
@@ -33,9 +34,11 @@ mod offset_set;
 mod queue;
 mod record_id;
 mod report;
+mod table;
 
 pub use group::{GroupHistory, GroupStats, GroupViolation};
 pub use history::{Floor, History, ReadBatch, Reader, RecordStats};
 pub use queue::{Delivery, KnownLength, MessageOutcome, QueueHistory, QueueStats, QueueViolation};
 pub use record_id::RecordId;
 pub use report::{Report, Violation};
+pub use table::{TableHistory, TableRecord};

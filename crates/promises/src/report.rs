@@ -8,8 +8,8 @@ const EXAMPLES_MAX: usize = 10;
 
 /// A kind of guarantee violation.
 ///
-/// This crate detects all kinds except [`Violation::ReplicasDiffer`], [`Violation::NotHealed`] and
-/// [`Violation::ErrorSurfaced`]. Those are detected by tests that inspect disks and measure recovery times.
+/// This crate detects all kinds except [`Violation::ReplicasDiffer`], [`Violation::NotErased`], [`Violation::NotHealed`]
+/// and [`Violation::ErrorSurfaced`]. Those are detected by tests that inspect disks and measure recovery times.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Violation {
     /// An acknowledged record is missing from its offset.
@@ -59,11 +59,15 @@ pub enum Violation {
     NewTwice,
     /// The reported length of a queue was not the number of its messages.
     WrongLength,
+    /// A reader of a compacted topic was left with the value of a deleted key, or could have been.
+    KeyReturned,
+    /// A file contains a value that the cluster has reported as erased.
+    NotErased,
 }
 
 impl Violation {
     /// All kinds of violations.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 25] = [
         Self::Lost,
         Self::Duplicated,
         Self::Reordered,
@@ -87,12 +91,16 @@ impl Violation {
         Self::TooEarly,
         Self::NewTwice,
         Self::WrongLength,
+        Self::KeyReturned,
+        Self::NotErased,
     ];
 
     /// Returns a short name for tables and log messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Lost => "lost",
+            Self::KeyReturned => "deleted key returned",
+            Self::NotErased => "not erased",
             Self::Duplicated => "duplicated",
             Self::Reordered => "out of order",
             Self::OffsetConflict => "two records at one offset",

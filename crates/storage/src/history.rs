@@ -28,7 +28,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 
 use highwater_records::RecordsError;
-use highwater_types::Offset;
+use highwater_types::{Offset, mutant};
 use parking_lot::Mutex;
 
 use self::file::HistoryFile;
@@ -224,6 +224,9 @@ impl History {
         let replaced =
             state.contents.files.iter().map(|file| file.name()).filter(|name| !contents.lists(*name));
         state.garbage.extend(replaced);
+        if mutant!(HistoryDeletedEarly) {
+            state.garbage.iter().for_each(|name| drop(self.folder.remove(*name)));
+        }
         self.end.store(contents.end.0, Ordering::Release);
         state.contents = contents;
         state.version += 1;

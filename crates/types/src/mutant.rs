@@ -95,11 +95,21 @@ pub enum Mutant {
     EpochUnchecked,
     /// An earlier leader epoch is reported to end where the log ends, so a consumer does not notice that it has read lost records.
     EpochNeverEnds,
+    /// A pass deletes the files that it replaces without waiting for a checkpoint (C1).
+    HistoryDeletedEarly,
+    /// A follower installs a snapshot without the compacted records before it (C2).
+    HistoryNotCopied,
+    /// A pass drops a tombstone together with its values (C3).
+    TombstonesDroppedEarly,
+    /// A replica that has missed the whole life of a tombstone keeps its own history (C4).
+    StaleHistoryKept,
+    /// As in Kafka, the mark waits for no replica, and one that is behind it serves reads (C5).
+    MarkIgnored,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 45] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::LeaderRestore,
@@ -140,6 +150,11 @@ impl Mutant {
         Self::FailureUnnoticed,
         Self::EpochUnchecked,
         Self::EpochNeverEnds,
+        Self::HistoryDeletedEarly,
+        Self::HistoryNotCopied,
+        Self::TombstonesDroppedEarly,
+        Self::StaleHistoryKept,
+        Self::MarkIgnored,
     ];
 }
 

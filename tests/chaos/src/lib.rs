@@ -12,6 +12,7 @@
 
 pub mod clients;
 pub mod cluster;
+pub mod compacted_topic;
 pub mod consumers;
 pub mod faults;
 pub mod group;

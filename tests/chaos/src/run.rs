@@ -14,6 +14,7 @@ use highwater_types::Offset;
 use tokio::time::Instant;
 
 use crate::cluster::Cluster;
+use crate::compacted_topic::{self, CompactedTopic};
 use crate::consumers::{self, Consumers};
 use crate::faults;
 use crate::group::Group;
@@ -108,6 +109,7 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
         }
     };
     let recreated = RecreatedTopic::start(clients.of_all()?, &state, group.state())?;
+    let compacted = CompactedTopic::start(clients.of_all()?, &state, faketime.is_none());
     let effects = BTreeMap::new();
     let limits = TimeLimits::for_start_time(Duration::ZERO);
     let started = Instant::now();
@@ -136,6 +138,7 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
     queue::wait_until_empty(&client, &state, limits.heal).await;
     let group = group.finish(&client, &state, limits.heal).await?;
     let queue = queue::check_end(&client, &queue, &state, limits.heal).await;
+    let dropped_tombstones = compacted.finish(limits.heal).await;
     let compared = stop_and_compare(&mut cluster, &state).await?;
     let unavailability = state.unavailability.lock();
     for (kind, pause) in unavailability.longest() {
@@ -163,6 +166,7 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
         queue,
         incarnations,
         kafka,
+        dropped_tombstones,
         records: history.stats(),
         report: history.report().clone(),
     })
@@ -311,6 +315,7 @@ async fn stop_and_compare(cluster: &mut Cluster, state: &RunState) -> Result<u64
         if let Err(error) = inspected {
             state.add(Violation::NotHealed, format!("node {}: {error}", machine.id));
         }
+        compacted_topic::check_erased(machine.node.data(), state)?;
         directories.push((machine.id, machine.node.data().to_owned()));
     }
     let comparison = replicas::compare(&directories)?;

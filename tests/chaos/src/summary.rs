@@ -48,6 +48,8 @@ pub struct Summary {
     pub queue: QueueTotals,
     /// Number of incarnations of the recreated topic.
     pub incarnations: usize,
+    /// Number of keys of the compacted topic whose tombstones a reader has found to be dropped.
+    pub dropped_tombstones: usize,
     /// Statistics of the Apache Kafka clients.
     pub kafka: KafkaStats,
     /// Statistics of the producers and consumers.
@@ -77,7 +79,7 @@ impl Summary {
             "{} commit {} ({}, {} TLS), seed {}, {} min, {faults} faults: {acknowledged} acknowledged, {read} read, \
              {refused} refused, {unknown} unknown, {} batches compared; group: {processed} processed, \
              {reprocessed} reprocessed, {handovers} handovers; queue: {} confirmed, {} finished, {} delivered \
-             again, {rejected} rejected; {} incarnations; Kafka's clients: {} \
+             again, {rejected} rejected; {} incarnations; {} tombstones dropped; Kafka's clients: {} \
              acknowledged, {} received; violations: {}; longest pauses: {}, \
              without a fault {} s",
             humantime::format_rfc3339_seconds(SystemTime::now()),
@@ -91,6 +93,7 @@ impl Summary {
             messages.finished,
             messages.redelivered,
             self.incarnations,
+            self.dropped_tombstones,
             self.kafka.acknowledged,
             self.kafka.received,
             if violations.is_empty() { "none".to_owned() } else { violations.join(", ") },

@@ -1,8 +1,9 @@
 //! Fuzz targets for `highwater-records`: record batches and compressed records.
 
 use bytes::Bytes;
-use highwater_records::{split_compacted_batches, 
+use highwater_records::{
     Attributes, Batch, BatchHeader, Compression, RecordsError, StampedBatch, field, split_batches,
+    split_compacted_batches,
 };
 use highwater_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
@@ -41,7 +42,7 @@ pub fn batch_parse(data: &[u8]) {
 
 /// Reads the records of batches without verifying the batch checksums.
 pub fn batch_records(data: &[u8]) {
-split_compacted_batches(Bytes::copy_from_slice(data)).flatten().for_each(|batch| check_packing(&batch));
+    split_compacted_batches(Bytes::copy_from_slice(data)).flatten().for_each(|batch| check_packing(&batch));
     for batch in split_batches(Bytes::copy_from_slice(data)) {
         let Ok(batch) = batch else { break };
         check_records(&batch);
@@ -50,11 +51,16 @@ split_compacted_batches(Bytes::copy_from_slice(data)).flatten().for_each(|batch|
 
 /// Whatever compaction accepts, it must be able to read again.
 fn check_packing(batch: &Batch) {
-let Ok(unpacked) = batch.verify_records_within(DECOMPRESSED_BYTES_MAX).and_then(|()| batch.unpack()) else { return };
-let kept: Vec<_> = unpacked.records().unwrap_or_default().into_iter().step_by(2).collect();
-let packed = unpacked.pack(&kept, batch.compression()).expect("the batch is small");
-let read = packed.into_iter().flat_map(|part| split_compacted_batches(part.into_bytes()));
-assert!(read.flat_map(|part| part.expect("it was just built").records()).eq(batch.records().step_by(2).take(kept.len())));
+    let Ok(unpacked) = batch.verify_records_within(DECOMPRESSED_BYTES_MAX).and_then(|()| batch.unpack()) else {
+        return;
+    };
+    let kept: Vec<_> = unpacked.records().unwrap_or_default().into_iter().step_by(2).collect();
+    let packed = unpacked.pack(&kept, batch.compression()).expect("the batch is small");
+    let read = packed.into_iter().flat_map(|part| split_compacted_batches(part.into_bytes()));
+    assert!(
+        read.flat_map(|part| part.expect("it was just built").records())
+            .eq(batch.records().step_by(2).take(kept.len()))
+    );
 }
 
 /// Builds a batch with a valid header and reads its records. The first byte of the input selects the codec,
@@ -64,7 +70,8 @@ pub fn decompress(data: &[u8]) {
         return;
     };
     let compression = Compression::ALL[usize::from(*codec) % Compression::ALL.len()];
-    let header = BatchHeader { gaps: 0,
+    let header = BatchHeader {
+        gaps: 0,
         base_offset: Offset::ZERO,
         size_in_bytes: BatchHeader::LEN + payload.len(),
         partition_leader_epoch: LeaderEpoch(0),

@@ -218,7 +218,8 @@ fn decode_snapshot(data: &[u8]) {
 pub fn snapshot_seeds() -> Vec<Vec<u8>> {
     let id = |index| LogId { term: Term(3), index: RaftIndex(index) };
     let members = Entry { id: id(9), payload: Payload::Membership(Bytes::from_static(b"members")) };
-    let snapshot = RaftLogSnapshot { history: None,
+    let snapshot = RaftLogSnapshot {
+        history: None,
         last: id(17),
         membership: Some(members),
         next_offset: Offset(70),

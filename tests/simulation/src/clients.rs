@@ -196,6 +196,7 @@ fn topic_partitions(chance: &SeededRandom) -> u32 {
 pub(crate) struct Shared {
     pub(crate) seed: u64,
     pub(crate) load: Load,
+    has_right_clocks: bool,
     /// Identity of all clients.
     identity: Identity,
     /// The records sent and read by the clients, checked against the promises.
@@ -240,6 +241,7 @@ impl Shared {
             seed,
             load,
             identity,
+            has_right_clocks,
             group,
             classic_group,
             queue,
@@ -377,7 +379,7 @@ impl Shared {
             }
         }
         if self.load.has_compaction {
-            compacted_topic::prepare(&client).await;
+            highwater_table_load::create_topic(&client).await;
         }
         if self.load.has_lone {
             single_replica_topic::prepare(self, &client).await;

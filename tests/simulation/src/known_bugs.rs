@@ -64,6 +64,18 @@ fn concerns_queues(mutant: Mutant) -> bool {
     )
 }
 
+/// Returns whether only the readers of a compacted topic can notice a bug.
+fn concerns_compaction(mutant: Mutant) -> bool {
+    matches!(
+        mutant,
+        Mutant::HistoryDeletedEarly
+            | Mutant::HistoryNotCopied
+            | Mutant::TombstonesDroppedEarly
+            | Mutant::StaleHistoryKept
+            | Mutant::MarkIgnored
+    )
+}
+
 /// Returns the faults that expose a bug, or an empty list if only other tests can find it.
 fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
     match mutant {
@@ -112,6 +124,9 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         // A seed has too few messages for stragglers. The server's test `queue_stragglers` finds this bug.
         Mutant::CopiesUnlogged => Vec::new(),
         Mutant::AnsweredBeforeReplicated => vec![FaultKind::Isolate, FaultKind::Kill, FaultKind::Minority],
+        Mutant::HistoryDeletedEarly => vec![FaultKind::Blackout, FaultKind::Kill],
+        Mutant::HistoryNotCopied | Mutant::StaleHistoryKept => vec![FaultKind::Kill, FaultKind::Isolate],
+        Mutant::TombstonesDroppedEarly | Mutant::MarkIgnored => vec![FaultKind::SlowDisk],
         Mutant::InitializeTwice => vec![FaultKind::EmptyDisk, FaultKind::Kill, FaultKind::Isolate],
     }
 }
@@ -135,8 +150,15 @@ pub(crate) fn survey(arguments: &Arguments) -> ExitCode {
         };
         let seeds = if arguments.seeds > 1 { arguments.seeds } else { SEEDS_MAX };
         let only_queue = arguments.only_queue || concerns_queues(mutant);
-        let arguments =
-            Arguments { mutant: Some(name.clone()), faults, seeds, only_queue, ..arguments.clone() };
+        let compaction = arguments.compaction || concerns_compaction(mutant);
+        let arguments = Arguments {
+            mutant: Some(name.clone()),
+            faults,
+            seeds,
+            only_queue,
+            compaction,
+            ..arguments.clone()
+        };
         match seed_runner::run_until_broken(&arguments) {
             Ok(Some(broken)) => {
                 let count = broken.seed - arguments.seed + 1;

@@ -74,6 +74,11 @@ pub(crate) fn run(options: &Options) -> Outcome {
     if options.has_operator {
         (schedule.kinds, schedule.length) = (Vec::new(), operator::SHIFT);
     }
+    if options.has_compaction && seed.is_multiple_of(2) {
+        // A replica must be able to miss the whole life of a tombstone while the others work.
+        (schedule.lasts_ms_max, schedule.gap_ms_max, schedule.length) =
+            (10_000, 12_000, Duration::from_secs(20));
+    }
     // Do not combine a single-replica topic with disk corruption, because the topic might stay unavailable
     // until an operator intervenes.
     let has_lone =
@@ -127,7 +132,8 @@ fn build<'a>(
         .build();
     let machine = |node| {
         let certificate = certificates.map(|certificates| certificates.of_node(NodeId(node)));
-        Machine::new(options.seed, node, options.has_classic_group, certificate, Arc::clone(trace))
+        let has_kafka = options.has_classic_group || options.has_compaction;
+        Machine::new(options.seed, node, has_kafka, certificate, Arc::clone(trace))
     };
     let machines: Vec<_> = (1..=shared.load.nodes).map(machine).map(Arc::new).collect();
     let twin = options.has_operator.then(|| {

@@ -177,6 +177,7 @@ mod tests {
         let batch = builder.build().expect("not empty");
         let stamped = batch.stamp(Offset(first), LeaderEpoch(1));
         Fetched {
+            has_gaps: false,
             batches: vec![stamped.to_bytes()],
             next_offset: Offset(first + count),
             high_watermark: Offset(first + count),

@@ -42,12 +42,12 @@ async fn a_topic_that_is_compacted_and_deleted_has_retention() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_has_not_compacted_up_to_the_mark_serves_only_later_offsets() {
-let (scenario, mark) = (Scenario::new(&[("cleanup.policy", "compact")]), Offset(2));
-scenario.append(keyed(&[Some("a"), Some("a"), Some("b")])).await.unwrap();
-let goals = crate::CompactionGoals { clean_below: mark, mark, ..Default::default() };
-scenario.partition.inner.propose(crate::PartitionCommand::Compact(goals)).await.unwrap();
-assert_eq!(scenario.partition.fetch(Offset(1), 1).await, Err(PartitionError::CompactionBehind { mark }));
-assert_eq!(scenario.partition.fetch(mark, 1).await.unwrap().next_offset, Offset(3));
+    let (scenario, mark) = (Scenario::new(&[("cleanup.policy", "compact")]), Offset(2));
+    scenario.append(keyed(&[Some("a"), Some("a"), Some("b")])).await.unwrap();
+    let goals = crate::CompactionGoals { clean_below: mark, mark, ..Default::default() };
+    scenario.partition.inner.propose(crate::PartitionCommand::Compact(goals)).await.unwrap();
+    assert_eq!(scenario.partition.fetch(Offset(1), 1).await, Err(PartitionError::CompactionBehind { mark }));
+    assert_eq!(scenario.partition.fetch(mark, 1).await.unwrap().next_offset, Offset(3));
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use highwater_consensus::{HistoryChunk, Cleanliness, CleanerStatus, 
-    AppendEntries, AppendReply, Entry, FetchBatches, LogId, LogStatus, MemberInfo, Payload, PeerReply,
-    PeerRequest, Ping, Pong, Rejoin, SnapshotTransfer, TransferLeader, Vote, VoteReply, VoteRequest,
+use highwater_consensus::{
+    AppendEntries, AppendReply, CleanerStatus, Cleanliness, Entry, FetchBatches, HistoryChunk, LogId,
+    LogStatus, MemberInfo, Payload, PeerReply, PeerRequest, Ping, Pong, Rejoin, SnapshotTransfer,
+    TransferLeader, Vote, VoteReply, VoteRequest,
 };
 use highwater_records::{BatchBuilder, StampedBatch};
 use highwater_types::{
@@ -82,7 +83,9 @@ fn requests() -> Vec<PeerRequest> {
         PeerRequest::GetLogStatus,
         PeerRequest::SetVoteFloor(None),
         PeerRequest::SetVoteFloor(Some(id(4))),
-        PeerRequest::FetchHistory(Offset(0)), PeerRequest::GetCleanerStatus, PeerRequest::FetchBatches(FetchBatches {
+        PeerRequest::FetchHistory(Offset(0)),
+        PeerRequest::GetCleanerStatus,
+        PeerRequest::FetchBatches(FetchBatches {
             from: RaftIndex(3),
             below: RaftIndex(u64::MAX),
             bytes_max: 7,
@@ -96,8 +99,18 @@ fn replies() -> Vec<PeerReply> {
     let vote_request = VoteReply { vote: vote(), is_granted: true, last: Some(id(3)) };
     vec![
         PeerReply::Batches(append().entries),
-        PeerReply::Batches(Vec::new()), PeerReply::History(HistoryChunk { batches: "batches".into(), next: Offset(9), cleanliness: Cleanliness { clean_below: Offset(7), tombstones_from: Offset(3) } }),
-PeerReply::CleanerStatus(CleanerStatus { clean_below: Offset(7), erased_below: Offset(3), pass_percent: 40, failure: Some("no space".to_owned()) }),
+        PeerReply::Batches(Vec::new()),
+        PeerReply::History(HistoryChunk {
+            batches: "batches".into(),
+            next: Offset(9),
+            cleanliness: Cleanliness { clean_below: Offset(7), tombstones_from: Offset(3) },
+        }),
+        PeerReply::CleanerStatus(CleanerStatus {
+            clean_below: Offset(7),
+            erased_below: Offset(3),
+            pass_percent: 40,
+            failure: Some("no space".to_owned()),
+        }),
         PeerReply::AppendEntries(AppendReply::Stored),
         PeerReply::AppendEntries(AppendReply::StoredUpTo(None)),
         PeerReply::AppendEntries(AppendReply::StoredUpTo(Some(id(12)))),
@@ -345,10 +358,10 @@ fn frames_have_the_same_bytes_in_every_version() {
     let checksums: Vec<u32> = frames.iter().map(|frame| crc32c::crc32c(frame)).collect();
     let expected = [
         0xc2f670d0, 0x18e96778, 0x8e28a21a, 0x2f341448, 0x3bbfbcf8, 0xdd22e6fe, 0xf165e834, 0xd772cbe6,
-        0xb7e10ceb, 0x962e462f, 0x915f86aa, 0xc47f42a9, 0x06714d3a, 0x9849f379, 0xc3e1e575, 0x579410df,
-        0x5d6bef02, 0xbad46d0f, 0x5b3eba49, 0x4d756dc5, 0xe14e73da, 0x09fac862, 0xe140a478, 0x7b280bb3,
-        0xa407ccd1, 0x1d3a7ec3, 0x85dc9b2f, 0xb9cd5f42, 0xb91e9952, 0xe1d7f720, 0x48674bc7, 0xeba1cf0d,
-        0xaf5b5e2f, 0xd4e4cdef, 0x68f086b2,
+        0xb7e10ceb, 0x962e462f, 0x098e4d5c, 0x3042662e, 0x915f86aa, 0xc47f42a9, 0x06714d3a, 0x9849f379,
+        0xc3e1e575, 0x66686dc3, 0x1d3c8bc5, 0x579410df, 0x5d6bef02, 0xbad46d0f, 0x5b3eba49, 0x4d756dc5,
+        0xe14e73da, 0x09fac862, 0xe140a478, 0x7b280bb3, 0xa407ccd1, 0x1d3a7ec3, 0x85dc9b2f, 0xb9cd5f42,
+        0xb91e9952, 0xe1d7f720, 0x48674bc7, 0xeba1cf0d, 0xaf5b5e2f, 0xd4e4cdef, 0x68f086b2,
     ];
     assert_eq!(checksums, expected);
 }

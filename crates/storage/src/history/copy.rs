@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_records::split_compacted_batches;
-use highwater_types::Offset;
+use highwater_types::{Offset, mutant};
 
 use super::file::HistoryFile;
 use super::writer::Writer;
@@ -102,7 +102,8 @@ impl HistoryCopy {
     /// Returns [`HistoryError::Incompatible`] without a change, or an error of the disk or the batches.
     pub fn append(&mut self, chunk: HistoryChunk) -> Result<(), HistoryError> {
         let end = chunk.next.clamp(self.position, self.offsets.end);
-        let tombstones_from = chunk.cleanliness.tombstones_from.min(end);
+        let tombstones_from =
+            if mutant!(StaleHistoryKept) { Offset::ZERO } else { chunk.cleanliness.tombstones_from.min(end) };
         let cleanliness = combined(self.cleanliness, Cleanliness { tombstones_from, ..chunk.cleanliness });
         if cleanliness.tombstones_from > cleanliness.clean_below {
             return Err(HistoryError::Incompatible);

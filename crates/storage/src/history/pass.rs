@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use highwater_records::{Batch, EncodedRecord, split_compacted_batches};
-use highwater_types::Offset;
+use highwater_types::{Offset, mutant};
 
 use super::HistoryError;
 use super::key_map::KeyMap;
@@ -97,7 +97,8 @@ struct Filter {
 
 impl Filter {
     fn keeps(&self, record: &EncodedRecord<'_>) -> bool {
-        let is_due = record.is_tombstone && record.offset < self.drop_tombstones_below;
+        let is_early = mutant!(TombstonesDroppedEarly) && record.offset.next() < self.map.offsets().end;
+        let is_due = record.is_tombstone && (record.offset < self.drop_tombstones_below || is_early);
         record.offset >= self.log_start && !is_due && !self.map.supersedes(record)
     }
 }

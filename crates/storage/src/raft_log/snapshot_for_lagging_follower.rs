@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_types::mutant;
 
 use super::RaftLog;
 use super::retained_snapshots::RetainedSnapshot;
@@ -103,7 +104,9 @@ impl RaftLog {
     /// Tells the follower whether there are records before the snapshot. This was unknown when the snapshot was retained.
     fn for_follower(&self, mut snapshot: RaftLogSnapshot, mut bytes: Bytes) -> BuiltSnapshot {
         let log_start = self.watermarks().log_start().min(snapshot.next_offset);
-        let has_history = log_start < snapshot.next_offset && snapshot.next_offset <= self.history.end();
+        let has_history = log_start < snapshot.next_offset
+            && snapshot.next_offset <= self.history.end()
+            && !mutant!(HistoryNotCopied);
         if has_history || snapshot.history.is_some() {
             (snapshot.history, snapshot.log_start) = (has_history.then(Default::default), log_start);
             bytes = snapshot.encode();
