@@ -167,6 +167,8 @@ class Servers:
 
     def _start(self, data: Path, command: Sequence[object], environment: Mapping[str, object] | None = None) -> Program:
         variables = {name: str(value) for name, value in (environment or {}).items()}
+        # The log of an earlier server with this name would make this one look ready.
+        (self.folder / f"{data.name}.log").unlink(missing_ok=True)
         self._running.append(Program(data.name, command, self.folder, variables))
         return self._running[-1]
 
