@@ -49,8 +49,11 @@ pub trait Disk: Send + Sync + 'static {
     /// Renames a file, replacing any existing file at `to`. The change is durable after `sync_dir` on both
     /// directories.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Unlinks a file. Open handles and mappings remain readable.
+    /// Unlinks a file. Open handles and mappings remain readable. If the disk has plenty of room, the space of a large file
+    /// becomes free within the next minutes.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
+    /// Frees the space of all removed files that nobody reads. Blocks on disk I/O.
+    fn finish_removals(&self) {}
     /// Creates a directory and any missing parents. Their names are durable on return.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Removes a directory and its contents.

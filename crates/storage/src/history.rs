@@ -147,11 +147,12 @@ impl History {
         (state.pass_percent, state.failure) = (0, failure);
     }
 
-    /// Keeps a power cut from bringing back deleted segments and history files. Blocks on disk I/O.
+    /// Frees deleted segments and history files, and keeps a power cut from bringing them back. Blocks on disk I/O.
     ///
     /// # Errors
     /// Returns an error if the disk fails.
     pub fn sync_deletions(&self) -> Result<(), SegmentError> {
+        self.folder.disk.finish_removals();
         self.folder.sync_with_parent()
     }
 

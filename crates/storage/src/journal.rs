@@ -137,6 +137,11 @@ impl Journal {
         self.space.recycle_before(replay_from.generation)
     }
 
+    /// Prepares a file of zeros without disturbing producers, unless there is one. Blocks for about two seconds.
+    pub(crate) fn prepare_blank_file(&self) -> io::Result<()> {
+        self.space.prepare_blank_file(spare_files::Pace::Gentle)
+    }
+
     /// Deletes the recycled files, and lets the next commit batch begin a file of zeros. Blocks on disk I/O.
     pub(crate) fn request_blank_file(&self) -> io::Result<()> {
         self.space.request_blank_file()

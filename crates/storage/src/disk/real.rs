@@ -4,6 +4,7 @@
 //! directories. A failed sync is reported and never retried.
 
 mod file;
+mod gradual_delete;
 mod mapped_files;
 mod mapping;
 mod mount_id;
@@ -24,6 +25,7 @@ use super::error::failed;
 use super::path::{components, parent};
 use super::{Disk, DiskFile, sigbus};
 use file::RealFile;
+use gradual_delete::GradualDelete;
 use open_files::SpareDescriptors;
 use writeback::{OpenFile, Writeback};
 
@@ -44,6 +46,8 @@ struct Root {
     quarantine: OnceLock<OwnedFd>,
     /// Thread for early writeback, started on first use. `None` if it failed to start.
     writeback: OnceLock<Option<Writeback>>,
+    /// Likewise for freeing large files.
+    gradual_delete: OnceLock<Option<GradualDelete>>,
     descriptors: SpareDescriptors,
 }
 
@@ -64,6 +68,7 @@ impl RealDisk {
                 path: root,
                 quarantine: OnceLock::new(),
                 writeback: OnceLock::new(),
+                gradual_delete: OnceLock::new(),
                 descriptors: SpareDescriptors::default(),
             }),
         }
@@ -166,7 +171,22 @@ impl Disk for RealDisk {
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         let full = self.resolve("remove", path)?;
-        fs::remove_file(full).map_err(|error| failed("remove", path, error))
+        // An open file keeps its blocks when it loses its name.
+        let file =
+            OpenOptions::new().read(true).write(true).open(&full).ok().filter(gradual_delete::is_worthwhile);
+        fs::remove_file(full).map_err(|error| failed("remove", path, error))?;
+        if let Some(file) = file
+            && let Some(thread) = self.root.gradual_delete.get_or_init(|| GradualDelete::start().ok())
+        {
+            thread.request(file);
+        }
+        Ok(())
+    }
+
+    fn finish_removals(&self) {
+        if let Some(Some(thread)) = self.root.gradual_delete.get() {
+            thread.finish();
+        }
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {

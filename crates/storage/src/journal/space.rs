@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 
 use super::checkpoint_trigger::CheckpointTrigger;
 use super::options::JournalOptions;
-use super::spare_files::{self, JournalFiles};
+use super::spare_files::{self, JournalFiles, Pace};
 use super::write::Writer;
 use crate::disk::Disk;
 
@@ -198,11 +198,16 @@ impl JournalSpace {
         self.files.lock()
     }
 
+    pub(super) fn prepare_blank_file(&self, pace: Pace) -> io::Result<()> {
+        if self.files().has_blank_spare() {
+            return Ok(());
+        }
+        self.prepare_above_reserve(pace)
+    }
+
     pub(super) fn request_blank_file(&self) -> io::Result<()> {
         // Reservations count on a spare file, so the new one comes first.
-        if !self.files().has_blank_spare() {
-            self.prepare_above_reserve()?;
-        }
+        self.prepare_blank_file(Pace::Fast)?;
         std::iter::from_fn(|| self.files().take_used_spare())
             .try_for_each(|path| self.disk.remove_file(&path))?;
         self.count_files();
@@ -240,7 +245,7 @@ impl JournalSpace {
 
     /// Prepares one spare file. After a failure, the next request retries.
     fn prepare_file(&self) {
-        let prepared = self.prepare_above_reserve();
+        let prepared = self.prepare_above_reserve(Pace::Fast);
         let mut room = self.room.lock();
         room.is_file_requested = false;
         match prepared {
@@ -263,12 +268,12 @@ impl JournalSpace {
 
     /// Prepares a spare file unless that would use up part of the disk reserve. On a full disk, checkpoints and
     /// deletes need the reserve in order to free space (R3).
-    fn prepare_above_reserve(&self) -> io::Result<()> {
+    fn prepare_above_reserve(&self, pace: Pace) -> io::Result<()> {
         let file_bytes = self.options.file_bytes;
         if self.disk.free_bytes()? < file_bytes + limits::DISK_RESERVE_BYTES {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        spare_files::prepare_spare(&*self.disk, &self.directory, &self.files, file_bytes)
+        spare_files::prepare_spare(&*self.disk, &self.directory, &self.files, file_bytes, pace)
     }
 
     /// Stops the thread that prepares files.

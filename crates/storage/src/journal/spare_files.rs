@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_types::Gather as _;
 use parking_lot::Mutex;
@@ -17,14 +18,31 @@ use super::frame::{COMMIT_BATCH_HEADER_LEN, FIRST_COMMIT_BATCH_POSITION};
 use super::options::JournalOptions;
 use crate::disk::{Disk, DiskFile};
 
-/// Number of zero bytes written between two syncs while a file is being prepared. A concurrent commit waits for
-/// at most one such sync, which takes about 30 ms. Syncing the whole file at once would delay the commit by
-/// about 400 ms.
-const SYNCED_LEN: u64 = 2 << 20;
 /// Size of each write of zeros, in bytes. The kernel caches each write in one large folio. When a small commit
 /// is later written to that folio, ext4 visits all of the folio's blocks. This costs 3 µs per record with
 /// writes of this size, but 19 µs with writes of 2 MiB.
 const ZEROS_LEN: usize = 64 << 10;
+/// Keeps a gentle pace below 64 MiB/s. Virtual disks answer a burst by holding up all writes.
+const GENTLE_PAUSE: Duration = Duration::from_millis(4);
+
+/// How fast a file is filled with zeros. A concurrent commit waits for one of its syncs, which would take about 400 ms for a
+/// whole file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pace {
+    /// Producers may soon need the file.
+    Fast,
+    /// Only an erasure needs the file.
+    Gentle,
+}
+
+impl Pace {
+    fn bytes_per_sync(self) -> u64 {
+        match self {
+            Self::Fast => 2 << 20,
+            Self::Gentle => 256 << 10,
+        }
+    }
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Spare {
@@ -123,7 +141,7 @@ pub(super) fn take_file(
 ) -> io::Result<(Arc<dyn DiskFile>, u64)> {
     let mut spare = files.lock().take_spare(capacity);
     if spare.is_none() {
-        prepare_spare(disk, directory, files, capacity)?;
+        prepare_spare(disk, directory, files, capacity, Pace::Fast)?;
         spare = files.lock().take_spare(capacity);
     }
     let spare = spare.expect("a spare file of this capacity was just prepared");
@@ -177,10 +195,11 @@ pub(super) fn prepare_spare(
     directory: &Path,
     files: &Mutex<JournalFiles>,
     capacity: u64,
+    pace: Pace,
 ) -> io::Result<()> {
     let path = files.lock().next_spare_path(directory);
     let unfinished = file_name::unfinished_path(&path);
-    let prepared = fill_with_zeros(disk, &unfinished, capacity)
+    let prepared = fill_with_zeros(disk, &unfinished, capacity, pace)
         .and_then(|()| disk.rename(&unfinished, &path))
         .and_then(|()| disk.sync_dir(directory));
     if let Err(error) = prepared {
@@ -192,7 +211,7 @@ pub(super) fn prepare_spare(
     Ok(())
 }
 
-fn fill_with_zeros(disk: &dyn Disk, path: &Path, capacity: u64) -> io::Result<()> {
+fn fill_with_zeros(disk: &dyn Disk, path: &Path, capacity: u64, pace: Pace) -> io::Result<()> {
     let file: Arc<dyn DiskFile> = disk.create(path)?;
     file.allocate(capacity)?;
     let zeros = vec![0; ZEROS_LEN];
@@ -201,8 +220,11 @@ fn fill_with_zeros(disk: &dyn Disk, path: &Path, capacity: u64) -> io::Result<()
         let chunk = usize::try_from(capacity - position).map_or(ZEROS_LEN, |rest| rest.min(ZEROS_LEN));
         file.write_all_at(&mut [IoSlice::new(&zeros[..chunk])], position)?;
         position += chunk as u64;
-        if position.is_multiple_of(SYNCED_LEN) || position == capacity {
+        if position.is_multiple_of(pace.bytes_per_sync()) || position == capacity {
             file.sync_data()?;
+            if pace == Pace::Gentle && !disk.is_simulated() {
+                std::thread::sleep(GENTLE_PAUSE);
+            }
         }
     }
     Ok(())

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::take_checkpoint::sync_journal;
 use super::{Store, StoreError};
 use crate::disk::blocking;
+use crate::journal::Journal;
 
 impl Store {
     /// Continues the journal in a file of zeros. The next checkpoint deletes all earlier files instead of recycling them, and
@@ -15,6 +16,10 @@ impl Store {
     /// Returns an error if the disk has no room for a journal file, or if the journal has failed.
     pub async fn erase_journal(&self) -> Result<(), StoreError> {
         let journal = self.running_journal()?;
+        let shared = Arc::clone(&self.services.journal);
+        let prepared =
+            blocking(&*self.services.disk, move || shared.get().map_or(Ok(()), Journal::prepare_blank_file));
+        prepared.await.map_err(StoreError::io("preparing a journal file"))?;
         // A running checkpoint could recycle another file.
         let no_checkpoint = Arc::clone(&self.checkpoints).lock_owned().await;
         let shared = Arc::clone(&self.services.journal);
