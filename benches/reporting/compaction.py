@@ -36,11 +36,13 @@ def compaction(servers: Servers, rounds: int) -> Iterator[str]:
     rates = [(UPDATES / own.cpu_seconds, UPDATES / other.cpu_seconds) for own, other in pairs]
     yield compared("records per CPU second", "", "Kafka's cleaner", rates)
 
-    servers.stop()
-    ours, costs = servers.highwater(1), [own for own, _ in pairs]
-    latencies = [produce_p99(servers, ours, cost.seconds) for cost in costs]
-    yield compared("p99 of a producer during the pass", "ms", "no compaction", latencies)
+    costs = [own for own, _ in pairs]
+    for figure, start in [("a pass", await_pass), ("`topic compact`", start_erasure)]:
+        latencies = [produce_p99(servers, start, cost.seconds) for cost in costs]
+        yield compared(f"p99 of a producer during {figure}", "ms", "no compaction", latencies)
 
+    servers.stop()
+    ours = servers.highwater(1)
     large = our_cost(servers, ours, 10 * UPDATES)
     for figure, unit, own, small in [
         ("time", "s", large.seconds, [10 * cost.seconds for cost in costs]),
@@ -76,9 +78,20 @@ def updates(count: int) -> list[object]:
     return ["-fill", count, "-keys", count // UPDATES_PER_KEY, "-size", VALUE_BYTES]
 
 
-def compact(servers: Servers, cluster: Cluster, topic: str) -> None:
+def compact(servers: Servers, cluster: Cluster, topic: str, *options: str) -> None:
     kafka_load(topic, cluster, "-set=cleanup.policy=compact")
-    run(servers.programs / "highwater", "topic", "compact", topic, "--server", cluster.addresses("grpc"))
+    run(servers.programs / "highwater", "topic", "compact", topic, "--server", cluster.addresses("grpc"), *options)
+
+
+def start_erasure(servers: Servers, cluster: Cluster, topic: str) -> None:
+    compact(servers, cluster, topic, "--no-wait")
+
+
+def await_pass(servers: Servers, cluster: Cluster, topic: str) -> None:
+    """Returns when the node has begun a pass by itself."""
+    kafka_load(topic, cluster, "-set=max.compaction.lag.ms=1")
+    kafka_load(topic, cluster, "-set=cleanup.policy=compact")
+    servers.wait_for_metric(cluster, "highwater_topic_compaction_backlog_bytes")
 
 
 def our_cost(servers: Servers, cluster: Cluster, count: int) -> Cost:
@@ -108,14 +121,16 @@ def cost_of(cluster: Cluster, work: Callable[[], None]) -> Cost:
     return Cost(time.monotonic() - began, cluster.cpu_seconds() - cpu_before, peak)
 
 
-def produce_p99(servers: Servers, cluster: Cluster, seconds: float) -> tuple[float, float]:
+def produce_p99(servers: Servers, start: Callable[[Servers, Cluster, str], None], seconds: float) -> tuple[float, float]:
     """Writes to a topic for as long as its pass takes. Returns the latency with the pass, and the one before it."""
     def probe() -> float:
         options = [*updates(int(seconds * PROBES_PER_SECOND)), "-rate", PROBES_PER_SECOND]
         return float(json.loads(kafka_load(topic, cluster, *options))["p99_ms"])
 
-    with filled(cluster, *updates(UPDATES)) as topic, ThreadPoolExecutor() as threads:
+    # A node that still frees the files of the last round would be slow without a pass too.
+    servers.stop()
+    cluster = servers.highwater(1)
+    with filled(cluster, *updates(UPDATES)) as topic:
         before = probe()
-        during = threads.submit(probe)
-        compact(servers, cluster, topic)
-        return during.result(), before
+        start(servers, cluster, topic)
+        return probe(), before

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from urllib.request import urlopen
 
 from tool_runs.program import PATIENCE_SECONDS, Failure, Program, free_ports
 
@@ -19,7 +20,7 @@ from .tools import kafka_tools, nats_server, rabbitmq_server, run
 # Any id will do.
 KAFKA_CLUSTER_ID = "aGlnaHdhdGVyLXJlcG9ydA"
 # The ports of `highwater dev`, relative to a node's first one.
-PORT_OFFSETS = {"grpc": 0, "kafka": 3, "amqp": 4}
+PORT_OFFSETS = {"grpc": 0, "http": 2, "kafka": 3, "amqp": 4}
 PORTS_PER_NODE = 10
 
 
@@ -139,6 +140,14 @@ class Servers:
         checkpoint = self._data / "kafka-1-0/log/cleaner-offset-checkpoint"
         offsets = re.compile(rf"^{topic} 0 (\d+)$", re.MULTILINE)
         self._wait("Kafka's cleaner", lambda: any(int(end) >= below for end in offsets.findall(checkpoint.read_text())))
+
+    def wait_for_metric(self, cluster: Cluster, name: str) -> None:
+        """Waits until a metric of a single Highwater node is above 0."""
+        def is_raised() -> bool:
+            with urlopen(f"http://{cluster.addresses('http')}/metrics", timeout=10) as response:
+                return bool(re.search(rf"^{name}\S* [1-9]", response.read().decode(), re.MULTILINE))
+
+        self._wait(name, is_raised)
 
     def restart_last(self) -> float:
         """Stops and starts the single Highwater node that was started last. Returns the seconds until it is ready."""
