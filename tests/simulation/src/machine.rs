@@ -11,6 +11,7 @@ use highwater_server::{
     FirstVoter, Listener, Node, NodeConfig, NodeData, NodeEnvironment, NodeFailure, StartError,
 };
 use highwater_storage::disk::{Disk as _, SimDisk};
+use highwater_storage::inspect::inspect;
 use highwater_storage::journal::JournalOptions;
 use highwater_tls::{Application, PlainClients};
 use highwater_types::NodeId;
@@ -200,6 +201,16 @@ impl Machine {
         let bit = u8::try_from(chance.below(8)).unwrap_or(0);
         self.disk.flip_bit(&path, position, bit).ok()?;
         Some((path, position))
+    }
+
+    /// Describes a history file that the newest checkpoint lists, but that is missing or damaged.
+    pub(crate) fn lost_history(&self) -> Option<String> {
+        let is_history = |text: &String| text.contains("/history/");
+        if self.disk.is_power_cut() || !self.disk.files().iter().any(is_history) {
+            return None;
+        }
+        let inspection = inspect(&(Arc::new(self.disk.clone()) as _), Path::new(&self.name)).ok()?;
+        inspection.findings.into_iter().find(is_history).map(|finding| format!("{}: {finding}", self.name))
     }
 
     /// Runs the node's process until it exits, and then never completes. The simulator detects the exit through

@@ -277,7 +277,8 @@ pub(crate) static STEPS: AtomicU64 = AtomicU64::new(0);
 
 fn step(simulator: &mut Simulator<'_>) -> Result<(), RunViolation> {
     STEPS.fetch_add(1, Ordering::Relaxed);
-    simulator.step().map_err(|error| (Violation::NotHealed, format!("the simulation ended: {error}")))
+    simulator.step().map_err(|error| (Violation::NotHealed, format!("the simulation ended: {error}")))?;
+    simulator.loss.take().map_or(Ok(()), |what| Err((Violation::Lost, what)))
 }
 
 /// For each disk, returns the number of operations, the number of files, and a hash of the contents.

@@ -76,6 +76,8 @@ pub(crate) struct Simulator<'a> {
     data_loss: Option<usize>,
     /// True if the disk of the machine in `data_loss` was corrupted rather than emptied.
     is_damaged: bool,
+    /// What a crash has cost a node whose disk is intact. A repair would hide this from the clients.
+    pub(crate) loss: Option<String>,
     trace: Arc<Trace>,
 }
 
@@ -100,6 +102,7 @@ impl<'a> Simulator<'a> {
             has_faults: false,
             data_loss: None,
             is_damaged: false,
+            loss: None,
             trace,
         }
     }
@@ -307,6 +310,9 @@ impl<'a> Simulator<'a> {
     fn start(&mut self, index: usize) {
         let machine = Arc::clone(&self.machines[index]);
         if machine.state() == NodeState::Down {
+            if self.loss.is_none() && self.damaged() != Some(index) {
+                self.loss = machine.lost_history();
+            }
             self.note(format_args!("{} is started", machine.name));
             machine.clock.set_down(false);
             machine.set_state(NodeState::Starting);
