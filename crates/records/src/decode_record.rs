@@ -88,8 +88,9 @@ struct RecordReader<'a, I> {
     remaining: usize,
 }
 
+// Left to itself, the compiler inlines the long integers into `varint`, and then calls `varint` five times for each record.
 impl<I: RecordInput> RecordReader<'_, I> {
-    #[inline]
+    #[inline(always)]
     fn byte(&mut self) -> Result<u8, RecordsError> {
         if self.remaining == 0 {
             return Err(self.truncated(1));
@@ -99,7 +100,7 @@ impl<I: RecordInput> RecordReader<'_, I> {
         Ok(byte)
     }
 
-    #[inline]
+    #[inline(always)]
     fn chunk(&mut self, len: usize) -> Result<I::Chunk, RecordsError> {
         if len > self.remaining {
             return Err(self.truncated(len));
@@ -109,7 +110,7 @@ impl<I: RecordInput> RecordReader<'_, I> {
         Ok(chunk)
     }
 
-    #[inline]
+    #[inline(always)]
     fn varlong(&mut self) -> Result<i64, RecordsError> {
         match self.short_varint()? {
             Some(value) => Ok(varint::unzigzag(u64::from(value))),
@@ -117,7 +118,7 @@ impl<I: RecordInput> RecordReader<'_, I> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn varint(&mut self) -> Result<i32, RecordsError> {
         match self.short_varint()? {
             Some(value) => Ok(varint::unzigzag_32(value)),
@@ -128,7 +129,7 @@ impl<I: RecordInput> RecordReader<'_, I> {
 
     /// Fast path for integers of one or two bytes, the most common sizes in records. Returns `None` for longer
     /// ones. Speed matters here, because brokers decode every record they receive.
-    #[inline]
+    #[inline(always)]
     fn short_varint(&mut self) -> Result<Option<u32>, RecordsError> {
         let buffered = self.input.buffered()?;
         let (value, len) = match *buffered.get(..self.remaining).unwrap_or(buffered) {
@@ -143,6 +144,7 @@ impl<I: RecordInput> RecordReader<'_, I> {
 
     /// Reads a varint of at most `bytes_max` bytes. If it has that many bytes and the last one is greater than
     /// `last_byte_max`, the value overflows its type, which is an error.
+    #[inline(never)]
     fn long_varint(&mut self, bytes_max: usize, last_byte_max: u8) -> Result<u64, RecordsError> {
         let mut value = 0_u64;
         for position in 0..bytes_max {
@@ -158,11 +160,13 @@ impl<I: RecordInput> RecordReader<'_, I> {
         Err(RecordsError::VarintOverflow { index: self.index, bytes_max })
     }
 
+    #[inline(always)]
     fn length(&mut self) -> Result<usize, RecordsError> {
         let length = self.varint()?;
         usize::try_from(length).map_err(|_| RecordsError::NegativeLength { index: self.index, length })
     }
 
+    #[inline(always)]
     fn nullable(&mut self) -> Result<Option<I::Chunk>, RecordsError> {
         match self.varint()? {
             -1 => Ok(None),
