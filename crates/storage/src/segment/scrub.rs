@@ -63,7 +63,7 @@ impl SegmentScrub {
     /// Verifies about `bytes_max` bytes of batches, but at least one batch. Blocks on disk I/O.
     ///
     /// # Errors
-    /// Returns an error if the disk fails. Corruption is not an error. If retention has removed the segment,
+    /// Returns an error if the disk fails. Corruption is not an error. If the segment has been removed,
     /// the scrub finishes without an error.
     pub fn step(&mut self, bytes_max: u64) -> Result<ScrubStep, SegmentError> {
         let before = self.scanner.as_ref().map_or(0, |scanner| scanner.at().position);
@@ -83,6 +83,10 @@ impl SegmentScrub {
     }
 
     fn walk(&mut self, until: u64) -> Result<bool, SegmentError> {
+        // The descriptor would keep a deleted file, with records that were to be erased, for up to minutes.
+        if self.log.is_detached(&self.view) {
+            return Ok(true);
+        }
         let scanner = match &mut self.scanner {
             Some(scanner) => scanner,
             none => {

@@ -1,6 +1,8 @@
 //! Tests that retention first removes old segments from the log and later deletes their files, while readers
 //! keep their slices.
 
+use std::sync::Arc;
+
 use highwater_records::Compression;
 use highwater_storage::segment::SegmentError;
 use highwater_types::Offset;
@@ -35,6 +37,21 @@ fn a_slice_outlives_its_deleted_segment() {
         drop(read);
         assert_eq!((log.pinned_bytes(), log.detached_bytes()), (0, 0));
         assert_same(&bed.open(&work.manifest).expect("an open"), &model);
+    });
+}
+
+#[test]
+fn a_scrub_ends_when_its_segment_is_removed() {
+    on_both_disks(|bed| {
+        let log = Arc::new(bed.create(Offset(0)));
+        fill(&log, &mut Model::new(Offset(0)), &mut Rng::new(1), 30);
+        let mut scrub = log.scrub(Offset(0)).expect("a segment");
+        assert!(!scrub.step(1).expect("a step").is_done);
+
+        assert_eq!(log.detach_before(scrub.next()).expect("a detach"), 1);
+
+        let step = scrub.step(1).expect("a step");
+        assert_eq!((step.bytes, step.is_done, step.is_damaged), (0, true, false));
     });
 }
 
