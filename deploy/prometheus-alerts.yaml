@@ -123,6 +123,13 @@ groups:
           summary: "{{ $labels.instance }} has not kept up with the compaction of {{ $labels.topic }} for an hour"
           description: "`highwater topic describe` shows why a pass failed. If none did, raise log.cleaner.io.max.bytes.per.second."
 
+      - alert: HighwaterTransactionHoldsReaders
+        expr: highwater_transaction_age_seconds > 900
+        labels: {severity: warning}
+        annotations:
+          summary: "transaction {{ $labels.transactional_id }} has held readers back for {{ $value | humanizeDuration }}"
+          description: "`highwater transaction describe` shows its partitions. Restart its producer, or abort it if that is gone for good."
+
       - alert: HighwaterCertificateExpires
         expr: highwater_certificate_expires_seconds - time() < 30 * 86400
         for: 1h

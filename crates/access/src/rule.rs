@@ -65,6 +65,8 @@ pub enum ResourceKind {
     Group,
     /// The cluster. Its only name is [`Resource::CLUSTER_NAME`].
     Cluster,
+    /// The id of a producer that uses transactions.
+    TransactionalId,
 }
 
 /// A resource that a client wants to access.
@@ -176,7 +178,7 @@ impl fmt::Display for Operation {
 
 impl ResourceKind {
     /// All kinds.
-    pub const ALL: [Self; 3] = [Self::Topic, Self::Group, Self::Cluster];
+    pub const ALL: [Self; 4] = [Self::Topic, Self::Group, Self::Cluster, Self::TransactionalId];
 
     /// Returns Kafka's name for the kind.
     pub fn name(self) -> &'static str {
@@ -184,6 +186,7 @@ impl ResourceKind {
             Self::Topic => "topic",
             Self::Group => "group",
             Self::Cluster => "cluster",
+            Self::TransactionalId => "transactional-id",
         }
     }
 }

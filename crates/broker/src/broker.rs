@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join};
 use highwater_consensus::{ConsensusError, RaftHost};
 use highwater_types::{Clock, ErrorCode, Random};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -21,6 +21,7 @@ use crate::queues::Queues;
 use crate::remote::Remote;
 use crate::replicas::{GroupShardParts, LocalReplicas};
 use crate::topics::{TopicDefaults, Topics};
+use crate::transactions::Transactions;
 use crate::upkeep::{DiskFailure, Upkeep};
 
 /// A running broker. Requests go to its components (for example, `broker.partitions().submit(…)`).
@@ -30,6 +31,7 @@ pub struct Broker {
     partitions: Arc<Partitions>,
     topics: Arc<Topics>,
     groups: ConsumerGroups,
+    transactions: Arc<Transactions>,
     queues: Queues,
     admin: Arc<Admin>,
     replicas: Arc<LocalReplicas>,
@@ -67,16 +69,25 @@ impl Broker {
                 Cluster::start(&options, known, host, remote, clock, stopping.clone()).await?
             };
             let leaders = Arc::new(Leaders::new());
+            let (decided, unsent) = mpsc::unbounded_channel();
             let shard_parts = GroupShardParts {
+                decided,
                 topics: Arc::new(ClusterTopics(Arc::clone(&cluster))),
                 config: options.groups.clone(),
                 stopping: stopping.clone(),
             };
             let replicas = Arc::new(LocalReplicas::new(options.node, host, Arc::clone(&clock), shard_parts));
+            let transactions = Arc::new(Transactions::new(
+                Arc::clone(&cluster),
+                Arc::clone(&leaders),
+                Arc::clone(&replicas),
+                Arc::clone(&remote),
+            ));
             let partitions = Arc::new(Partitions::new(
                 Arc::clone(&cluster),
                 Arc::clone(&leaders),
                 Arc::clone(&replicas),
+                Arc::clone(&transactions),
                 stopping.clone(),
             ));
             let topics = Arc::new(Topics::new(
@@ -93,8 +104,8 @@ impl Broker {
                 Arc::clone(&leaders),
                 Arc::clone(&replicas),
                 Arc::clone(&topics),
-                options.groups,
-                options.group_shards,
+                Arc::clone(&transactions),
+                &options,
                 stopping.clone(),
             );
             let queues = Queues::new(
@@ -135,12 +146,22 @@ impl Broker {
             tasks.push(tokio::spawn(async move {
                 stopped.run_until_cancelled(balancer.balance()).await;
             }));
+            let (ending, stopped) = (Arc::clone(&transactions), stopping.clone());
+            tasks.push(tokio::spawn(async move {
+                stopped
+                    .run_until_cancelled(join(
+                        ending.send_markers(unsent),
+                        ending.abort_orphans(options.maintenance_interval),
+                    ))
+                    .await;
+            }));
             Ok(Arc::new(Self {
                 producer_ids: ProducerIds::new(Arc::clone(&cluster)),
                 cluster,
                 partitions,
                 topics,
                 groups,
+                transactions,
                 queues,
                 admin,
                 replicas,
@@ -177,6 +198,11 @@ impl Broker {
     /// Returns the component for consumer group membership and committed offsets.
     pub fn groups(&self) -> &ConsumerGroups {
         &self.groups
+    }
+
+    /// Returns the component that reaches the coordinators of transactions.
+    pub fn transactions(&self) -> &Transactions {
+        &self.transactions
     }
 
     /// Returns the component for exchanges, queues and bindings.

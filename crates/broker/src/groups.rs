@@ -28,11 +28,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
 use crate::leaders::Leaders;
+use crate::options::BrokerOptions;
 use crate::partitions::LATENCY_FIRST_BOUND_US;
 use crate::replicas::LocalReplicas;
 use crate::topics::Topics;
+use crate::transactions::Transactions;
 
 pub use admin::{GroupDescription, GroupSummary};
+pub(crate) use coordinator::explain;
 pub use membership::Heartbeat;
 pub use offsets::{CommitOffsets, FetchedOffset, NewOffset, OffsetReader};
 pub use share_admin::{QueueMetrics, ShareGroupDescription, ShareProgress};
@@ -46,6 +49,7 @@ pub struct ConsumerGroups {
     leaders: Arc<Leaders>,
     replicas: Arc<LocalReplicas>,
     topics: Arc<Topics>,
+    transactions: Arc<Transactions>,
     config: GroupsConfig,
     /// Number of shards that this node creates if the cluster has none.
     shard_count: u32,
@@ -62,8 +66,8 @@ impl ConsumerGroups {
         leaders: Arc<Leaders>,
         replicas: Arc<LocalReplicas>,
         topics: Arc<Topics>,
-        config: GroupsConfig,
-        shard_count: u32,
+        transactions: Arc<Transactions>,
+        options: &BrokerOptions,
         stopping: CancellationToken,
     ) -> Self {
         Self {
@@ -71,8 +75,9 @@ impl ConsumerGroups {
             leaders,
             replicas,
             topics,
-            config,
-            shard_count,
+            transactions,
+            config: options.groups.clone(),
+            shard_count: options.group_shards,
             creating_shards: Mutex::default(),
             commit_us: Histogram::new(LATENCY_FIRST_BOUND_US),
             stopping,

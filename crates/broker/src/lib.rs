@@ -43,6 +43,7 @@ mod remote;
 mod replicas;
 mod request;
 mod topics;
+mod transactions;
 mod upkeep;
 
 pub use admin::{
@@ -62,7 +63,10 @@ pub use groups::{
     OffsetReader, QueueMetrics, ShareGroupDescription, ShareProgress,
 };
 pub use highwater_controller::{AccessRecords, ChangedDefaults, NodeMode, SettingsRecords, SettingsScope};
-pub use highwater_partition::{ActiveProducer, Fetched, FirstSequence, NewRecord, OffsetQuery, TrafficCounts};
+pub use highwater_group_coordinator::ClientConnection;
+pub use highwater_partition::{
+    ActiveProducer, Fetched, FirstSequence, Isolation, NewRecord, OffsetQuery, TrafficCounts,
+};
 pub use highwater_storage::StoreMetrics;
 pub use node_report::{NodeReport, ReplicaRole, ReplicaState, TlsReport};
 pub use options::{BrokerOptions, ExternalAddresses};
@@ -81,6 +85,7 @@ pub use topics::{
     AddPartitions, AddedPartitions, AlterTopic, CreateTopic, CreatedTopic, ListTopics, ListedTopics,
     PartitionDescription, PartitionOffsets, RestorableTopic, TopicDescription, TopicSummary, Topics,
 };
+pub use transactions::{InTransaction, TransactionList, Transactions};
 
 /// Newest feature level supported by this build.
 pub const FEATURE_LEVEL_NEWEST: u32 = highwater_controller::FeatureLevel::NEWEST.0;

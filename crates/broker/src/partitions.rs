@@ -26,6 +26,7 @@ use crate::cluster::Cluster;
 use crate::leaders::Leaders;
 use crate::remote::LeadersUpdate;
 use crate::replicas::LocalReplicas;
+use crate::transactions::Transactions;
 
 pub use byte_budget::{ByteBudget, BytesPermit};
 pub use produce::{PendingProduce, Submission};
@@ -41,6 +42,7 @@ pub struct Partitions {
     cluster: Arc<Cluster>,
     leaders: Arc<Leaders>,
     replicas: Arc<LocalReplicas>,
+    transactions: Arc<Transactions>,
     /// Limits the total size of pending produce requests.
     budget: ByteBudget,
     counters: RequestCounters,
@@ -52,10 +54,19 @@ impl Partitions {
         cluster: Arc<Cluster>,
         leaders: Arc<Leaders>,
         replicas: Arc<LocalReplicas>,
+        transactions: Arc<Transactions>,
         stopping: CancellationToken,
     ) -> Self {
         let budget = ByteBudget::new(limits::NODE_IN_FLIGHT_BYTES_MAX);
-        Self { cluster, leaders, replicas, budget, counters: RequestCounters::default(), stopping }
+        Self {
+            cluster,
+            leaders,
+            replicas,
+            transactions,
+            budget,
+            counters: RequestCounters::default(),
+            stopping,
+        }
     }
 
     /// Returns the replicas of a partition that were not in sync when its leader last looked, a few seconds ago at most.

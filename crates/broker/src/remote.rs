@@ -70,6 +70,18 @@ pub trait Remote: Send + Sync + 'static {
     /// # Errors
     /// Returns an error if the node does not respond, or does not lead the metadata.
     async fn metadata_quorum(&self, address: &str) -> Result<MetadataQuorum, BrokerError>;
+
+    /// Calls [`Transactions::serve_call`](crate::Transactions::serve_call) on another node.
+    ///
+    /// # Errors
+    /// Returns its error, or a retriable one if the node does not respond within a few seconds.
+    async fn call_coordinator(&self, address: &str, call: Bytes) -> Result<Bytes, BrokerError>;
+
+    /// Calls [`Transactions::serve_markers`](crate::Transactions::serve_markers) on another node.
+    ///
+    /// # Errors
+    /// Returns an error if the node does not respond within a few seconds.
+    async fn write_markers(&self, address: &str, markers: Bytes) -> Result<Bytes, BrokerError>;
 }
 
 /// Result of a metadata command that the leader committed on behalf of another node.
@@ -145,6 +157,14 @@ impl Remote for NoRemote {
     }
 
     async fn metadata_quorum(&self, address: &str) -> Result<MetadataQuorum, BrokerError> {
+        Err(unreachable_node(address))
+    }
+
+    async fn call_coordinator(&self, address: &str, _call: Bytes) -> Result<Bytes, BrokerError> {
+        Err(unreachable_node(address))
+    }
+
+    async fn write_markers(&self, address: &str, _markers: Bytes) -> Result<Bytes, BrokerError> {
         Err(unreachable_node(address))
     }
 }

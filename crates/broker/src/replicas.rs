@@ -36,10 +36,11 @@ use highwater_types::{
     TopicId, limits,
 };
 use parking_lot::RwLock;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::BrokerError;
+use crate::transactions::Decided;
 pub(crate) use damage::damaged_segments;
 pub use damage::{DamageMetrics, DamagedPartition};
 use log_options::partition_log_options;
@@ -61,6 +62,7 @@ pub(crate) struct LocalReplicas {
 pub(crate) struct GroupShardParts {
     pub(crate) topics: Arc<dyn Topics>,
     pub(crate) config: GroupsConfig,
+    pub(crate) decided: mpsc::UnboundedSender<Decided>,
     pub(crate) stopping: CancellationToken,
 }
 

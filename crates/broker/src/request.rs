@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_partition::{Fetched, FirstSequence, NewRecord, OffsetQuery};
+use highwater_partition::{Fetched, FirstSequence, Isolation, NewRecord, OffsetQuery};
 use highwater_types::limits::NAME_KEPT_BYTES_MAX;
 use highwater_types::{
     ClusterId, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, TopicId,
 };
 
 use crate::error::BrokerError;
+use crate::transactions::InTransaction;
 
 /// A reference to a topic by name and, optionally, id.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -42,7 +43,7 @@ pub struct PartitionRef {
 #[derive(Debug)]
 pub enum ProduceData {
     /// A single RecordBatch v2, built by the producer.
-    Batch(Bytes, FirstSequence),
+    Batch(Bytes, FirstSequence, Option<InTransaction>),
     /// Individual records, which the broker combines into a single batch.
     Records(Vec<NewRecord>),
 }
@@ -69,6 +70,8 @@ pub struct Fetch {
     pub min_bytes: usize,
     /// Maximum time to wait for `min_bytes`.
     pub max_wait: Duration,
+    /// What the reader sees of transactions.
+    pub isolation: Isolation,
     /// Maximum response size, in bytes. The first batch is returned even if it is larger.
     pub max_bytes: usize,
 }
@@ -115,6 +118,8 @@ pub struct OffsetLookup {
 pub struct FoundOffset {
     /// Matching offset, or `None` if no record matches.
     pub offset: Option<Offset>,
+    /// For the last stable offset: see [`highwater_partition::Partition::records_end`].
+    pub records_end: Option<Offset>,
     /// Timestamp of the record at this offset. Set only for queries by time.
     pub timestamp: Option<TimestampMs>,
     /// Leader epoch of the record at this offset. If the offset is the end of the log, this is the current

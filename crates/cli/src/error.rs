@@ -41,6 +41,8 @@ pub enum CliError {
     Unreadable { name: String, cause: io::Error },
     #[error("{name}, line {line}: {reason}; this line and all later lines were not sent")]
     InvalidLine { name: String, line: u64, reason: String },
+    #[error("{location}: {reason}")]
+    InvalidRecord { location: String, reason: String },
     /// Ctrl-C interrupted `produce` before the end of its input.
     #[error("stopped before the end of the input")]
     InputInterrupted,
@@ -141,8 +143,8 @@ pub enum CliError {
     NoTerminalToConfirm { what: String },
     #[error("nothing was changed")]
     NotConfirmed,
-    #[error("the list of groups may be incomplete:{}", lines(.errors))]
-    IncompleteGroupList { errors: Vec<ClientError> },
+    #[error("the list of {what} may be incomplete:{}", lines(.errors))]
+    IncompleteList { what: &'static str, errors: Vec<ClientError> },
     #[error(
         "offset {offset} is beyond the end of {partition}, which is {end}; nothing was done (OFFSET_OUT_OF_RANGE)"
     )]

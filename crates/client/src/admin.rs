@@ -17,6 +17,7 @@ mod nodes;
 mod queues;
 mod quotas;
 mod record_timestamp;
+mod transactions;
 
 use std::sync::Arc;
 use std::time::Duration;

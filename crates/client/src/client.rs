@@ -12,6 +12,7 @@ use crate::handler::{GroupHandler, GroupHandlerConfig, RecordHandler};
 use crate::producer::{Producer, ProducerConfig};
 use crate::queue::{EventBus, Queue};
 use crate::table::Table;
+use crate::transaction::{TransactionConfig, TransactionalProducer};
 
 /// Client for one cluster. Cheap to clone, because all clones share connections and cached metadata.
 #[derive(Debug, Clone)]
@@ -67,7 +68,18 @@ impl Client {
     /// # Errors
     /// Returns an error if a setting is invalid.
     pub fn producer(&self, config: ProducerConfig) -> Result<Producer, ClientError> {
-        Producer::new(Arc::clone(&self.cluster), config)
+        Producer::new(Arc::clone(&self.cluster), config, None)
+    }
+
+    /// Takes over a transactional id. Its earlier producers are fenced, and their open transaction is aborted.
+    ///
+    /// # Errors
+    /// Returns an error if a setting is invalid, or if the id's coordinator does not answer within the delivery timeout.
+    pub async fn transactional_producer(
+        &self,
+        config: TransactionConfig,
+    ) -> Result<TransactionalProducer, ClientError> {
+        TransactionalProducer::start(Arc::clone(&self.cluster), config).await
     }
 
     /// Starts a consumer for the given partitions of a topic, or for all of them if `partitions` is empty.

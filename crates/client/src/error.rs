@@ -194,6 +194,18 @@ pub enum ClientError {
     /// The producer or consumer was closed.
     #[error("the client was closed before the operation was complete")]
     Closed,
+    /// A transaction cannot be used in this way.
+    #[error("{reason}")]
+    InvalidTransaction {
+        /// What is wrong.
+        reason: &'static str,
+    },
+    /// Nothing of the transaction takes effect, because of this error.
+    #[error("the transaction was not committed: {0}")]
+    TransactionFailed(Box<ClientError>),
+    /// All or none of the transaction takes effect, and this error keeps the producer from learning which.
+    #[error("the transaction may or may not be committed: {0}")]
+    CommitUnknown(Box<ClientError>),
 }
 
 impl ClientError {
@@ -218,6 +230,7 @@ impl ClientError {
             Self::Connection { .. }
             | Self::OutcomeUnknown(_)
             | Self::MessageOutcomeUnknown
+            | Self::CommitUnknown(_)
             | Self::NoReply { .. }
             | Self::Closed => true,
             Self::DeliveryTimeout { outcome_unknown, .. } => *outcome_unknown,
@@ -231,6 +244,7 @@ impl ClientError {
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Self::Api(detail) | Self::OutcomeUnknown(detail) => detail.error_code(),
+            Self::TransactionFailed(cause) | Self::CommitUnknown(cause) => cause.code(),
             _ => None,
         }
     }

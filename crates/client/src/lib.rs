@@ -221,6 +221,7 @@ mod queue;
 mod reader;
 mod table;
 mod topic;
+mod transaction;
 
 pub use admin::{Admin, NewQueue, NewTopic, QueueChange};
 pub use client::Client;
@@ -247,6 +248,7 @@ pub use queue::{
     QueueWorkerConfig, Reply,
 };
 pub use table::Table;
+pub use transaction::{Transaction, TransactionConfig, TransactionalProducer};
 
 /// Strategy for assigning partitions to the members of a group.
 pub use highwater_consumer_groups::Assignor;

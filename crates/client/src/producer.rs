@@ -24,6 +24,7 @@ mod topic_cache;
 
 use std::sync::Arc;
 
+use highwater_proto::v1::TransactionHandle;
 use highwater_types::Clock;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::task::JoinHandle;
@@ -66,22 +67,30 @@ pub struct Producer {
     status: Arc<ProducerStatus>,
     done_below: watch::Receiver<BatchNumber>,
     sender: JoinHandle<()>,
+    transaction: watch::Sender<Option<TransactionHandle>>,
 }
 
 /// What a record needs before it can be appended: the metadata of its topic, and buffer space.
 type Prepared = (Arc<TopicMetadata>, OwnedSemaphorePermit);
 
 impl Producer {
-    pub(crate) fn new(cluster: Arc<Cluster>, config: ProducerConfig) -> Result<Self, ClientError> {
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        config: ProducerConfig,
+        transaction: Option<TransactionHandle>,
+    ) -> Result<Self, ClientError> {
         config.check()?;
         let config = config.bounded();
-        let accumulator = Arc::new(Accumulator::new(&config, Arc::clone(&cluster.config.random)));
+        let accumulator =
+            Arc::new(Accumulator::new(&config, transaction.is_some(), Arc::clone(&cluster.config.random)));
         let status = Arc::new(ProducerStatus::default());
         let (done, done_below) = watch::channel(BatchNumber::default());
+        let (transaction, transactions) = watch::channel(transaction);
         let sender = Sender::new(
             Arc::clone(&accumulator),
             Arc::clone(&cluster),
             config.idempotence,
+            transactions,
             Arc::clone(&status),
             done,
         );
@@ -89,7 +98,17 @@ impl Producer {
         let clock = Arc::clone(&cluster.config.clock);
         let topics = Arc::new(TopicCache::new(cluster, config.metadata_age_max));
         let sender = tokio::spawn(sender.run());
-        Ok(Self { accumulator, clock, config, buffer, topics, status, done_below, sender })
+        Ok(Self { accumulator, clock, config, buffer, topics, status, done_below, sender, transaction })
+    }
+
+    /// Sends further records within the next transaction. All earlier ones must have been acknowledged.
+    pub(crate) fn continue_in(&self, transaction: TransactionHandle) {
+        self.transaction.send_replace(Some(transaction));
+    }
+
+    /// Returns what the next flush would report, without waiting.
+    pub(crate) fn take_failure(&self) -> Option<ClientError> {
+        self.status.take_failure()
     }
 
     /// Queues a record for sending and returns a [`Delivery`], which reports the outcome. Waits for buffer

@@ -43,7 +43,7 @@ use crate::decision::{Decision, MemberAnswer};
 use crate::error::GroupsError;
 use crate::ids::{GroupName, MemberId};
 use crate::record::GroupRecord;
-use crate::request::{CommitRequest, HeartbeatRequest, JoinRequest, LeaveRequest};
+use crate::request::{CommitRequest, HeartbeatRequest, JoinRequest, LeaveRequest, OffsetCommit};
 use crate::share::{
     Dispatcher, PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareJoin, ShareRank, ShareSettle,
     ShareTake, ShareWithdraw, Unfinished, Withdrawn, upkeep_member,
@@ -204,6 +204,30 @@ impl Coordinator {
         let mut builder = DecisionBuilder::new(self, now, topics);
         let answer = builder.commit(request);
         builder.finish(answer)
+    }
+
+    /// Checks the offsets of a transaction like [`Coordinator::commit`], but does not store them.
+    pub fn check_transactional_commit(
+        &mut self,
+        now: Now,
+        topics: &dyn TopicCatalog,
+        request: &CommitRequest,
+    ) -> Decision<Vec<Result<(), GroupsError>>> {
+        let mut builder = DecisionBuilder::new(self, now, topics);
+        let answer = builder.check_transactional_commit(request);
+        builder.finish(answer)
+    }
+
+    /// Stores the offsets of a committed transaction, whoever holds their partitions by now.
+    pub fn store_transactional_offsets(
+        &mut self,
+        now: Now,
+        topics: &dyn TopicCatalog,
+        offsets: &[(GroupName, OffsetCommit)],
+    ) -> Decision<()> {
+        let mut builder = DecisionBuilder::new(self, now, topics);
+        offsets.iter().for_each(|(group, commit)| builder.store_transactional_offset(group, commit));
+        builder.finish(Ok(()))
     }
 
     /// Moves committed offsets forward or backward. Members that join later resume from the new offsets.

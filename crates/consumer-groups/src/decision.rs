@@ -25,6 +25,13 @@ pub struct Decision<T> {
     pub wakes: Vec<Wake>,
 }
 
+impl<T> Decision<T> {
+    /// Creates a decision that changes no group.
+    pub fn without_records(answer: Result<T, GroupsError>) -> Self {
+        Self { records: Vec::new(), answer, wakes: Vec::new() }
+    }
+}
+
 /// A signal that the coordinator has an update for a member. If the member has a pending request, the
 /// coordinator can now answer it. Otherwise, the member gets the update in its next heartbeat response.
 /// Wake-ups only speed up rebalances: a lost wake-up does no harm.

@@ -58,6 +58,8 @@ impl FeatureLevel {
     pub const SELF_CARE: Self = Self(14);
     /// Log compaction. Older nodes would ignore its goals, and cannot install a snapshot with a history.
     pub const COMPACTION: Self = Self(15);
+    /// Transactions. Older nodes would ignore their coordinator's records, and serve aborted ones.
+    pub const TRANSACTIONS: Self = Self(16);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every
@@ -65,7 +67,7 @@ impl FeatureLevel {
     /// This value must never change.
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
     /// Newest level supported by this build. All older levels are supported as well.
-    pub const NEWEST: Self = Self::COMPACTION;
+    pub const NEWEST: Self = Self::TRANSACTIONS;
 
     /// Returns true if this build supports the level.
     pub fn is_supported(self) -> bool {

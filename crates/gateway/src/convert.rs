@@ -11,12 +11,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::{
-    BrokerError, Fetched, FirstSequence, NewRecord, PartitionRef, ProduceData, Produced, TopicRef,
+    BrokerError, Fetched, FirstSequence, InTransaction, NewRecord, PartitionRef, ProduceData, Produced,
+    TopicRef,
 };
 use highwater_proto::v1;
-use highwater_records::Header;
+use highwater_records::{BatchHeader, Header};
+use highwater_transactions::Producer;
 use highwater_types::{
-    ClusterId, LeaderEpoch, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, limits,
+    ClusterId, LeaderEpoch, Offset, PartitionId, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs,
+    TopicId, limits,
 };
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
@@ -113,9 +116,25 @@ pub fn check_partition_count(count: usize) -> Result<(), BrokerError> {
 }
 
 /// Converts the batch or records in a produce request.
-pub(crate) fn produce_data(data: Option<v1::produce_request::Data>) -> Result<ProduceData, BrokerError> {
+pub(crate) fn produce_data(
+    data: Option<v1::produce_request::Data>,
+    transactional_id: String,
+) -> Result<ProduceData, BrokerError> {
+    let within =
+        (!transactional_id.is_empty()).then_some(InTransaction { id: transactional_id, is_announced: false });
+    let is_transactional =
+        |batch| BatchHeader::parse(batch).is_ok_and(|header| header.attributes.is_transactional());
+    if within.is_some()
+        && !matches!(&data, Some(v1::produce_request::Data::Batch(batch)) if is_transactional(batch))
+    {
+        return Err(BrokerError::invalid_request(
+            "a request with a transactional id needs a batch with the transactional attribute",
+        ));
+    }
     match data {
-        Some(v1::produce_request::Data::Batch(batch)) => Ok(ProduceData::Batch(batch, FirstSequence::Zero)),
+        Some(v1::produce_request::Data::Batch(batch)) => {
+            Ok(ProduceData::Batch(batch, FirstSequence::Zero, within))
+        }
         Some(v1::produce_request::Data::Records(list)) => {
             if list.records.is_empty() {
                 return Err(BrokerError::invalid_request("the request holds no records"));
@@ -128,6 +147,11 @@ pub(crate) fn produce_data(data: Option<v1::produce_request::Data>) -> Result<Pr
         }
         None => Err(BrokerError::invalid_request("neither batch nor records is set")),
     }
+}
+
+/// Returns the producer of a transaction. An epoch that is out of range matches none.
+pub fn producer(handle: &v1::TransactionHandle) -> Producer {
+    Producer::new(ProducerId(handle.producer_id), ProducerEpoch(handle.producer_epoch.try_into().unwrap_or(-1)))
 }
 
 fn new_record(index: usize, record: v1::Record) -> Result<NewRecord, BrokerError> {

@@ -6,12 +6,15 @@
 mod cluster;
 mod groups;
 mod topics;
+mod transactions;
 
 use std::marker::PhantomData;
 
 use highwater_broker::{Broker, BrokerError};
 
 use crate::{Action, Session};
+
+pub use transactions::Addition;
 
 /// Shows that the sender may perform the action `A` on a topic, a group or the cluster. Use it for one request only,
 /// because rights can change.

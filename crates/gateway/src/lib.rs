@@ -31,17 +31,18 @@ mod session;
 pub use access::required_rights::{Action, to};
 pub use cluster_view::ClusterView;
 pub use gateway::Gateway;
-pub use grant::Grant;
+pub use grant::{Addition, Grant};
 pub use highwater_broker::{
     AccessRecords, ActiveProducer, AddPartitions, AddedPartitions, AlterTopic, BrokerError, ByteBudget,
-    BytesPermit, ChangedDefaults, ClusterStatus, CommitOffsets, CreateTopic, CreatedTopic, DeleteRecords,
-    Fetch, FetchPartition, FetchedOffset, FirstSequence, FoundOffset, GroupDescription, GroupSummary,
-    Heartbeat, KafkaBroker, KafkaListener, LeaderHint, ListTopics, MetadataQuorum, MetadataReplica,
-    MovingPartition, NewOffset, NodeDescription, NodeMode, NodeStatus, OffsetLookup, OffsetQuery, OffsetReader,
-    PartitionDescription, PartitionProblem, PartitionRef, PendingProduce, PlannedMove, PlannedReassignment,
-    PreferredElection, ProduceData, Produced, QueueError, ReassignmentGoal, ReassignmentPlan,
-    ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize, ReplyMailbox, SettingChanges, SettingsRecords,
-    SettingsScope, ShareProgress, StartAt, StopCheck, StuckPartition, TopicDescription, TopicRef, TopicSummary,
+    BytesPermit, ChangedDefaults, ClientConnection, ClusterStatus, CommitOffsets, CreateTopic, CreatedTopic,
+    DeleteRecords, Fetch, FetchPartition, FetchedOffset, FirstSequence, FoundOffset, GroupDescription,
+    GroupSummary, Heartbeat, InTransaction, Isolation, KafkaBroker, KafkaListener, LeaderHint, ListTopics,
+    MetadataQuorum, MetadataReplica, MovingPartition, NewOffset, NodeDescription, NodeMode, NodeStatus,
+    OffsetLookup, OffsetQuery, OffsetReader, PartitionDescription, PartitionProblem, PartitionRef,
+    PendingProduce, PlannedMove, PlannedReassignment, PreferredElection, ProduceData, Produced, QueueError,
+    ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize,
+    ReplyMailbox, SettingChanges, SettingsRecords, SettingsScope, ShareProgress, StartAt, StopCheck,
+    StuckPartition, Submission, TopicDescription, TopicRef, TopicSummary,
 };
 pub use local_partitions::{FetchTurn, PartitionRead, PartitionWriter, TopicWriter};
 pub use session::Session;

@@ -5,10 +5,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
 use highwater_broker::{
-    BrokerError, Fetch, FetchOutcome, Fetched, Location, Partitions, ProduceData, Submission, TopicRef,
+    BrokerError, Fetch, FetchOutcome, Fetched, FirstSequence, InTransaction, Location, Partitions, ProduceData,
+    Submission, TopicRef,
 };
 use highwater_types::{NodeId, Offset, PartitionIndex};
 use tokio::time::Instant;
@@ -24,12 +26,14 @@ pub type PartitionRead = Result<(Fetched, Option<NodeId>), BrokerError>;
 pub struct TopicWriter<'a> {
     partitions: &'a Arc<Partitions>,
     topic: TopicRef,
+    transaction: Option<InTransaction>,
 }
 
 /// Appends one batch to a partition.
 pub struct PartitionWriter<'a> {
     partitions: &'a Arc<Partitions>,
     location: Location,
+    transaction: Option<InTransaction>,
 }
 
 /// Permission of the client's quota for one response with records.
@@ -44,10 +48,16 @@ impl Session {
         (Counted(()), self.quotas.count(Transfer::Produce, &self.rights, Some(client_id), bytes))
     }
 
-    /// Returns a writer if the client may write to the topic.
-    pub fn writer(&self, topic: TopicRef, _: Counted) -> Result<TopicWriter<'_>, BrokerError> {
+    /// Returns a writer if the client may write to the topic, and use the transactional id.
+    pub fn writer(
+        &self,
+        topic: TopicRef,
+        transaction: Option<InTransaction>,
+        _: Counted,
+    ) -> Result<TopicWriter<'_>, BrokerError> {
+        transaction.iter().try_for_each(|within| self.rights.require(to::Transact, &within.id))?;
         self.rights.require(to::Produce, &topic.name)?;
-        Ok(TopicWriter { partitions: self.broker.partitions(), topic })
+        Ok(TopicWriter { partitions: self.broker.partitions(), topic, transaction })
     }
 
     /// Returns the first offset of a replica on this node, if there is one and the client may write to it.
@@ -76,6 +86,7 @@ impl TopicWriter<'_> {
         PartitionWriter {
             partitions: self.partitions,
             location: self.partitions.locate_here(&self.topic, index),
+            transaction: self.transaction.clone(),
         }
     }
 }
@@ -87,8 +98,13 @@ impl PartitionWriter<'_> {
     }
 
     /// See [`Partitions::submit`].
-    pub fn submit(self, data: ProduceData, deadline: Instant) -> Result<Submission, BrokerError> {
-        self.partitions.submit(self.location, data, deadline)
+    pub fn submit(
+        self,
+        batch: Bytes,
+        first: FirstSequence,
+        deadline: Instant,
+    ) -> Result<Submission, BrokerError> {
+        self.partitions.submit(self.location, ProduceData::Batch(batch, first, self.transaction), deadline)
     }
 }
 

@@ -6,16 +6,16 @@ use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
 use highwater_broker::{
     Broker, BrokerError, GroupSummary, ListTopics, ListedTopics, ProducerIdentity, RestorableTopic,
-    ShareGroupDescription,
+    ShareGroupDescription, TransactionList,
 };
 use highwater_consumer_groups::{PartitionSet, Subscription, TopicPartitions};
 use highwater_types::{PartitionId, PartitionIndex, TopicName};
 
-use crate::ClusterView;
 use crate::access::Rights;
 use crate::forward::{Forwarding, Origin};
 use crate::quotas::meter::Meter;
 use crate::quotas::{Counted, Quotas};
+use crate::{ClusterView, to};
 
 /// Executes requests with the rights of one sender. Clones are cheap.
 #[derive(Clone)]
@@ -101,6 +101,21 @@ impl Session {
             groups.retain(|group| self.rights.lists_group(group.name.as_str()));
             (groups, unreadable)
         })
+    }
+
+    /// Returns the visible transactions of the cluster.
+    pub async fn transactions(&self, only_unfinished: bool) -> TransactionList {
+        self.visible(self.broker.transactions().list(only_unfinished).await)
+    }
+
+    /// Returns the visible transactions that this node coordinates.
+    pub async fn local_transactions(&self) -> TransactionList {
+        self.visible(self.broker.transactions().list_local(false).await)
+    }
+
+    fn visible(&self, (mut transactions, errors): TransactionList) -> TransactionList {
+        transactions.retain(|transaction| self.rights.may(to::DescribeTransaction, &transaction.id));
+        (transactions, errors)
     }
 
     /// Returns the visible share groups that this node coordinates.

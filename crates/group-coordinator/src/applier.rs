@@ -5,12 +5,19 @@ use std::sync::Arc;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use highwater_consumer_groups::GroupsState;
 use highwater_storage::{Applied, Applier, Entry, Payload, RestoreError};
+use highwater_transactions::TransactionsState;
 use parking_lot::Mutex;
+
+/// Begins the last chunk of a snapshot with transactions. Older builds reject it, as they should.
+const TRANSACTIONS_MAGIC: &[u8] = b"HWTX";
 
 /// State of one shard's consumer groups, reflecting all entries applied on this node so far. Clones share the
 /// same state.
 #[derive(Clone, Default)]
-pub struct AppliedGroups(Arc<Mutex<GroupsState>>);
+pub struct AppliedGroups {
+    groups: Arc<Mutex<GroupsState>>,
+    transactions: Arc<Mutex<TransactionsState>>,
+}
 
 impl AppliedGroups {
     /// Creates the applier for the shard's log.
@@ -21,7 +28,11 @@ impl AppliedGroups {
     /// Returns a snapshot of the groups. This is cheap, because unchanged groups are shared rather than
     /// copied.
     pub fn now(&self) -> GroupsState {
-        self.0.lock().clone()
+        self.groups.lock().clone()
+    }
+
+    pub(crate) fn transactions(&self) -> TransactionsState {
+        self.transactions.lock().clone()
     }
 }
 
@@ -40,9 +51,12 @@ impl Applier for GroupsApplier {
         if let Payload::Control(records) = &entry.payload
             && !records.is_empty()
         {
-            self.applied.0.lock().apply_encoded(records).unwrap_or_else(|error| {
-                panic!("entry {} of consumer groups cannot be applied by this version: {error}", entry.id)
-            });
+            let applied = self.applied.groups.lock().apply_encoded(records).map_err(|error| error.to_string());
+            applied.and_then(|()| self.applied.transactions.lock().apply_encoded(records)).unwrap_or_else(
+                |error| {
+                    panic!("entry {} of consumer groups cannot be applied by this version: {error}", entry.id)
+                },
+            );
         }
         Applied::default()
     }
@@ -50,7 +64,11 @@ impl Applier for GroupsApplier {
     fn snapshot(&self) -> Bytes {
         let state = self.applied.now();
         let mut bytes = BytesMut::new();
-        for piece in state.snapshot() {
+        let transactions =
+            Some(self.applied.transactions.lock().snapshot()).filter(|records| !records.is_empty());
+        for piece in
+            state.snapshot().chain(transactions.map(|records| [TRANSACTIONS_MAGIC, &records].concat().into()))
+        {
             bytes.put_u64(piece.len() as u64);
             bytes.put_slice(&piece);
         }
@@ -58,11 +76,16 @@ impl Applier for GroupsApplier {
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), RestoreError> {
+        let (mut pieces, mut transactions) = (pieces(snapshot)?, TransactionsState::default());
+        if let Some(last) = pieces.pop_if(|last| last.starts_with(TRANSACTIONS_MAGIC)) {
+            transactions.apply_encoded(&last[TRANSACTIONS_MAGIC.len()..]).map_err(RestoreError)?;
+        }
         let restored = match snapshot {
             [] => GroupsState::default(),
-            bytes => GroupsState::restore(pieces(bytes)?).map_err(|error| RestoreError(error.to_string()))?,
+            _ => GroupsState::restore(pieces).map_err(|error| RestoreError(error.to_string()))?,
         };
-        *self.applied.0.lock() = restored;
+        *self.applied.groups.lock() = restored;
+        *self.applied.transactions.lock() = transactions;
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! Errors returned by a consumer group's coordinator.
 
 use highwater_consumer_groups::GroupsError;
+use highwater_transactions::TransactionError;
 use highwater_types::NodeId;
 
 /// Why a request failed.
@@ -25,6 +26,9 @@ pub enum CoordinatorError {
     /// The state machine rejected the request. Nothing was changed.
     #[error(transparent)]
     Refused(#[from] GroupsError),
+    /// The coordinator of transactions rejected the request.
+    #[error(transparent)]
+    Transaction(#[from] TransactionError),
 }
 
 fn led_by(leader: Option<NodeId>) -> String {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_consumer_groups::{Coordinator, GroupRecord, GroupsState, Now, TopicsChange, Uptime, codec};
+use highwater_transactions::Markers;
 use highwater_types::{Term, mutant};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
@@ -18,6 +19,7 @@ use crate::replica::Replica;
 use crate::request_queue::{DecisionContext, Job, PendingDecision, QUEUE_MAX};
 use crate::shard::ShardParts;
 use crate::topics::{self, Catalog, CatalogWithGroupTopics};
+use crate::transactions::time;
 
 /// Approximate maximum size of an entry. Once an entry reaches this size, further decisions go into the next
 /// entry.
@@ -42,6 +44,7 @@ struct Leadership<P> {
     term: Term,
     /// Coordinator of the shard's groups. Its state already includes the entries in flight.
     coordinator: Coordinator,
+    transactions: highwater_transactions::Coordinator,
     in_flight: InFlightEntries<P>,
     /// Decisions without records, waiting for this leader to regain its quorum.
     unconfirmed: Vec<PendingDecision>,
@@ -149,6 +152,10 @@ impl<R: Replica> LeaderTask<R> {
         Ok(Leadership {
             term,
             coordinator,
+            transactions: highwater_transactions::Coordinator::take_over(
+                self.parts.applied.transactions(),
+                time(self.now()),
+            ),
             in_flight: first,
             unconfirmed: Vec::new(),
             confirm_until: Instant::now(),
@@ -169,12 +176,17 @@ impl<R: Replica> LeaderTask<R> {
             topics.refresh().await
         };
         let mut refreshing = Box::pin(refresh(Duration::ZERO));
+        // These decisions are durable already, so they need not wait for a quorum.
+        let (_, decided) = leadership.transactions.take_output(time(self.now()));
+        decided.into_iter().for_each(|markers| (self.parts.markers)(leadership.term, markers));
         // Topics may have changed while the shard had no coordinator. Apply those changes before the first
         // request.
         let first = self.apply_topic_changes(&mut leadership);
         self.log(&mut leadership, vec![first]).await;
         while !leadership.is_over || !leadership.in_flight.is_empty() {
-            let due = leadership.coordinator.next_deadline().map(|due| self.origin + due.0);
+            let due = leadership.transactions.next_deadline();
+            let due =
+                self.origin + leadership.coordinator.next_deadline().map_or(due, |groups| due.min(groups.0));
             let decides = leadership.decides();
             let event = tokio::select! {
                 // Apply topic changes before handling requests. The sender of a request may already know of the
@@ -187,7 +199,7 @@ impl<R: Replica> LeaderTask<R> {
                     Ok(()) => Event::StatusChanged,
                     Err(_) => return,
                 },
-                () = sleep_until(due.unwrap_or_else(Instant::now)), if decides && due.is_some() => Event::Due,
+                () = sleep_until(due), if decides => Event::Due,
                 Ok(()) = changes.changed(), if decides => Event::TopicsChanged,
                 refreshed = &mut refreshing, if decides && !leadership.is_catalog_current => Event::Refreshed(refreshed),
                 job = self.jobs.recv(), if decides => match job {
@@ -211,9 +223,12 @@ impl<R: Replica> LeaderTask<R> {
                     continue;
                 }
                 Event::Asked(job) => self.decide(&mut leadership, job),
-                Event::Due => vec![PendingDecision::internal(
-                    leadership.coordinator.tick(self.now(), &*leadership.catalog),
-                )],
+                Event::Due => {
+                    leadership.transactions.tick(time(self.now()));
+                    vec![PendingDecision::internal(
+                        leadership.coordinator.tick(self.now(), &*leadership.catalog),
+                    )]
+                }
                 Event::TopicsChanged => vec![self.apply_topic_changes(&mut leadership)],
                 Event::Refreshed(Ok(())) => {
                     leadership.is_catalog_current = true;
@@ -243,13 +258,18 @@ impl<R: Replica> LeaderTask<R> {
         let mut bytes = 0;
         let mut next = Some(first);
         while let Some(job) = next {
-            let context =
-                DecisionContext { coordinator: &mut leadership.coordinator, now, topics: &*leadership.catalog };
+            let context = DecisionContext {
+                coordinator: &mut leadership.coordinator,
+                transactions: &mut leadership.transactions,
+                now,
+                topics: &*leadership.catalog,
+            };
             if let Some(decision) = job(Ok(context)) {
                 bytes += decision.records.iter().map(GroupRecord::approximate_bytes).sum::<usize>();
                 decisions.push(decision);
             }
-            next = if bytes < ENTRY_BYTES_MAX { self.jobs.try_recv().ok() } else { None };
+            let has_room = bytes + leadership.transactions.unlogged_bytes() < ENTRY_BYTES_MAX;
+            next = if has_room { self.jobs.try_recv().ok() } else { None };
         }
         decisions
     }
@@ -288,11 +308,17 @@ impl<R: Replica> LeaderTask<R> {
             records.append(&mut decision.records);
             wakes.append(&mut decision.wakes);
         }
+        let (transactions, markers) = leadership.transactions.take_output(time(self.now()));
+        if !markers.is_empty() {
+            decisions.push(self.send_when_durable(leadership.term, markers));
+        }
         if mutant!(AnsweredBeforeReplicated) {
             self.deliver_all(std::mem::take(&mut decisions), &Ok(()));
         }
-        if !records.is_empty() {
-            match self.propose(leadership.term, codec::encode_records(&records)).await {
+        if !records.is_empty() || !transactions.is_empty() {
+            let mut entry = Vec::from(codec::encode_records(&records));
+            entry.extend(transactions);
+            match self.propose(leadership.term, entry.into()).await {
                 Ok(entry) => leadership.in_flight.send(entry, decisions),
                 Err(error) => {
                     leadership.is_over = true;
@@ -303,6 +329,15 @@ impl<R: Replica> LeaderTask<R> {
             self.confirm(leadership, decisions);
         }
         wakes.iter().for_each(|wake| self.wakes.wake(wake));
+    }
+
+    /// If the entry fails, the next takeover finds out whether the markers are due.
+    fn send_when_durable(&self, term: Term, markers: Vec<Markers>) -> PendingDecision {
+        let sink = Arc::clone(&self.parts.markers);
+        let deliver = move |outcome: Result<(), _>| {
+            markers.into_iter().filter(|_| outcome.is_ok()).for_each(|markers| sink(term, markers))
+        };
+        PendingDecision { records: Vec::new(), wakes: Vec::new(), deliver: Box::new(deliver) }
     }
 
     /// Sends the responses for decisions without records, once this leader has a quorum and no other node can

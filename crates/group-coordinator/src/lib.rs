@@ -1,6 +1,7 @@
 //! Runs the consumer group state machine ([`highwater_consumer_groups`]) on a replicated log. The cluster's
 //! groups are divided into shards, each with its own log and leader. This crate handles the log, the clock and
-//! leadership; the state machine decides what each request does.
+//! leadership; the state machine decides what each request does. The coordinator of transactions
+//! ([`highwater_transactions`]) shares the log and its entries.
 //!
 //! ```text
 //!                the leader                                           every replica
@@ -27,6 +28,7 @@ mod replica;
 mod request_queue;
 mod shard;
 mod topics;
+mod transactions;
 
 pub use applier::AppliedGroups;
 pub use error::CoordinatorError;
@@ -34,3 +36,4 @@ pub use heartbeat_wakeups::HeartbeatWakeup;
 pub use replica::Replica;
 pub use shard::{Shard, ShardParts};
 pub use topics::{Catalog, Topics};
+pub use transactions::{ClientConnection, MarkerSink};

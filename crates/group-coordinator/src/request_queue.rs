@@ -16,6 +16,7 @@ pub(crate) type Job =
 /// Everything needed to decide the outcome of a request.
 pub(crate) struct DecisionContext<'a> {
     pub(crate) coordinator: &'a mut Coordinator,
+    pub(crate) transactions: &'a mut highwater_transactions::Coordinator,
     pub(crate) now: Now,
     pub(crate) topics: &'a dyn TopicCatalog,
 }

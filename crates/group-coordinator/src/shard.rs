@@ -9,6 +9,7 @@ use highwater_consumer_groups::{
     CommitRequest, Coordinator, Decision, GroupName, GroupsConfig, GroupsError, GroupsState, HeartbeatRequest,
     JoinRequest, LeaveRequest, MemberAnswer, MemberId, Now, TopicCatalog, Wake,
 };
+use highwater_transactions::StagedOffsets;
 use highwater_types::{Clock, Offset, PartitionId};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -20,6 +21,7 @@ use crate::leader_task::LeaderTask;
 use crate::replica::Replica;
 use crate::request_queue::{DecisionContext, Job, QUEUE_MAX, job};
 use crate::topics::Topics;
+use crate::transactions::MarkerSink;
 
 /// Dependencies of a shard.
 pub struct ShardParts<R> {
@@ -33,6 +35,8 @@ pub struct ShardParts<R> {
     pub clock: Arc<dyn Clock>,
     /// Operator settings.
     pub config: GroupsConfig,
+    /// Takes the outcomes of transactions to their participants.
+    pub markers: MarkerSink,
     /// Token whose cancellation stops the shard.
     pub stopping: CancellationToken,
 }
@@ -136,7 +140,16 @@ impl<R: Replica> Shard<R> {
         &self,
         request: CommitRequest,
     ) -> Result<Vec<Result<(), GroupsError>>, CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.commit(now, topics, &request)).await
+        self.decide(move |DecisionContext { coordinator, transactions, now, topics }| {
+            let decision = coordinator.commit(now, topics, &request);
+            // Where the last commit wins, a marker that is still on its way must not undo this one.
+            let results = request.offsets.iter().zip(decision.answer.iter().flatten());
+            for (commit, _) in results.filter(|(commit, result)| commit.may_rewind && result.is_ok()) {
+                transactions.supersede_offsets(request.group.as_str(), commit.partition.into());
+            }
+            decision
+        })
+        .await
     }
 
     /// Sets committed offsets. Allowed only while the group has no members. Returns one result per offset, in
@@ -196,10 +209,22 @@ impl<R: Replica> Shard<R> {
         &self,
         read: impl FnOnce(&Coordinator) -> Result<T, GroupsError> + Send + 'static,
     ) -> Result<T, CoordinatorError> {
-        self.submit(move |coordinator, _, _| Decision {
-            records: Vec::new(),
-            answer: read(coordinator),
-            wakes: Vec::new(),
+        self.submit(move |coordinator, _, _| Decision::without_records(read(coordinator))).await
+    }
+
+    /// Like [`Shard::read`], but also provides the offsets of unfinished transactions.
+    ///
+    /// # Errors
+    /// See [`CoordinatorError`]. A failed read has no side effects.
+    pub async fn read_offsets<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&GroupsState, &StagedOffsets) -> T + Send + 'static,
+    ) -> Result<T, CoordinatorError> {
+        self.decide(|context| {
+            Decision::without_records(Ok(read(
+                context.coordinator.state(),
+                context.transactions.staged_offsets(),
+            )))
         })
         .await
     }
@@ -217,13 +242,18 @@ impl<R: Replica> Shard<R> {
         &self,
         decide: impl FnOnce(&mut Coordinator, Now, &dyn TopicCatalog) -> Decision<T> + Send + 'static,
     ) -> Result<T, CoordinatorError> {
+        self.decide(|context| decide(context.coordinator, context.now, context.topics)).await
+    }
+
+    pub(crate) async fn decide<T: Send + 'static>(
+        &self,
+        decide: impl FnOnce(DecisionContext<'_>) -> Decision<T> + Send + 'static,
+    ) -> Result<T, CoordinatorError> {
         let status = self.replica.status();
         if !status.is_leader {
             return Err(CoordinatorError::NotLeader { leader: status.leader });
         }
         let (answers, answer) = oneshot::channel();
-        let decide =
-            move |context: DecisionContext<'_>| decide(context.coordinator, context.now, context.topics);
         self.jobs.try_send(job(decide, answers)).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => CoordinatorError::Overloaded,
             mpsc::error::TrySendError::Closed(_) => CoordinatorError::NotLeader { leader: None },

@@ -171,6 +171,7 @@ fn read_rule(rule: v1::AccessRule) -> Result<AccessRule, BrokerError> {
         Kind::Topic => ResourceKind::Topic,
         Kind::Group => ResourceKind::Group,
         Kind::Cluster => ResourceKind::Cluster,
+        Kind::TransactionalId => ResourceKind::TransactionalId,
     };
     let host = Some(rule.host).filter(|host| !host.is_empty()).map(|host| host.parse()).transpose();
     Ok(AccessRule {
@@ -207,6 +208,7 @@ fn write_rule(rule: &AccessRule) -> v1::AccessRule {
         ResourceKind::Topic => Kind::Topic,
         ResourceKind::Group => Kind::Group,
         ResourceKind::Cluster => Kind::Cluster,
+        ResourceKind::TransactionalId => Kind::TransactionalId,
     };
     let (name, prefix) = match &rule.pattern {
         Pattern::Any => (ALL.to_owned(), false),

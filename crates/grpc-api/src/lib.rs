@@ -16,6 +16,7 @@ mod queue_service;
 mod response_stream;
 pub mod starting_node;
 mod subscribe;
+mod transaction_service;
 
 use std::io;
 use std::sync::Arc;
@@ -35,6 +36,7 @@ use highwater_proto::v1::admin_service_server::AdminServiceServer;
 use highwater_proto::v1::group_service_server::GroupServiceServer;
 use highwater_proto::v1::log_service_server::LogServiceServer;
 use highwater_proto::v1::queue_service_server::QueueServiceServer;
+use highwater_proto::v1::transaction_service_server::TransactionServiceServer;
 use highwater_queues::QueueEngine;
 use highwater_types::{ErrorCode, limits};
 use tokio_util::sync::CancellationToken;
@@ -159,6 +161,7 @@ impl Grpc {
                 .add_service(log)
                 .add_service(groups)
                 .add_service(queues)
+                .add_service(TransactionServiceServer::new(api.clone()))
                 .add_service(AccessServiceServer::new(api.clone()))
                 .add_service(AdminServiceServer::new(api))
                 .add_service(reflection)
@@ -183,13 +186,14 @@ impl Grpc {
 }
 
 /// Services with a health status. The empty name represents the whole node.
-const SERVICES: [&str; 6] = [
+const SERVICES: [&str; 7] = [
     "",
     AccessServiceServer::<Api>::NAME,
     LogServiceServer::<Api>::NAME,
     AdminServiceServer::<Api>::NAME,
     GroupServiceServer::<Api>::NAME,
     QueueServiceServer::<Api>::NAME,
+    TransactionServiceServer::<Api>::NAME,
 ];
 
 /// Sets the health of all services.

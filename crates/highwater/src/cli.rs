@@ -104,6 +104,9 @@ pub(crate) enum Command {
     /// List and describe consumer groups, show their lag, and reset or delete their offsets
     #[command(subcommand)]
     Group(commands::group::GroupCommand),
+    /// Find the transactions that hold readers back, and abort them
+    #[command(subcommand)]
+    Transaction(commands::transaction::TransactionCommand),
     /// Create work queues, put and take messages, and show who holds them and why they failed
     #[command(subcommand)]
     Queue(commands::queue::QueueCommand),

@@ -17,6 +17,7 @@ mod run_node;
 pub(crate) mod serve;
 pub(crate) mod topic;
 pub(crate) mod tour;
+pub(crate) mod transaction;
 pub(crate) mod user;
 
 use highwater_cli::args::{GlobalArgs, OutputFormat};
@@ -63,6 +64,9 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
         Command::Reassign(command) => {
             block_on(async { reassign::run(command, &connect(&global)?, global.output).await })
         }
+        Command::Transaction(command) => {
+            block_on(async { transaction::run(command, &connect(&global)?, global.output).await })
+        }
         Command::Group(command) => {
             block_on(async { group::run(command, &connect(&global)?, global.output).await })
         }
@@ -95,6 +99,7 @@ fn check_json_support(command: &Command) -> Result<(), CliError> {
         | Command::Partition(_)
         | Command::Reassign(_)
         | Command::Group(_)
+        | Command::Transaction(_)
         | Command::Queue(_)
         | Command::User(_)
         | Command::Acl(_)

@@ -32,8 +32,12 @@ const USER: &str = "User:";
 /// Kafka's code for the first operation in [`Operation::ALL`].
 const FIRST_OPERATION: i8 = 2;
 /// Kafka's codes for the resource types.
-const KINDS: [(i8, ResourceKind); 3] =
-    [(2, ResourceKind::Topic), (3, ResourceKind::Group), (4, ResourceKind::Cluster)];
+const KINDS: [(i8, ResourceKind); 4] = [
+    (2, ResourceKind::Topic),
+    (3, ResourceKind::Group),
+    (4, ResourceKind::Cluster),
+    (5, ResourceKind::TransactionalId),
+];
 
 /// A rule as represented in Kafka's protocol.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -17,7 +17,7 @@ const FEATURES: [(&str, i16, i16); 7] = [
     ("metadata.version", 7, 33),
     ("share.version", 0, 1),
     ("streams.version", 0, 0),
-    ("transaction.version", 0, 0),
+    ("transaction.version", 0, 2),
 ];
 /// First version whose clients accept a feature with a lowest level of 0.
 const LEVEL_ZERO_SINCE: i16 = 4;

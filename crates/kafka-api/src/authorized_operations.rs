@@ -30,6 +30,7 @@ pub(crate) fn allowed(call: &Call, resource: Resource<'_>) -> i32 {
         ResourceKind::Topic => TOPIC,
         ResourceKind::Group => GROUP,
         ResourceKind::Cluster => CLUSTER,
+        ResourceKind::TransactionalId => WRITE | DESCRIBE,
     };
     let rights = call.session.rights();
     // Kafka's code for an operation is its index in the list plus 2.

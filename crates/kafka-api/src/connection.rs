@@ -27,7 +27,7 @@ use futures_util::future::BoxFuture;
 use highwater_gateway::access::{Principal, Rights};
 use highwater_gateway::forward::Origin;
 use highwater_gateway::quotas::Counted;
-use highwater_gateway::{BrokerError, BytesPermit};
+use highwater_gateway::{BrokerError, BytesPermit, ClientConnection};
 use highwater_kafka::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use highwater_kafka::{Api, DecodeError, ErrorCode, Frame, Reader, Request, RequestHeader};
 use highwater_listener::connection::{ClientStream, Connection, ConnectionInfo};
@@ -50,7 +50,7 @@ use crate::request_stats::RequestStats;
 use crate::response_writer::ResponseWriter;
 use crate::share_session::ShareSession;
 use crate::throttle::throttle_time_ms;
-use crate::{Budgets, api_versions, produce};
+use crate::{Budgets, api_versions, produce, transactions};
 
 /// Why a connection was closed.
 #[derive(Debug, thiserror::Error)]
@@ -67,6 +67,10 @@ enum ConnectionError {
     LoginFailed(String),
     #[error("a batch was not written, and the client asked for no response (acks=0)")]
     UnansweredProduceFailed,
+    #[error(
+        "an EndTxn may be a late one for an earlier transaction; a client that still waits will send it again"
+    )]
+    LateEndTxn,
 }
 
 /// Response to a request in progress. `None` if the client does not expect one.
@@ -182,6 +186,7 @@ struct Requests<R> {
     frames: FrameReader<R>,
     handler: Arc<Handler>,
     info: ConnectionInfo,
+    connection: ClientConnection,
     login: SaslLogin,
     /// Whether the next frames are SASL messages without request headers. Clients send such messages after
     /// version 0 of `SaslHandshake`.
@@ -211,6 +216,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
         let caller = Caller { host, client_id: String::new() };
         let turn = Arc::new(Semaphore::new(1));
         Self {
+            connection: handler.new_connection(),
             frames,
             handler,
             info: info.clone(),
@@ -301,6 +307,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
         }
         let call = Call {
             caller: self.caller_of(&header),
+            connection: self.connection,
             session: self.handler.gateway.session(rights, Origin::Client),
             header,
             version,
@@ -323,6 +330,11 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             Request::Fetch(request) => {
                 async move { Ok(Some(call.respond(&handler.fetch(&call, request).await))) }.boxed()
             }
+            Request::EndTxn(request) => async move {
+                let response = transactions::end(&call, request).await.ok_or(ConnectionError::LateEndTxn)?;
+                Ok(Some(call.respond(&response)))
+            }
+            .boxed(),
             request => async move { Ok(Some(handler.handle(&call, request).await)) }.boxed(),
         };
         Ok(Started { api, received_at, response, _turn: Some(turn), _memory: permit })

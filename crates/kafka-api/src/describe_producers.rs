@@ -12,7 +12,7 @@ use crate::errors;
 use crate::handler::{Call, Handler};
 use crate::list_offsets::partition_index;
 
-/// Coordinator epoch of a producer that does not use transactions.
+/// Markers need no coordinator epoch here, because they have their transaction's number.
 const NO_COORDINATOR: i32 = -1;
 
 impl Handler {
@@ -63,6 +63,6 @@ fn producer_state(producer: &ActiveProducer) -> ProducerState {
         last_sequence: producer.last_sequence.0,
         last_timestamp: producer.last_timestamp.0,
         coordinator_epoch: NO_COORDINATOR,
-        ..Default::default()
+        current_txn_start_offset: producer.transaction_start.map_or(-1, |offset| offset.0),
     }
 }

@@ -3,8 +3,10 @@
 
 use highwater_access::ResourceKind;
 use highwater_gateway::BrokerError;
-use highwater_kafka::ErrorCode as Kafka;
+use highwater_kafka::{Api, ErrorCode as Kafka};
 use highwater_types::{ErrorCode, mutant};
+
+use crate::handler::Call;
 
 /// Returns the Kafka error code to use in most APIs.
 pub(crate) fn code(error: &BrokerError) -> Kafka {
@@ -29,7 +31,14 @@ pub(crate) fn code(error: &BrokerError) -> Kafka {
         ErrorCode::FencedLeaderEpoch => Kafka::FencedLeaderEpoch,
         ErrorCode::UnknownLeaderEpoch => Kafka::UnknownLeaderEpoch,
         ErrorCode::OutOfOrderSequence => Kafka::OutOfOrderSequenceNumber,
-        ErrorCode::InvalidProducerEpoch => Kafka::InvalidProducerEpoch,
+        ErrorCode::UnknownTransactionalId => Kafka::InvalidProducerIdMapping,
+        ErrorCode::InvalidTransactionState => Kafka::InvalidTxnState,
+        ErrorCode::InvalidTransactionTimeout => Kafka::InvalidTransactionTimeout,
+        ErrorCode::ConcurrentTransactions => Kafka::ConcurrentTransactions,
+        ErrorCode::UnstableOffsetCommit => Kafka::UnstableOffsetCommit,
+        ErrorCode::ProducerFenced | ErrorCode::TransactionAborted | ErrorCode::InvalidProducerEpoch => {
+            Kafka::InvalidProducerEpoch
+        }
         ErrorCode::UnknownProducerId => Kafka::UnknownProducerId,
         ErrorCode::UnknownGroup => Kafka::GroupIdNotFound,
         ErrorCode::GroupNotEmpty => Kafka::NonEmptyGroup,
@@ -50,6 +59,7 @@ pub(crate) fn code(error: &BrokerError) -> Kafka {
         ErrorCode::AccessDenied | ErrorCode::Unauthenticated => match error.denied {
             Some(ResourceKind::Cluster) => Kafka::ClusterAuthorizationFailed,
             Some(ResourceKind::Group) => Kafka::GroupAuthorizationFailed,
+            Some(ResourceKind::TransactionalId) => Kafka::TransactionalIdAuthorizationFailed,
             Some(ResourceKind::Topic) | None => Kafka::TopicAuthorizationFailed,
         },
         _ => Kafka::UnknownServerError,
@@ -69,7 +79,7 @@ pub(crate) fn admin_code(error: &BrokerError) -> Kafka {
 /// clients retry.
 pub(crate) fn produce_code(error: &BrokerError) -> Kafka {
     match error.code {
-        ErrorCode::Throttled => Kafka::NotEnoughReplicas,
+        ErrorCode::ConcurrentTransactions | ErrorCode::Throttled => Kafka::NotEnoughReplicas,
         // The retry will be accepted. On `UNKNOWN_PRODUCER_ID`, aiokafka, KafkaJS and librdkafka give up.
         ErrorCode::UnknownProducerId => Kafka::NotEnoughReplicas,
         ErrorCode::Timeout if mutant!(TimeoutAsRejected) => Kafka::NotEnoughReplicas,
@@ -120,9 +130,20 @@ pub(crate) fn group_code(error: &BrokerError) -> Kafka {
 pub(crate) fn commit_code(error: &BrokerError) -> Kafka {
     match error.code {
         ErrorCode::FencedMember => Kafka::StaleMemberEpoch,
+        ErrorCode::ConcurrentTransactions => Kafka::CoordinatorLoadInProgress,
         // The group has members, and the client that committed the offsets is not one of them.
         ErrorCode::GroupNotEmpty => Kafka::UnknownMemberId,
         _ => group_code(error),
+    }
+}
+
+/// Returns the Kafka error code to use in a producer's requests to its coordinator. A commit after the timeout counts as fenced,
+/// because `INVALID_TXN_STATE` is fatal in Kafka Streams (KAFKA-20785).
+pub(crate) fn transaction_code(call: &Call, error: &BrokerError) -> Kafka {
+    let fenced_since = if call.header.api == Api::InitProducerId { 4 } else { 2 };
+    match group_code(error) {
+        Kafka::InvalidProducerEpoch if call.version.number >= fenced_since => Kafka::ProducerFenced,
+        code => code,
     }
 }
 

@@ -5,10 +5,11 @@
 
 use std::time::Duration;
 
-use highwater_gateway::{BrokerError, Fetch, FetchPartition, FetchTurn, PartitionRead};
+use highwater_gateway::{BrokerError, Fetch, FetchPartition, FetchTurn, Isolation, PartitionRead};
 use highwater_kafka::Records;
 use highwater_kafka::messages::fetch::{
-    FetchRequest, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
+    AbortedTransaction, FetchRequest, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint,
+    PartitionData,
 };
 use highwater_types::limits::{FETCH_BYTES_MAX, FETCH_WAIT_MS_MAX, PARTITIONS_PER_REQUEST_MAX};
 use highwater_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex};
@@ -19,7 +20,7 @@ use crate::handler::{Call, Handler};
 use crate::throttle::throttle_time_ms;
 
 /// `isolation_level` of consumers that read only committed transactions.
-const READ_COMMITTED: i8 = 1;
+pub(crate) const READ_COMMITTED: i8 = 1;
 
 impl Handler {
     pub(crate) async fn fetch(&self, call: &Call, mut request: FetchRequest) -> FetchResponse {
@@ -75,6 +76,11 @@ impl Handler {
                 false => Duration::ZERO,
             },
             partitions: wanted,
+            isolation: if request.isolation_level == READ_COMMITTED {
+                Isolation::Committed
+            } else {
+                Isolation::Uncommitted
+            },
             min_bytes: usize::try_from(request.min_bytes).unwrap_or(0),
             max_bytes: usize::try_from(request.max_bytes).unwrap_or(0).min(FETCH_BYTES_MAX),
         };
@@ -121,9 +127,18 @@ impl Handler {
                 partition_index,
                 preferred_read_replica: follower.map_or(-1, |node| self.options.ids.broker(node)),
                 high_watermark: fetched.high_watermark.0,
-                last_stable_offset: fetched.high_watermark.0,
+                last_stable_offset: fetched.last_stable_offset.0,
                 log_start_offset: fetched.log_start.0,
-                aborted_transactions: (request.isolation_level == READ_COMMITTED).then(Vec::new),
+                aborted_transactions: (request.isolation_level == READ_COMMITTED).then(|| {
+                    fetched
+                        .aborted
+                        .iter()
+                        .map(|(first, producer)| AbortedTransaction {
+                            producer_id: producer.0,
+                            first_offset: first.0,
+                        })
+                        .collect()
+                }),
                 records: Some(Records(fetched.batches)),
                 ..Default::default()
             },

@@ -31,7 +31,7 @@ pub(crate) struct SessionPartition {
     pub(crate) topic: SessionTopic,
     pub(crate) wanted: FetchPartition,
     /// High watermark and log start offset last sent to the client.
-    sent: Option<(i64, i64)>,
+    sent: Option<[i64; 3]>,
     /// Partitions are read in ascending order of this number, until the response is full (KIP-74). At first, this is
     /// the order of the request, which clients without a session rotate. In a session, a partition that has returned
     /// records moves to the end, so that none starves.
@@ -162,7 +162,7 @@ impl FetchSession {
             known.turn = self.next_turn;
             self.next_turn += 1;
         }
-        let watermarks = Some((data.high_watermark, data.log_start_offset));
+        let watermarks = Some([data.log_start_offset, data.last_stable_offset, data.high_watermark]);
         let is_news =
             has_records || data.error_code != 0 || data.preferred_read_replica >= 0 || known.sent != watermarks;
         // After an error, the next response must contain the partition even if nothing has changed.

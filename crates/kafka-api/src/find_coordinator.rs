@@ -1,4 +1,4 @@
-//! `FindCoordinator`: finds the node that coordinates a consumer group.
+//! `FindCoordinator`: finds the node that coordinates a consumer group or a transactional id.
 
 use futures_util::future::join_all;
 use highwater_gateway::to;
@@ -6,6 +6,7 @@ use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
+use highwater_types::NodeId;
 
 use crate::handler::{Call, Handler};
 use crate::rejection::Rejection;
@@ -16,10 +17,6 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 /// First version in which one request can contain several keys.
 const BATCHED_SINCE: i16 = 4;
-
-/// Error code for transactional producers. Both the Java client and librdkafka treat this error as fatal and
-/// show its message. On most other errors, librdkafka would retry forever.
-pub(crate) const NO_TRANSACTIONS: Kafka = Kafka::ClusterAuthorizationFailed;
 
 impl Handler {
     pub(crate) async fn find_coordinator(
@@ -46,10 +43,7 @@ impl Handler {
     async fn coordinator(&self, call: &Call, key_type: i8, key: String) -> Coordinator {
         let found = match key_type {
             GROUP => self.group_coordinator(call, &key).await,
-            TRANSACTION => {
-                let reason = "transactions are not supported yet: produce without transactional.id";
-                Err(Rejection::new(NO_TRANSACTIONS, reason))
-            }
+            TRANSACTION => self.transaction_coordinator(call, &key).await,
             other => Err(Rejection::new(
                 Kafka::InvalidRequest,
                 format!("coordinators of type {other} are not supported"),
@@ -69,12 +63,19 @@ impl Handler {
     }
 
     async fn group_coordinator(&self, call: &Call, group: &str) -> Result<Coordinator, Rejection> {
-        let (grant, group) = call.group(to::DescribeGroup, group)?;
-        let node = grant.coordinator().await.map_err(Rejection::of_group)?;
+        let (grant, _) = call.group(to::DescribeGroup, group)?;
+        self.coordinator_at(grant.coordinator().await.map_err(Rejection::of_group)?, group)
+    }
+
+    async fn transaction_coordinator(&self, call: &Call, id: &str) -> Result<Coordinator, Rejection> {
+        let node = async { call.session.grant(to::DescribeTransaction, id)?.coordinator().await };
+        self.coordinator_at(node.await.map_err(Rejection::of_group)?, id)
+    }
+
+    fn coordinator_at(&self, node: NodeId, key: &str) -> Result<Coordinator, Rejection> {
         // Clients connect only to nodes that are listed in the `Metadata` response.
         let broker = self.kafka_broker(node).ok_or_else(|| {
-            let message =
-                format!("node {node} coordinates group '{group}'; it is dead or has no Kafka listener");
+            let message = format!("node {node} coordinates '{key}'; it is dead or has no Kafka listener");
             Rejection::new(Kafka::CoordinatorNotAvailable, message)
         })?;
         Ok(Coordinator {

@@ -1,13 +1,14 @@
 //! Dispatches each request to the function for its API.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 
 use highwater_consumer_groups::GroupName;
-use highwater_gateway::{Action, BrokerError, Gateway, Grant, Session, TopicDescription, to};
+use highwater_gateway::{Action, BrokerError, ClientConnection, Gateway, Grant, Session, TopicDescription, to};
 use highwater_kafka::{ErrorCode as Kafka, Frame, Message, Request, RequestHeader, Version};
 use highwater_queues::QueueEngine;
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
 use crate::caller::Caller;
@@ -17,7 +18,7 @@ use crate::rejected_producers::RejectedProducers;
 use crate::rejection::Rejection;
 use crate::share_members::ShareMembers;
 use crate::share_session::ShareSession;
-use crate::{KafkaOptions, RequestStats, share_group_offsets};
+use crate::{KafkaOptions, RequestStats, share_group_offsets, transaction_admin, transactions};
 
 /// Executes requests. Shared by all connections.
 pub(crate) struct Handler {
@@ -30,12 +31,14 @@ pub(crate) struct Handler {
     pub(crate) rejected_producers: parking_lot::Mutex<RejectedProducers>,
     /// Id of the newest fetch session.
     session_ids: AtomicI32,
+    connections: AtomicU64,
 }
 
 /// A request's header, caller and connection state.
 pub(crate) struct Call {
     pub(crate) caller: Arc<Caller>,
     pub(crate) session: Session,
+    pub(crate) connection: ClientConnection,
     pub(crate) header: RequestHeader,
     pub(crate) version: Version,
     /// The connection's fetch session.
@@ -99,7 +102,12 @@ impl Handler {
             share_members: ShareMembers::default(),
             rejected_producers: parking_lot::Mutex::default(),
             session_ids: AtomicI32::new(0),
+            connections: AtomicU64::new(0),
         }
+    }
+
+    pub(crate) fn new_connection(&self) -> ClientConnection {
+        ClientConnection { serial: self.connections.fetch_add(1, Ordering::Relaxed), opened_at: Instant::now() }
     }
 
     /// Returns a positive id for a new fetch session.
@@ -107,7 +115,7 @@ impl Handler {
         self.session_ids.fetch_add(1, Ordering::Relaxed) % i32::MAX + 1
     }
 
-    /// Executes any request except [`Fetch`](Handler::fetch), and `Produce`, which is pipelined: see
+    /// Executes any request except [`Fetch`](Handler::fetch), `EndTxn`, and `Produce`, which is pipelined: see
     /// [`Handler::submit_produce`].
     pub(crate) async fn handle(&self, call: &Call, request: Request) -> Frame {
         match request {
@@ -119,7 +127,7 @@ impl Handler {
             }
             Request::InitProducerId(request) => call.respond(&self.init_producer_id(call, request).await),
             Request::FindCoordinator(request) => call.respond(&self.find_coordinator(call, request).await),
-            Request::OffsetCommit(request) => call.respond(&self.offset_commit(call, request).await),
+            Request::OffsetCommit(request) => call.respond(&self.offset_commit(call, request, None).await),
             Request::OffsetFetch(request) => call.respond(&self.offset_fetch(call, request).await),
             Request::OffsetDelete(request) => call.respond(&self.offset_delete(call, request).await),
             Request::JoinGroup(request) => call.respond(&self.join_group(call, request).await),
@@ -195,7 +203,22 @@ impl Handler {
             Request::AlterUserScramCredentials(request) => {
                 call.respond(&self.alter_user_scram_credentials(call, request).await)
             }
+            Request::AddPartitionsToTxn(request) => {
+                call.respond(&transactions::add_partitions(call, request).await)
+            }
+            Request::AddOffsetsToTxn(request) => call.respond(&transactions::add_offsets(call, request).await),
+            Request::TxnOffsetCommit(request) => call.respond(&self.txn_offset_commit(call, request).await),
+            Request::WriteTxnMarkers(request) => {
+                call.respond(&transaction_admin::write_markers(call, request).await)
+            }
+            Request::DescribeTransactions(request) => {
+                call.respond(&transaction_admin::describe(call, request).await)
+            }
+            Request::ListTransactions(request) => {
+                call.respond(&transaction_admin::list(call, request, self.gateway.clock().now()).await)
+            }
             Request::Produce(_)
+            | Request::EndTxn(_)
             | Request::Fetch(_)
             | Request::SaslHandshake(_)
             | Request::SaslAuthenticate(_) => {

@@ -1,12 +1,14 @@
-//! `InitProducerId`: assigns an id to an idempotent producer.
+//! `InitProducerId`: assigns an id to an idempotent or transactional producer.
 
+use highwater_gateway::to;
 use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use highwater_transactions::Init;
 use highwater_types::ErrorCode;
 
 use crate::errors;
-use crate::find_coordinator::NO_TRANSACTIONS;
 use crate::handler::{Call, Handler};
+use crate::transactions::producer;
 
 impl Handler {
     pub(crate) async fn init_producer_id(
@@ -19,8 +21,20 @@ impl Handler {
             producer_epoch: -1,
             ..Default::default()
         };
-        if request.transactional_id.is_some() {
-            return failed(NO_TRANSACTIONS);
+        if let Some(id) = &request.transactional_id {
+            let current =
+                (request.producer_id >= 0).then(|| producer(request.producer_id, request.producer_epoch));
+            let init = Init { timeout_ms: request.transaction_timeout_ms.try_into().unwrap_or(0), current };
+            let assigned =
+                async { call.session.grant(to::Transact, id)?.init(init, Some(call.connection)).await };
+            return match assigned.await {
+                Ok(producer) => InitProducerIdResponse {
+                    producer_id: producer.id().0,
+                    producer_epoch: producer.epoch().0,
+                    ..Default::default()
+                },
+                Err(error) => failed(errors::transaction_code(call, &error)),
+            };
         }
         // A producer can send its current id to request a higher epoch. A new id has the same effect, so always
         // assign one.

@@ -72,6 +72,9 @@ mod share_session;
 mod throttle;
 mod topic_configs;
 mod topic_pattern;
+mod transaction_admin;
+mod transactions;
+mod txn_offset_commit;
 
 use std::path::PathBuf;
 use std::sync::Arc;

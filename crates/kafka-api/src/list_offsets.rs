@@ -1,6 +1,4 @@
 //! `ListOffsets`: finds offsets by position or timestamp, in the partitions that this node leads.
-//!
-//! The isolation level makes no difference: there are no transactions, so every committed record is stable.
 
 use highwater_gateway::{FoundOffset, Grant, OffsetLookup, OffsetQuery, to};
 use highwater_kafka::ErrorCode as Kafka;
@@ -11,7 +9,7 @@ use highwater_kafka::messages::list_offsets::{
 use highwater_types::{LeaderEpoch, PartitionIndex, TimestampMs};
 
 use crate::errors;
-use crate::fetch::known_epoch;
+use crate::fetch::{READ_COMMITTED, known_epoch};
 use crate::handler::{Call, Handler};
 
 /// What a request looks for in one partition.
@@ -47,7 +45,15 @@ impl Handler {
         let mut topics = Vec::with_capacity(request.topics.len());
         for topic in request.topics {
             let partitions = match call.session.grant(to::DescribeTopic, &topic.name) {
-                Ok(grant) => self.list_offsets_of(&grant, &topic, call.version.number).await,
+                Ok(grant) => {
+                    self.list_offsets_of(
+                        &grant,
+                        &topic,
+                        call.version.number,
+                        request.isolation_level == READ_COMMITTED,
+                    )
+                    .await
+                }
                 Err(error) => {
                     let error_code = errors::read_code(&error).code();
                     let denied = |asked| ListOffsetsPartitionResponse { error_code, ..nothing_found(asked) };
@@ -65,6 +71,7 @@ impl Handler {
         grant: &Grant<'_, to::DescribeTopic>,
         topic: &ListOffsetsTopic,
         version: i16,
+        reads_committed: bool,
     ) -> Vec<ListOffsetsPartitionResponse> {
         let mut responses: Vec<_> = topic.partitions.iter().map(nothing_found).collect();
         let (mut lookups, mut places) = (Vec::new(), Vec::new());
@@ -75,7 +82,11 @@ impl Handler {
                     lookups.push(OffsetLookup {
                         partition: partition_index(partition.partition_index),
                         leader_epoch: known_epoch(partition.current_leader_epoch),
-                        query,
+                        query: if reads_committed && query == OffsetQuery::Latest {
+                            OffsetQuery::LastStable
+                        } else {
+                            query
+                        },
                     });
                 }
                 Some(Wanted::TieredOffset) => {}

@@ -1,12 +1,13 @@
 //! `OffsetCommit`: commits offsets for a member, or for a client that uses the group only to store offsets.
 
 use highwater_consumer_groups::{Committer, Epoch, InstanceId, MemberId};
-use highwater_gateway::{CommitOffsets, NewOffset, PartitionRef, to};
+use highwater_gateway::{CommitOffsets, InTransaction, NewOffset, PartitionRef, to};
 use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
+use highwater_transactions::Producer;
 use highwater_types::Offset;
 use highwater_types::limits::OFFSET_METADATA_BYTES_MAX;
 
@@ -20,9 +21,10 @@ impl Handler {
         &self,
         call: &Call,
         request: OffsetCommitRequest,
+        transaction: Option<(InTransaction, Producer)>,
     ) -> OffsetCommitResponse {
         let mut topics: Vec<_> = request.topics.iter().map(accepted).collect();
-        if let Err(error) = self.commit(call, request, &mut topics).await {
+        if let Err(error) = self.commit(call, request, transaction, &mut topics).await {
             let all = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
             all.for_each(|partition| partition.error_code = error.code());
         }
@@ -35,6 +37,7 @@ impl Handler {
         &self,
         call: &Call,
         request: OffsetCommitRequest,
+        transaction: Option<(InTransaction, Producer)>,
         responses: &mut [OffsetCommitResponseTopic],
     ) -> Result<(), Kafka> {
         let (grant, group) = call.group(to::SetOffsets, &request.group_id)?;
@@ -57,7 +60,7 @@ impl Handler {
                 }
             }
         }
-        let committed = grant.commit(CommitOffsets { group, committer, offsets });
+        let committed = grant.commit(CommitOffsets { group, committer, offsets, transaction });
         let results = committed.await.map_err(|error| errors::commit_code(&error))?;
         for ((response, is_named), result) in places.into_iter().zip(results) {
             let Err(error) = result else { continue };

@@ -28,13 +28,16 @@ const BATCHED_SINCE: i16 = 8;
 impl Handler {
     pub(crate) async fn offset_fetch(&self, call: &Call, request: OffsetFetchRequest) -> OffsetFetchResponse {
         if call.version.number >= BATCHED_SINCE {
-            let groups = request.groups.into_iter().map(|group| self.offsets_of_group(call, group));
+            let groups = request
+                .groups
+                .into_iter()
+                .map(|group| self.offsets_of_group(call, group, request.require_stable));
             return OffsetFetchResponse { groups: join_all(groups).await, ..Default::default() };
         }
         let topics = request.topics.map(|topics| topics.into_iter().map(current_format).collect::<Vec<_>>());
         let wanted = topics.clone().unwrap_or_default();
         let group = OffsetFetchRequestGroup { group_id: request.group_id, topics, ..Default::default() };
-        let mut group = self.offsets_of_group(call, group).await;
+        let mut group = self.offsets_of_group(call, group, request.require_stable).await;
         if call.version.number < GROUP_ERROR_SINCE && group.error_code != Kafka::None.code() {
             let error = group.error_code;
             group.topics = wanted.into_iter().map(|topic| without_offsets(topic, error)).collect();
@@ -46,9 +49,14 @@ impl Handler {
         }
     }
 
-    async fn offsets_of_group(&self, call: &Call, group: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
+    async fn offsets_of_group(
+        &self,
+        call: &Call,
+        group: OffsetFetchRequestGroup,
+        needs_stable: bool,
+    ) -> OffsetFetchResponseGroup {
         let group_id = group.group_id.clone();
-        match self.read_offsets(call, group).await {
+        match self.read_offsets(call, group, needs_stable).await {
             Ok(topics) => OffsetFetchResponseGroup { group_id, topics, ..Default::default() },
             Err(error) => OffsetFetchResponseGroup { group_id, error_code: error.code(), ..Default::default() },
         }
@@ -58,6 +66,7 @@ impl Handler {
         &self,
         call: &Call,
         group: OffsetFetchRequestGroup,
+        needs_stable: bool,
     ) -> Result<Vec<OffsetFetchResponseTopics>, Kafka> {
         let (grant, _) = call.group(to::DescribeGroup, &group.group_id)?;
         if let (Some(member), Ok(epoch)) = (&group.member_id, u32::try_from(group.member_epoch)) {
@@ -68,8 +77,8 @@ impl Handler {
         let reader =
             OffsetReader::Kafka { client_id: call.caller.client_id.clone(), host: call.caller.host_text() };
         match group.topics {
-            Some(topics) => self.read_offsets_of(&grant, topics, reader).await,
-            None => self.read_all_offsets(&grant, reader).await,
+            Some(topics) => self.read_offsets_of(&grant, topics, reader, needs_stable).await,
+            None => self.read_all_offsets(&grant, reader, needs_stable).await,
         }
     }
 
@@ -77,6 +86,7 @@ impl Handler {
         &self,
         grant: &Grant<'_, to::DescribeGroup>,
         reader: OffsetReader,
+        needs_stable: bool,
     ) -> Result<Vec<OffsetFetchResponseTopics>, Kafka> {
         let fetched = grant.fetch_offsets(Vec::new(), reader).await;
         let fetched = fetched.map_err(|error| errors::group_code(&error))?;
@@ -85,7 +95,7 @@ impl Handler {
             // The name is missing only if the topic has just been deleted.
             let Some(name) = offset.topic.clone() else { continue };
             let (topic_id, partition) = (offset.partition.topic.0, wire_index(offset.partition.index.0));
-            let partition = response(partition, Ok(offset), topic_id);
+            let partition = response(partition, Ok(offset), topic_id, needs_stable);
             match topics.last_mut().filter(|topic| topic.topic_id == topic_id) {
                 Some(topic) => topic.partitions.push(partition),
                 None => topics.push(OffsetFetchResponseTopics { name, topic_id, partitions: vec![partition] }),
@@ -99,6 +109,7 @@ impl Handler {
         grant: &Grant<'_, to::DescribeGroup>,
         topics: Vec<OffsetFetchRequestTopics>,
         reader: OffsetReader,
+        needs_stable: bool,
     ) -> Result<Vec<OffsetFetchResponseTopics>, Kafka> {
         let mut responses = Vec::with_capacity(topics.len());
         let (mut known, mut partitions) = (Vec::new(), Vec::new());
@@ -129,8 +140,9 @@ impl Handler {
         for (place, indexes) in known {
             let topic = &mut responses[place];
             let partitions = indexes.into_iter().zip(&mut fetched);
-            topic.partitions =
-                partitions.map(|(index, offset)| response(index, offset, topic.topic_id)).collect();
+            topic.partitions = partitions
+                .map(|(index, offset)| response(index, offset, topic.topic_id, needs_stable))
+                .collect();
         }
         Ok(responses)
     }
@@ -141,8 +153,9 @@ fn response(
     partition_index: i32,
     fetched: Result<FetchedOffset, BrokerError>,
     topic_id: Uuid,
+    needs_stable: bool,
 ) -> OffsetFetchResponsePartitions {
-    let found = match fetched {
+    let found = match fetched.and_then(|found| if needs_stable { found.stable() } else { Ok(found) }) {
         Ok(found) => found,
         Err(error) => {
             let is_unknown =

@@ -6,9 +6,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use highwater_gateway::quotas::Counted;
 use highwater_gateway::{
-    BrokerError, FirstSequence, PendingProduce, ProduceData, Produced, TopicRef, TopicWriter,
+    BrokerError, FirstSequence, InTransaction, PendingProduce, Produced, Submission, TopicRef, TopicWriter,
 };
 use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::produce::{
@@ -31,6 +32,8 @@ use crate::rejected_producers::{ProducerBatch, UNKNOWN_TOPIC};
 const ACKS_ALL: i16 = -1;
 /// Time that such a batch has to reach the log, even if the request has a shorter timeout.
 const APPEND_TIMEOUT_MS_MIN: u64 = 1000;
+/// First version that needs no `AddPartitionsToTxn` (KIP-890).
+const ENLISTS_SINCE: i16 = 12;
 /// Reason for rejecting a batch that is not allowed to be its producer's first one.
 const NOT_FIRST: &str = "the partition does not know this producer, and an earlier batch may still be missing; send the batches again, in order";
 
@@ -58,6 +61,15 @@ enum BatchState {
     Invalid(Kafka, &'static str),
 }
 
+impl BatchState {
+    fn new(topic: TopicRef, queued: Result<PendingProduce, BrokerError>) -> Self {
+        match queued {
+            Ok(pending) => Self::Queued(topic, pending),
+            Err(error) => Self::Failed(topic, error),
+        }
+    }
+}
+
 impl Handler {
     /// Queues the batches in a request. When this function returns, their order in the log is fixed.
     pub(crate) async fn submit_produce(
@@ -68,11 +80,19 @@ impl Handler {
     ) -> SubmittedProduce {
         let rejected = reject_all(&request);
         let deadline = Instant::now() + timeout_of(&request);
+        let is_announced = call.version.number < ENLISTS_SINCE;
+        // Some clients send an empty id instead of none.
+        let transaction =
+            request.transactional_id.filter(|id| !id.is_empty()).map(|id| InTransaction { id, is_announced });
         let mut topics = Vec::with_capacity(request.topic_data.len());
+        let mut enlisting = Vec::new();
         for TopicProduceData { name, topic_id, partition_data } in request.topic_data {
             let writer = match self.topic_ref(&name, topic_id) {
-                Ok(topic) => call.session.writer(topic, counted).map_err(|error| {
-                    (errors::produce_code(&error), "the user has no right to write to this topic")
+                Ok(topic) => call.session.writer(topic, transaction.clone(), counted).map_err(|error| {
+                    (
+                        errors::produce_code(&error),
+                        "the user has no right to write to this topic, or to use this transactional id",
+                    )
                 }),
                 Err(code) => Err((code, "no topic has this id")),
             };
@@ -85,7 +105,17 @@ impl Handler {
                     (None, Err((code, reason))) => BatchState::Invalid(*code, reason),
                     (None, Ok(writer)) => {
                         match self.submit_batch(call, writer, index, batch, producer, deadline).await {
-                            Ok(pending) => BatchState::Queued(writer.topic().clone(), pending),
+                            Ok(Submission::Waiting(queued)) if transaction.is_some() => {
+                                let (place, topic) = ((topics.len(), partitions.len()), writer.topic().clone());
+                                enlisting.push(async move { (place, BatchState::new(topic, queued.await)) });
+                                BatchState::Invalid(
+                                    Kafka::NotEnoughReplicas,
+                                    "the partition is not enlisted yet",
+                                )
+                            }
+                            Ok(submission) => {
+                                BatchState::new(writer.topic().clone(), submission.queued().await)
+                            }
                             Err(error) => BatchState::Failed(writer.topic().clone(), error),
                         }
                     }
@@ -94,10 +124,14 @@ impl Handler {
             }
             topics.push(SubmittedTopic { name, id: topic_id, partitions });
         }
+        // Together, so that the partitions share an entry of the coordinator's log.
+        for ((topic, partition), state) in join_all(enlisting).await {
+            topics[topic].partitions[partition].state = state;
+        }
         SubmittedProduce(topics)
     }
 
-    /// Queues a batch in its partition.
+    /// Hands a batch to its partition.
     async fn submit_batch(
         &self,
         call: &Call,
@@ -106,7 +140,7 @@ impl Handler {
         batch: Bytes,
         producer: Option<ProducerBatch>,
         deadline: Instant,
-    ) -> Result<PendingProduce, BrokerError> {
+    ) -> Result<Submission, BrokerError> {
         let partition = writer.partition(partition_index(index));
         let (topic, location) = (writer.topic(), partition.location());
         let resumes =
@@ -119,7 +153,7 @@ impl Handler {
                 self.rejected_producers.lock().first_sequence(producer, &topic.name, index, had_other_leader)
             }
         };
-        partition.submit(ProduceData::Batch(batch, first), deadline)?.queued().await
+        partition.submit(batch, first, deadline)
     }
 
     /// Waits until every batch in a request is committed or has failed. Call this for one request at a time,
@@ -208,11 +242,7 @@ fn timeout_of(request: &ProduceRequest) -> Duration {
 
 /// Returns the error for a request that must be rejected as a whole.
 fn reject_all(request: &ProduceRequest) -> Option<(Kafka, &'static str)> {
-    if !(-1..=1).contains(&request.acks) {
-        return Some((Kafka::InvalidRequiredAcks, "acks must be 0, 1 or all (-1)"));
-    }
-    let reason = "transactions are not supported yet: produce without transactional.id";
-    request.transactional_id.as_ref().map(|_| (Kafka::InvalidRequest, reason))
+    (!(-1..=1).contains(&request.acks)).then_some((Kafka::InvalidRequiredAcks, "acks must be 0, 1 or all (-1)"))
 }
 
 /// Returns whether any batch in the request failed.

@@ -28,8 +28,8 @@ impl TopicPattern {
         compiled.map(Self).map_err(|error| Rejection::new(Kafka::InvalidRegularExpression, error.to_string()))
     }
 
-    fn matches(&self, name: &TopicName) -> bool {
-        self.0.is_match(name.as_str())
+    pub(crate) fn matches(&self, name: &str) -> bool {
+        self.0.is_match(name)
     }
 }
 
@@ -64,7 +64,7 @@ impl SubscribedTopics {
         self.matched_at = Some(session.cluster().version());
         let mut names = self.names.clone();
         if let Some(pattern) = &self.pattern {
-            names.extend(session.topic_names().into_iter().filter(|name| pattern.matches(name)));
+            names.extend(session.topic_names().into_iter().filter(|name| pattern.matches(name.as_str())));
         }
         // Accept an empty list. The Java client matches patterns itself, and joins with an empty list while no
         // topic matches.
@@ -93,9 +93,7 @@ mod tests {
 
     #[test]
     fn a_pattern_matches_whole_names() {
-        let matches = |pattern: &str, name: &str| {
-            TopicPattern::new(pattern).unwrap().matches(&TopicName::new(name).unwrap())
-        };
+        let matches = |pattern: &str, name: &str| TopicPattern::new(pattern).unwrap().matches(name);
         assert!(matches("a|ab", "ab") && matches("orders-.*", "orders-eu") && matches("(?i)ORDERS", "orders"));
         assert!(!matches("orders", "orders-eu") && !matches("rders", "orders"));
     }

@@ -99,6 +99,11 @@ apis! {
     DeleteRecords = 21, 0..=2, flexible 2, delete_records::DeleteRecordsRequest;
     InitProducerId = 22, 0..=5, flexible 2, init_producer_id::InitProducerIdRequest;
     OffsetForLeaderEpoch = 23, 2..=4, flexible 4, offset_for_leader_epoch::OffsetForLeaderEpochRequest;
+    AddPartitionsToTxn = 24, 0..=3, flexible 3, add_partitions_to_txn::AddPartitionsToTxnRequest;
+    AddOffsetsToTxn = 25, 0..=4, flexible 3, add_offsets_to_txn::AddOffsetsToTxnRequest;
+    EndTxn = 26, 0..=5, flexible 3, end_txn::EndTxnRequest;
+    WriteTxnMarkers = 27, 1..=2, flexible 1, write_txn_markers::WriteTxnMarkersRequest;
+    TxnOffsetCommit = 28, 0..=6, flexible 3, txn_offset_commit::TxnOffsetCommitRequest;
     DescribeAcls = 29, 1..=3, flexible 2, describe_acls::DescribeAclsRequest;
     CreateAcls = 30, 1..=3, flexible 2, create_acls::CreateAclsRequest;
     DeleteAcls = 31, 1..=3, flexible 2, delete_acls::DeleteAclsRequest;
@@ -121,6 +126,8 @@ apis! {
     DescribeQuorum = 55, 0..=2, flexible 0, describe_quorum::DescribeQuorumRequest;
     DescribeCluster = 60, 0..=2, flexible 0, describe_cluster::DescribeClusterRequest;
     DescribeProducers = 61, 0..=0, flexible 0, describe_producers::DescribeProducersRequest;
+    DescribeTransactions = 65, 0..=0, flexible 0, describe_transactions::DescribeTransactionsRequest;
+    ListTransactions = 66, 0..=2, flexible 0, list_transactions::ListTransactionsRequest;
     ConsumerGroupHeartbeat = 68, 0..=1, flexible 0, consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
     ConsumerGroupDescribe = 69, 0..=1, flexible 0, consumer_group_describe::ConsumerGroupDescribeRequest;
     GetTelemetrySubscriptions = 71, 0..=0, flexible 0, get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest;

@@ -120,6 +120,11 @@ compare_all! {
     DeleteRecords: delete_records, DeleteRecordsRequest, DeleteRecordsResponse;
     InitProducerId: init_producer_id, InitProducerIdRequest, InitProducerIdResponse;
     OffsetForLeaderEpoch: offset_for_leader_epoch, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse;
+    AddPartitionsToTxn: add_partitions_to_txn, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse;
+    AddOffsetsToTxn: add_offsets_to_txn, AddOffsetsToTxnRequest, AddOffsetsToTxnResponse;
+    EndTxn: end_txn, EndTxnRequest, EndTxnResponse;
+    WriteTxnMarkers: write_txn_markers, WriteTxnMarkersRequest, WriteTxnMarkersResponse;
+    TxnOffsetCommit: txn_offset_commit, TxnOffsetCommitRequest, TxnOffsetCommitResponse;
     DescribeAcls: describe_acls, DescribeAclsRequest, DescribeAclsResponse;
     CreateAcls: create_acls, CreateAclsRequest, CreateAclsResponse;
     DeleteAcls: delete_acls, DeleteAclsRequest, DeleteAclsResponse;
@@ -142,6 +147,8 @@ compare_all! {
     DescribeQuorum: describe_quorum, DescribeQuorumRequest, DescribeQuorumResponse;
     DescribeCluster: describe_cluster, DescribeClusterRequest, DescribeClusterResponse;
     DescribeProducers: describe_producers, DescribeProducersRequest, DescribeProducersResponse;
+    DescribeTransactions: describe_transactions, DescribeTransactionsRequest, DescribeTransactionsResponse;
+    ListTransactions: list_transactions, ListTransactionsRequest, ListTransactionsResponse;
     ConsumerGroupHeartbeat: consumer_group_heartbeat, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse;
     ConsumerGroupDescribe: consumer_group_describe, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse;
     GetTelemetrySubscriptions: get_telemetry_subscriptions, GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_types::limits::PRODUCER_EXPIRY_MS;
-use highwater_types::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use highwater_types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use tokio::time::Instant;
 
 use crate::error::PartitionError;
@@ -21,6 +21,8 @@ pub struct ActiveProducer {
     pub last_sequence: Sequence,
     /// Largest timestamp in the producer's most recent batch.
     pub last_timestamp: TimestampMs,
+    /// First offset of its open transaction.
+    pub transaction_start: Option<Offset>,
 }
 
 impl<R: Replica> Partition<R> {
@@ -31,7 +33,12 @@ impl<R: Replica> Partition<R> {
     /// batches.
     pub fn active_producers(&self) -> Result<Vec<ActiveProducer>, PartitionError> {
         self.inner.serving_status()?;
-        Ok(self.inner.applied.producers.lock().active())
+        let mut producers = self.inner.applied.producers.lock().active();
+        let transactions = self.inner.applied.transactions.lock();
+        for producer in &mut producers {
+            producer.transaction_start = transactions.open_of(producer.id).map(|open| open.first_offset);
+        }
+        Ok(producers)
     }
 
     /// Returns whether this replica knows the producer's last committed sequence.
@@ -50,6 +57,7 @@ impl<R: Replica> Partition<R> {
                 return;
             }
             self.inner.applied.producers.lock().forget_before(end);
+            self.inner.applied.transactions.lock().forget_before(end);
         }
         *last_look = Some((Instant::now(), self.inner.replica.watermarks().high_watermark()));
     }

@@ -18,8 +18,8 @@ mod queue;
 mod quorum_timeout;
 mod ready_tasks;
 
-use highwater_records::Batch;
-use highwater_types::{Offset, TimestampMs};
+use highwater_records::{Batch, BatchHeader};
+use highwater_types::{Marker, Offset, TimestampMs};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -29,6 +29,7 @@ pub(crate) use queue::AppendQueue;
 use crate::error::PartitionError;
 use crate::new_record::NewRecord;
 use crate::producer_state::FirstSequence;
+use crate::transaction_state::OpenTransaction;
 
 /// Result of an append that was committed and applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,6 +90,10 @@ pub(crate) enum Work {
     Batch(Batch, FirstSequence),
     /// Individual records, to be combined with records from other requests into one batch.
     Records(Vec<NewRecord>),
+    /// A coordinator's decision.
+    Marker(Marker),
+    /// The abort of a transaction that no coordinator knows.
+    AbortOrphan(OpenTransaction),
 }
 
 impl Work {
@@ -97,6 +102,7 @@ impl Work {
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Batch(batch, _) => batch.size_in_bytes(),
+            Self::Marker(_) | Self::AbortOrphan(_) => BatchHeader::LEN,
             Self::Records(records) => records.iter().map(NewRecord::encoded_bytes_max).sum(),
         }
     }

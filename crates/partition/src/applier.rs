@@ -5,20 +5,24 @@
 //! of applied entries.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use bytes::Bytes;
 use highwater_storage::{Applied, Applier, Entry, Payload, RestoreError};
-use highwater_types::mutant;
+use highwater_types::{Offset, mutant};
 use parking_lot::Mutex;
 use prost::Message as _;
 
 use crate::command::PartitionCommand;
 use crate::compaction::{CompactionGoals, GoalsMessage};
 use crate::producer_state::ProducerState;
+use crate::transaction_state::{TransactionState, TransactionsMessage};
 use crate::waiters::Waiters;
 
 /// Version of the snapshot encoding.
 const SNAPSHOT_VERSION: u32 = 1;
+/// Version of a snapshot with transactions. Older builds would serve aborted records.
+const TRANSACTIONS_VERSION: u32 = 2;
 
 /// State maintained by the applier and read by [`Partition`](crate::Partition).
 #[derive(Default)]
@@ -26,6 +30,27 @@ pub struct AppliedState {
     pub(crate) producers: Mutex<ProducerState>,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) compaction: Mutex<CompactionGoals>,
+    pub(crate) transactions: Mutex<TransactionState>,
+    /// Each fetch of any topic needs these two, so they take no lock.
+    has_transactions: AtomicBool,
+    first_open: AtomicI64,
+}
+
+impl AppliedState {
+    /// Returns the first offset of the oldest open transaction, or the largest offset if none is open. `None` if the log has never
+    /// had one.
+    pub(crate) fn first_open(&self) -> Option<Offset> {
+        self.has_transactions.load(Ordering::Acquire).then(|| Offset(self.first_open.load(Ordering::Acquire)))
+    }
+
+    /// Returns whether the offset has advanced.
+    fn publish_first_open(&self) -> bool {
+        let transactions = self.transactions.lock();
+        let first = transactions.open().next().map_or(i64::MAX, |open| open.first_offset.0);
+        let before = self.first_open.swap(first, Ordering::AcqRel);
+        self.has_transactions.store(transactions.records_end.is_some(), Ordering::Release);
+        before < first
+    }
 }
 
 /// Applies the committed entries of one partition.
@@ -49,12 +74,17 @@ impl PartitionApplier {
         match PartitionCommand::decode(command) {
             Ok(PartitionCommand::SetLogStart { offset, .. }) => {
                 self.log_start_moved = true;
+                let transactions = &mut *self.state.transactions.lock();
+                transactions.log_start = transactions.log_start.max(offset);
+                transactions.long_aborts.forget_below(offset);
                 // The log ignores offsets below the current log start, and caps offsets at the high
                 // watermark.
                 Applied { log_start: Some(offset), ..Applied::default() }
             }
             Ok(PartitionCommand::Compact(goals)) => {
                 self.state.compaction.lock().raise(goals);
+                // No replica serves these offsets before it has removed their aborted records (C5).
+                self.state.transactions.lock().long_aborts.forget_below(goals.drop_tombstones_below);
                 Applied::default()
             }
             Ok(PartitionCommand::Barrier) => Applied::default(),
@@ -73,6 +103,14 @@ impl Applier for PartitionApplier {
         match &entry.payload {
             Payload::Batch(batch) => {
                 self.state.producers.lock().apply(batch.header());
+                let first_open = self.state.first_open();
+                if batch.is_transactional() || first_open.is_some() {
+                    self.state.transactions.lock().apply(batch.header(), batch.marker());
+                }
+                // Readers must stop before they can see the batch. They may go on only once they can see its marker.
+                if batch.is_transactional() && first_open.is_none_or(|first| first > batch.base_offset()) {
+                    self.state.publish_first_open();
+                }
                 self.new_bytes += batch.size_in_bytes() as u64;
                 Applied::default()
             }
@@ -82,7 +120,8 @@ impl Applier for PartitionApplier {
     }
 
     fn applied(&mut self) {
-        if std::mem::take(&mut self.log_start_moved) {
+        let is_unblocked = self.state.first_open().is_some() && self.state.publish_first_open();
+        if std::mem::take(&mut self.log_start_moved) || is_unblocked {
             self.state.waiters.wake_all();
         }
         let new_bytes = std::mem::take(&mut self.new_bytes);
@@ -93,16 +132,22 @@ impl Applier for PartitionApplier {
 
     fn snapshot(&self) -> Bytes {
         let compaction = Some(*self.state.compaction.lock()).filter(CompactionGoals::exist).map(Into::into);
+        let transactions = self.state.transactions.lock().snapshot();
         let snapshot = Snapshot {
             compaction,
-            version: SNAPSHOT_VERSION,
+            version: if transactions.is_some() { TRANSACTIONS_VERSION } else { SNAPSHOT_VERSION },
+            transactions,
             producers: self.state.producers.lock().snapshot(),
         };
         Bytes::from(snapshot.encode_to_vec())
     }
 
     fn restore(&mut self, state: &[u8]) -> Result<(), RestoreError> {
-        let (producers, goals) = if state.is_empty() { Default::default() } else { decode(state)? };
+        let (mut producers, goals, transactions) =
+            if state.is_empty() { Default::default() } else { decode(state)? };
+        producers.keep_until_marker(transactions.open().map(|open| open.producer));
+        *self.state.transactions.lock() = transactions;
+        self.state.publish_first_open();
         *self.state.producers.lock() =
             if mutant!(DedupForgotten) { ProducerState::default() } else { producers };
         *self.state.compaction.lock() = goals;
@@ -121,16 +166,16 @@ impl Drop for PartitionApplier {
 }
 
 /// Decodes a snapshot of [`PartitionApplier`].
-fn decode(encoded: &[u8]) -> Result<(ProducerState, CompactionGoals), RestoreError> {
-    let Snapshot { version, producers, compaction } =
+fn decode(encoded: &[u8]) -> Result<(ProducerState, CompactionGoals, TransactionState), RestoreError> {
+    let Snapshot { version, producers, compaction, transactions } =
         Snapshot::decode(encoded).map_err(|error| RestoreError(error.to_string()))?;
-    if version != SNAPSHOT_VERSION {
+    if !(SNAPSHOT_VERSION..=TRANSACTIONS_VERSION).contains(&version) {
         return Err(RestoreError(format!(
-            "partition state has version {version}; this node knows version {SNAPSHOT_VERSION}"
+            "partition state has version {version}; this node knows up to {TRANSACTIONS_VERSION}"
         )));
     }
     let producers = ProducerState::restore(&producers).map_err(|error| RestoreError(error.to_string()))?;
-    Ok((producers, compaction.unwrap_or_default().into()))
+    Ok((producers, compaction.unwrap_or_default().into(), transactions.map(Into::into).unwrap_or_default()))
 }
 
 /// Encoded state of a [`PartitionApplier`].
@@ -144,4 +189,6 @@ struct Snapshot {
     /// Absent until the partition is compacted, which needs a feature level.
     #[prost(message, optional, tag = "3")]
     compaction: Option<GoalsMessage>,
+    #[prost(message, optional, tag = "4")]
+    transactions: Option<TransactionsMessage>,
 }

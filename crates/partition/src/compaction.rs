@@ -73,7 +73,7 @@ impl Partition {
             && let Some(end) =
                 when_to_compact::next_goal(&log.files(), clean_below.max(watermarks.log_start()), &config, now)
         {
-            goals.clean_below = end.min(watermarks.high_watermark());
+            goals.clean_below = end.min(self.last_stable_offset()).max(goals.clean_below);
         }
         if now.0.saturating_sub(goals.marked_at.0) >= config.delete_retention_ms {
             goals.drop_tombstones_below = goals.mark;
@@ -93,8 +93,8 @@ impl Partition {
         self.raise_goals(before, goals).await
     }
 
-    /// Lets all replicas compact and erase now. Returns the offset below which they will: the high watermark, or the first
-    /// record within `min.compaction.lag.ms`. If the future is dropped, they may still do so.
+    /// Lets all replicas compact and erase now. Returns the offset below which they will: the last stable offset, or the
+    /// first record within `min.compaction.lag.ms`. If the future is dropped, they may still do so.
     ///
     /// # Errors
     /// Returns an error if the topic is not compacted, or if this node does not serve the partition.
@@ -104,7 +104,7 @@ impl Partition {
             return Err(PartitionError::NotCompacted);
         }
         self.inner.serving_status()?;
-        let mut end = self.log().watermarks().high_watermark();
+        let mut end = self.last_stable_offset();
         if config.min_compaction_lag_ms > 0 {
             let (partition, since) =
                 (self.clone(), self.inner.clock.now().0.saturating_sub(config.min_compaction_lag_ms));

@@ -26,9 +26,12 @@ pub enum PartitionError {
         /// Maximum size allowed by the topic, in bytes.
         max: usize,
     },
-    /// The batch belongs to a transaction.
-    #[error("transactional batches are not supported yet: produce without transactional.id")]
-    Transactional,
+    /// The batch's transaction has ended, or its coordinator has not enlisted the partition.
+    #[error("the batch is not part of an open transaction")]
+    NotAdmitted,
+    /// See [`crate::MarkerVerdict::Unverified`].
+    #[error("the marker may be for an earlier transaction than the open one")]
+    MarkerUnverified,
     /// Some records have no key, but the topic is compacted.
     #[error(
         "{} of the batch's records have no key, and the topic's cleanup.policy contains 'compact': give every record a key",
@@ -185,7 +188,8 @@ impl PartitionError {
         match self {
             Self::InvalidBatch(error) => error.code(),
             Self::BatchTooLarge { .. } => ErrorCode::MessageTooLarge,
-            Self::Transactional => ErrorCode::Unsupported,
+            // A retry asks the coordinator again, which knows the reason.
+            Self::NotAdmitted | Self::MarkerUnverified => ErrorCode::ConcurrentTransactions,
             Self::MissingKeys { .. } => ErrorCode::InvalidRecord,
             Self::TimestampOutOfBounds { .. } => ErrorCode::InvalidTimestamp,
             Self::Sequence(error) => error.code(),

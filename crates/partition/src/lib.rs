@@ -26,9 +26,12 @@ mod partition;
 pub mod producer_state;
 mod raft_replica;
 mod read;
+mod read_committed;
 pub mod replica;
 mod retention;
 mod traffic;
+mod transaction_state;
+mod transactions;
 mod validation;
 mod waiters;
 
@@ -44,8 +47,10 @@ pub use partition::{Partition, PartitionDescription};
 pub use producer_state::FirstSequence;
 pub use raft_replica::AppliedHandle;
 pub use read::{Fetched, OffsetQuery, ReadFrom};
+pub use read_committed::Isolation;
 pub use retention::RetentionPass;
 pub use traffic::{Traffic, TrafficCounts};
+pub use transaction_state::{MarkerVerdict, OpenTransaction, TransactionState};
 pub use waiters::{DataWaiter, WaitRegistration};
 
 #[cfg(test)]

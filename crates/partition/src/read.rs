@@ -7,12 +7,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_storage::segment::LogSlices;
 use highwater_types::limits::FETCH_BYTES_MAX;
-use highwater_types::{LeaderEpoch, Offset, TimestampMs, mutant};
+use highwater_types::{LeaderEpoch, Offset, ProducerId, TimestampMs, mutant};
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::PartitionError;
 use crate::partition::Partition;
+use crate::read_committed::Isolation;
 use crate::replica::Replica;
 use crate::waiters::{DataWaiter, WaitRegistration};
 
@@ -22,13 +24,17 @@ pub struct Fetched {
     /// The batches, as zero-copy slices of the log. Each slice contains one or more whole batches in offset
     /// order. The first batch can start below the requested offset.
     pub batches: Vec<Bytes>,
-    /// Whether compaction may have removed records, also within a batch.
+    /// Whether records may be missing: within or between batches after compaction, and wherever [`Isolation::Filtered`] skips.
     pub has_gaps: bool,
     /// Next offset to fetch: the offset after the last fetched record, or the requested offset if there are
     /// no batches.
     pub next_offset: Offset,
     /// First offset not yet committed by Raft, as far as this replica knows.
     pub high_watermark: Offset,
+    /// See [`Partition::last_stable_offset`].
+    pub last_stable_offset: Offset,
+    /// For [`Isolation::Committed`]: from each of these offsets on, the producer's batches are aborted up to its next marker.
+    pub aborted: Vec<(Offset, ProducerId)>,
     /// Whether the high watermark is exact. Only a serving leader can guarantee this, because a follower's high
     /// watermark can lag behind the leader's.
     pub high_watermark_is_exact: bool,
@@ -61,6 +67,8 @@ pub enum OffsetQuery {
     Earliest,
     /// The high watermark.
     Latest,
+    /// Where the log ends for a reader of committed records.
+    LastStable,
     /// The first record with the latest timestamp.
     MaxTimestamp,
     /// The first record with a timestamp at or after this time.
@@ -85,30 +93,40 @@ impl<R: Replica> Partition<R> {
     /// - [`PartitionError::NotLeader`] if this node does not lead the partition.
     /// - [`PartitionError::ReadFailed`] or [`PartitionError::Damaged`] if the segments could not be read.
     pub async fn fetch(&self, offset: Offset, max_bytes: usize) -> Result<Fetched, PartitionError> {
-        self.fetch_from(ReadFrom::Leader, offset, max_bytes).await
+        self.fetch_from(ReadFrom::Leader, Isolation::Filtered, offset, max_bytes).await
     }
 
-    /// Like [`Partition::fetch`], but may also read from a follower.
+    /// Like [`Partition::fetch`], but may also read from a follower, and with another isolation than `Filtered`.
     ///
     /// # Errors
     /// Returns the same errors as [`Partition::fetch`].
     pub async fn fetch_from(
         &self,
         source: ReadFrom,
+        isolation: Isolation,
         offset: Offset,
         max_bytes: usize,
     ) -> Result<Fetched, PartitionError> {
         let replica = &self.inner.replica;
         let leader_epoch = replica.status().term.into();
+        let dropped_below = self
+            .inner
+            .applied
+            .first_open()
+            .map_or(Offset::ZERO, |_| self.compaction_goals().drop_tombstones_below);
         // Check before reading the watermarks, so that the watermarks are at least as recent as the check.
         let high_watermark_is_exact = self.check_readable(source, offset)?;
         let watermarks = replica.watermarks();
-        let below = watermarks.high_watermark();
+        let (high_watermark, last_stable_offset) =
+            (watermarks.high_watermark(), self.stable_within(watermarks));
+        let below = if isolation == Isolation::Uncommitted { high_watermark } else { last_stable_offset };
         let mut fetched = Fetched {
             batches: Vec::new(),
             has_gaps: false,
             next_offset: offset,
-            high_watermark: below,
+            high_watermark: if isolation == Isolation::Filtered { below } else { high_watermark },
+            last_stable_offset,
+            aborted: Vec::new(),
             high_watermark_is_exact,
             log_start: watermarks.log_start(),
             leader_epoch,
@@ -116,28 +134,41 @@ impl<R: Replica> Partition<R> {
         if offset >= below {
             return Ok(fetched);
         }
-        let max_bytes = max_bytes.min(FETCH_BYTES_MAX);
         let read = async {
-            if let Some(read) = replica.read_history(offset, max_bytes).await {
-                fetched.has_gaps = true;
-                return read;
+            let (slices, has_gaps) = self.read_batches(offset, below, max_bytes.min(FETCH_BYTES_MAX)).await?;
+            (fetched.batches, fetched.next_offset, fetched.has_gaps) =
+                (slices.slices, slices.next_offset, has_gaps);
+            match self.inner.applied.first_open() {
+                // A read that begins in a gap may end in records that have just been committed.
+                None => fetched.last_stable_offset = below.max(slices.next_offset),
+                Some(_) if isolation == Isolation::Uncommitted => {}
+                // Boxed, because every fetch would otherwise carry this future.
+                Some(_) => Box::pin(self.isolate(isolation, offset, dropped_below, &mut fetched)).await?,
             }
-            replica.read_ahead(offset, below, max_bytes).await?;
-            replica.read(offset, below, max_bytes)
+            Ok(())
         };
-        let slices = match read.await {
-            Ok(slices) => slices,
-            Err(error) => {
-                // Retention might have removed the segment since the check.
-                self.check_readable(source, offset)?;
-                return Err(error);
-            }
-        };
-        fetched.next_offset = slices.next_offset;
-        // A read that begins in a gap may end in records that have just been committed.
-        fetched.high_watermark = below.max(slices.next_offset);
-        fetched.batches = slices.slices;
+        if let Err(error) = read.await {
+            // Retention might have removed the segment since the check.
+            self.check_readable(source, offset)?;
+            return Err(error);
+        }
+        fetched.high_watermark = fetched.high_watermark.max(fetched.next_offset);
         Ok(fetched)
+    }
+
+    /// Also returns whether the batches are from the history. Those may reach beyond `below`.
+    pub(crate) async fn read_batches(
+        &self,
+        from: Offset,
+        below: Offset,
+        bytes_max: usize,
+    ) -> Result<(LogSlices, bool), PartitionError> {
+        let replica = &self.inner.replica;
+        if let Some(read) = replica.read_history(from, bytes_max).await {
+            return Ok((read?, true));
+        }
+        replica.read_ahead(from, below, bytes_max).await?;
+        Ok((replica.read(from, below, bytes_max)?, false))
     }
 
     /// Checks that this replica can serve reads at `offset`. The offset must be between the log start and the
@@ -218,15 +249,26 @@ impl<R: Replica> Partition<R> {
     /// A waiter can be registered with several partitions. Keep the registration for as long as the reader
     /// waits.
     pub fn register(&self, waiter: &Arc<DataWaiter>, from: Offset) -> WaitRegistration {
-        self.register_on(ReadFrom::Leader, waiter, from)
+        self.register_on(ReadFrom::Leader, Isolation::Filtered, waiter, from)
     }
 
     /// Like [`Partition::register`], for a reader that may also read from a follower.
-    pub fn register_on(&self, source: ReadFrom, waiter: &Arc<DataWaiter>, from: Offset) -> WaitRegistration {
+    pub fn register_on(
+        &self,
+        source: ReadFrom,
+        isolation: Isolation,
+        waiter: &Arc<DataWaiter>,
+        from: Offset,
+    ) -> WaitRegistration {
         let registration = self.inner.applied.waiters.register(Arc::clone(waiter));
         // Check after registering, so that no wake-up is missed in between.
-        if self.inner.replica.watermarks().high_watermark() > from || self.check_readable(source, from).is_err()
-        {
+        let watermarks = self.inner.replica.watermarks();
+        let end = if isolation == Isolation::Uncommitted {
+            watermarks.high_watermark()
+        } else {
+            self.stable_within(watermarks)
+        };
+        if end > from || self.check_readable(source, from).is_err() {
             waiter.wake();
         }
         registration
@@ -269,6 +311,7 @@ impl<R: Replica> Partition<R> {
         match query {
             OffsetQuery::Earliest => Ok(Some((log_start, TimestampMs::NONE))),
             OffsetQuery::Latest => Ok(Some((high_watermark, TimestampMs::NONE))),
+            OffsetQuery::LastStable => Ok(Some((self.stable_within(watermarks), TimestampMs::NONE))),
             OffsetQuery::AtTime(time) => replica.offset_for_time(time, log_start, high_watermark),
             OffsetQuery::MaxTimestamp => match replica.max_timestamp()? {
                 Some((offset, time)) if offset < log_start => {

@@ -23,9 +23,7 @@ pub(crate) fn check_batch(
 ) -> Result<Batch, PartitionError> {
     check_size(batch.size_in_bytes(), config)?;
     batch.verify_from_producer()?;
-    if batch.is_transactional() {
-        return Err(PartitionError::Transactional);
-    }
+
     let batch = match batch.verify_records() {
         Err(RecordsError::MaxTimestampMismatch { actual, .. }) => batch.with_max_timestamp(TimestampMs(actual)),
         verified => verified.map(|()| batch)?,

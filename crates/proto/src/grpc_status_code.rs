@@ -9,11 +9,13 @@ pub(super) fn canonical_code(code: ErrorCode) -> Code {
         ErrorCode::UnknownTopicOrPartition
         | ErrorCode::UnknownTopicId
         | ErrorCode::UnknownGroup
+        | ErrorCode::UnknownTransactionalId
         | ErrorCode::UnknownQueue => Code::NotFound,
         ErrorCode::TopicAlreadyExists => Code::AlreadyExists,
         ErrorCode::OffsetOutOfRange => Code::OutOfRange,
         ErrorCode::InvalidRequest
         | ErrorCode::InvalidSessionTimeout
+        | ErrorCode::InvalidTransactionTimeout
         | ErrorCode::InvalidTopicName
         | ErrorCode::InvalidPartitions
         | ErrorCode::InvalidReplicationFactor
@@ -35,6 +37,8 @@ pub(super) fn canonical_code(code: ErrorCode) -> Code {
         | ErrorCode::IllegalGeneration
         | ErrorCode::RebalanceInProgress
         | ErrorCode::InconsistentGroupProtocol
+        | ErrorCode::ProducerFenced
+        | ErrorCode::InvalidTransactionState
         | ErrorCode::NodeRemoved => Code::FailedPrecondition,
         ErrorCode::NoSpace | ErrorCode::Throttled | ErrorCode::GroupFull => Code::ResourceExhausted,
         ErrorCode::Timeout => Code::DeadlineExceeded,
@@ -43,7 +47,10 @@ pub(super) fn canonical_code(code: ErrorCode) -> Code {
         | ErrorCode::LeaderNotAvailable
         | ErrorCode::FencedLeaderEpoch
         | ErrorCode::UnknownLeaderEpoch
+        | ErrorCode::ConcurrentTransactions
+        | ErrorCode::UnstableOffsetCommit
         | ErrorCode::Unavailable => Code::Unavailable,
+        ErrorCode::TransactionAborted => Code::Aborted,
         ErrorCode::Unsupported => Code::Unimplemented,
         ErrorCode::Quarantined => Code::DataLoss,
         ErrorCode::Unauthenticated => Code::Unauthenticated,

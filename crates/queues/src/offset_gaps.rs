@@ -1,5 +1,5 @@
-//! Handles the offsets that compaction has removed from a topic. A coordinator knows only the ends of a log, and delivers such
-//! offsets like any other. The node that finds a gap finishes all of it at once.
+//! Handles the offsets without a message: markers, aborted records, and what compaction has removed. A coordinator knows only
+//! the ends of a log, and delivers such offsets like any other. The node that finds a gap finishes all of it at once.
 
 use std::ops::Range;
 
@@ -13,17 +13,20 @@ const GAPS_MAX: usize = 1000;
 /// A single gap can span billions of offsets.
 const MEASURED_OFFSETS_MAX: usize = 1 << 16;
 
-/// Returns the first gaps in what a fetch at `next` has returned.
-pub(crate) fn gaps(mut next: Offset, batches: &[Bytes]) -> Vec<Range<Offset>> {
-    let batches = batches.iter().cloned().flat_map(split_compacted_batches).map_while(Result::ok);
-    // Records that cannot be decoded must not look like a gap.
-    let records = batches.flat_map(|batch| batch.records()).map_while(Result::ok);
-    let before_each = records.map(|record| {
-        let gap = next..record.offset;
-        next = next.max(record.offset.next());
-        gap
-    });
-    before_each.filter(|gap| !gap.is_empty()).take(GAPS_MAX).collect()
+/// Returns the first gaps in what a fetch of these offsets has returned.
+pub(crate) fn gaps(offsets: Range<Offset>, batches: &[Bytes]) -> Vec<Range<Offset>> {
+    let (mut next, mut gaps) = (offsets.start, Vec::new());
+    for batch in batches.iter().cloned().flat_map(split_compacted_batches) {
+        // Records that cannot be decoded must not look like a gap.
+        let Ok(batch) = batch else { return gaps };
+        for record in batch.records() {
+            let Some(record) = record.ok().filter(|_| gaps.len() < GAPS_MAX) else { return gaps };
+            gaps.extend((next < record.offset).then_some(next..record.offset));
+            next = next.max(record.offset.next());
+        }
+    }
+    gaps.extend((next < offsets.end).then_some(next..offsets.end));
+    gaps
 }
 
 /// Returns one value for each offset from `first` on, and the default within gaps. May end before the last record.

@@ -63,7 +63,7 @@ struct Reader {
 }
 
 struct State {
-    /// The offsets that were last found to be removed by compaction.
+    /// The offsets that were last found to have no messages.
     gap: Range<Offset>,
     /// The last known start and end of the log.
     ends: PartitionLog,
@@ -211,22 +211,22 @@ impl QueueLog {
 }
 
 impl Reader {
-    /// Reads the records from an offset on, unless another task has just done so. Returns the offset of the first one, or
-    /// `None` if there are none, or if they come from a leader that has been replaced. Cancel-safe.
+    /// Reads the records from an offset on, unless another task has just done so. Returns the first offset that may
+    /// have one. Returns `None` at the end of the log, or if they come from a leader that has been replaced. Cancel-safe.
     async fn load(&self, offset: Offset) -> Result<Option<Offset>, BrokerError> {
         let _turn = timeout(TURN_WAIT, self.turn.lock()).await;
         if self.state.lock().recent.contains(offset) {
             return Ok(Some(offset));
         }
-        let (records, epoch) = match self.source.read(offset, Duration::ZERO).await {
-            Ok(Read { records, epoch, .. }) => (records, epoch),
+        let (records, next, epoch) = match self.source.read(offset, Duration::ZERO).await {
+            Ok(Read { records, next, epoch, .. }) => (records, next, epoch),
             Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
                 let straggler = self.source.queue.read_straggler(&self.calls, offset).await?;
-                (vec![stored(straggler.ok_or(error)?)], None)
+                (vec![stored(straggler.ok_or(error)?)], offset, None)
             }
             Err(error) => return Err(error),
         };
-        let first = records.first().map(|first| first.offset);
+        let first = records.first().map(|first| first.offset).or((next > offset).then_some(next));
         if first == Some(offset) {
             let mut state = self.state.lock();
             if !state.note_epoch(epoch) {
@@ -431,9 +431,16 @@ pub(crate) async fn read_records(
     bytes_max: u32,
 ) -> Result<Vec<v1::Record>, BrokerError> {
     let leader = Forwarding::target(broker, Origin::Client, queue.name.as_str(), queue.partition.0);
-    let data =
-        fetch_records(leader.as_ref(), broker, forwarding, queue, offset, Duration::ZERO, bytes_max).await?;
-    Ok(data.records)
+    let mut next = offset;
+    loop {
+        let data =
+            fetch_records(leader.as_ref(), broker, forwarding, queue, next, Duration::ZERO, bytes_max).await?;
+        // An aborted transaction can fill many responses.
+        if !data.records.is_empty() || data.next_offset <= next.0 {
+            return Ok(data.records);
+        }
+        next = Offset(data.next_offset);
+    }
 }
 
 /// Appends records with one request, either all of them or none. Returns the offset of the first one once they are
@@ -451,6 +458,7 @@ pub(crate) async fn append_records(
         partition: topic.partition.0,
         timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
         data: Some(v1::produce_request::Data::Records(v1::RecordList { records })),
+        ..Default::default()
     };
     Ok(Offset(produce(broker, forwarding, Origin::ThisNode, request).await?.base_offset))
 }

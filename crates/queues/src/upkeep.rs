@@ -195,7 +195,7 @@ impl QueueUpkeep {
     /// much cheaper than asking their leaders.
     fn has_not_grown(&self, end: Offset) -> bool {
         let topic = TopicRef { name: self.topic.name.to_string(), id: Some(self.topic.id) };
-        self.broker.partitions().high_watermark(&topic, PartitionIndex(0)) == Some(end)
+        self.broker.partitions().last_stable_offset(&topic, PartitionIndex(0)) == Some(end)
     }
 
     /// Returns the minimum time until the next look.

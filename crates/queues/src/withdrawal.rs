@@ -3,15 +3,17 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{Outcome, PartitionLog, Withdrawn, upkeep_member};
+use highwater_gateway::forward::{Forwarding, Origin};
 use highwater_records::Record;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset};
 use tokio::sync::mpsc;
 
-use crate::queue_log::stored;
+use crate::queue_log::{fetch_records, stored};
 use crate::settler::{Held, HeldMessages, Outcomes, Settler};
 use crate::{Message, QueueEngine, QueueTopic};
 
@@ -80,6 +82,11 @@ impl Withdrawal {
                     // The log no longer contains the message.
                     Err(error) if error.code == ErrorCode::OffsetOutOfRange => {}
                     Ok(records) if records.is_empty() => {
+                        if self.is_gap(offset).await? {
+                            self.left.pop_front();
+                            Held::new(offset, 0, self.epoch, self.outcomes.clone()).finish();
+                            continue;
+                        }
                         let message = "the queue has a new leader, which does not serve the message yet";
                         return Err(BrokerError::new(ErrorCode::OffsetNotAvailable, message));
                     }
@@ -96,6 +103,28 @@ impl Withdrawal {
             }
         }
         Ok(None)
+    }
+
+    /// Returns whether the offset has a marker or an aborted record.
+    async fn is_gap(&self, offset: Offset) -> Result<bool, BrokerError> {
+        let engine = &self.engine.0;
+        let leader = Forwarding::target(
+            &engine.broker,
+            Origin::Client,
+            self.queue.name.as_str(),
+            self.queue.partition.0,
+        );
+        let data = fetch_records(
+            leader.as_ref(),
+            &engine.broker,
+            &engine.forwarding,
+            &self.queue,
+            offset,
+            Duration::ZERO,
+            1,
+        )
+        .await?;
+        Ok(data.records.is_empty() && data.next_offset > offset.0)
     }
 
     /// Reports the outcomes of the messages to the queue. All of them must have one. Returns whether every message has

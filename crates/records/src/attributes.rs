@@ -75,6 +75,7 @@ impl Attributes {
     const TRANSACTIONAL: u16 = 1 << 4;
     const CONTROL: u16 = 1 << 5;
     const RESERVED: u16 = !0b11_1111;
+    pub(crate) const MARKER: Self = Self(Self::TRANSACTIONAL | Self::CONTROL);
 
     /// Creates the attributes for a batch whose timestamps are set by the producer.
     pub fn new(compression: Compression, transactional: bool) -> Self {
@@ -126,6 +127,14 @@ impl Attributes {
     #[must_use]
     pub fn with_log_append_time(self) -> Self {
         Self(self.0 | Self::LOG_APPEND_TIME)
+    }
+
+    pub(crate) fn without_transaction(self) -> Self {
+        Self(self.0 & !Self::TRANSACTIONAL)
+    }
+
+    pub(crate) fn with_compression(self, compression: Compression) -> Self {
+        Self(self.0 & !Self::COMPRESSION | compression as u16)
     }
 
     fn compression_id(self) -> u8 {

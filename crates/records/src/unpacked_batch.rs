@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use highwater_types::limits::{BATCH_BYTES_MAX, BATCH_DECOMPRESSED_BYTES_MAX};
-use highwater_types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TimestampType};
+use highwater_types::{Offset, TimestampMs};
 
 use crate::compression::{compress, decompress};
 use crate::decode_record::decode_record;
-use crate::{Attributes, Batch, BatchHeader, Compression, RecordsError, field, varint};
+use crate::{Batch, BatchHeader, Compression, RecordsError, field, varint};
 
 /// A batch whose records are decompressed.
 pub struct UnpackedBatch {
@@ -19,9 +19,10 @@ pub struct UnpackedBatch {
 pub struct EncodedRecord<'a> {
     /// Offset in the partition.
     pub offset: Offset,
-    /// Key, or null.
+    /// `None` for a null key, and for a marker.
     pub key: Option<&'a [u8]>,
-    /// Whether the record has a key and no value, which deletes the key.
+    /// Whether the record has a key and no value, which deletes the key. A marker counts too: like a tombstone, it must
+    /// outlive the records that it cancels on every replica.
     pub is_tombstone: bool,
     timestamp: TimestampMs,
     encoded: &'a [u8],
@@ -49,11 +50,12 @@ impl UnpackedBatch {
             if records.last().is_some_and(|last| last.offset >= offset) {
                 return Err(RecordsError::RecordOffsetDelta { index, offset_delta: raw.offset_delta });
             }
+            let is_marker = self.header.attributes.is_control();
             let (is_tombstone, encoded) =
-                (raw.key.is_some() && raw.value.is_none(), &before[..before.len() - rest.len()]);
+                (is_marker || raw.key.is_some() && raw.value.is_none(), &before[..before.len() - rest.len()]);
             records.push(EncodedRecord {
                 offset,
-                key: raw.key,
+                key: raw.key.filter(|_| !is_marker),
                 is_tombstone,
                 timestamp: raw.timestamp,
                 encoded,
@@ -63,8 +65,8 @@ impl UnpackedBatch {
     }
 
     /// Builds a batch that begins with the first of `records` and ends with the last, because several Kafka clients hang on a
-    /// batch with a trimmed end. It has no producer, whose sequence would be wrong. Builds none without records, and several
-    /// if they no longer fit into one: the producer may have compressed them better.
+    /// batch with a trimmed end. It has a producer only if it needs its marker, because the sequence is wrong. Builds none
+    /// without records, and several if they no longer fit into one: the producer may have compressed them better.
     ///
     /// `records` must be a part of [`UnpackedBatch::records`], in order.
     pub fn pack(
@@ -91,19 +93,14 @@ impl UnpackedBatch {
         let record_count = i32::try_from(records.len()).expect("they were in one batch");
         let header = BatchHeader {
             base_offset: first.offset,
-            attributes: match self.header.timestamp_type() {
-                TimestampType::CreateTime => Attributes::new(codec, false),
-                TimestampType::LogAppendTime => Attributes::new(codec, false).with_log_append_time(),
-            },
+            attributes: self.header.attributes.with_compression(codec),
             max_timestamp: records.iter().fold(first.timestamp, |latest, record| latest.max(record.timestamp)),
-            producer_id: ProducerId::NONE,
-            producer_epoch: ProducerEpoch(-1),
-            base_sequence: Sequence::NONE,
             record_count,
             gaps: i32::try_from(last.offset.0 - first.offset.0 + 1).expect("they were in one batch")
                 - record_count,
             ..self.header
         };
+        let header = if header.attributes.is_transactional() { header } else { header.without_producer() };
         Ok(vec![Batch::assemble(header, &payload)])
     }
 }

@@ -123,6 +123,24 @@ impl ClusterService for Cluster {
         Ok(Response::new(v1::AwaitMetadataResponse {}))
     }
 
+    async fn call_coordinator(
+        &self,
+        request: Request<v1::CallCoordinatorRequest>,
+    ) -> Result<Response<v1::CallCoordinatorResponse>, Status> {
+        let answer =
+            self.broker()?.transactions().serve_call(request.into_inner().call).await.map_err(status)?;
+        Ok(Response::new(v1::CallCoordinatorResponse { answer }))
+    }
+
+    async fn write_markers(
+        &self,
+        request: Request<v1::WriteMarkersRequest>,
+    ) -> Result<Response<v1::WriteMarkersResponse>, Status> {
+        let unwritten =
+            self.broker()?.transactions().serve_markers(request.into_inner().markers).await.map_err(status)?;
+        Ok(Response::new(v1::WriteMarkersResponse { unwritten }))
+    }
+
     async fn describe_metadata_quorum(
         &self,
         _request: Request<v1::DescribeMetadataQuorumRequest>,

@@ -20,6 +20,7 @@ mod quotas;
 mod replication;
 mod requests;
 mod topics;
+mod transactions;
 
 use std::sync::Arc;
 
@@ -78,6 +79,7 @@ pub(crate) async fn of(
     families.extend(logins::families(&listeners.logins));
     families.extend(damage::families(&broker.admin().damage_metrics(), &broker.admin().damaged_partitions()));
     families.extend(groups::families(&session.group_metrics().await));
+    families.extend(transactions::families(broker.transactions().list_local(true).await, broker.clock().now()));
     let queues = broker.groups().queue_metrics().await;
     families.extend(queues::families(&queues, &oldest_messages.all(), broker.clock().now()));
     family::text(families)

@@ -44,7 +44,8 @@ const CLERK: Client = Client::User("clerk");
 
 /// The calls for which a login is enough. They list only what the user is allowed to see, or return only replies to the
 /// user's own requests.
-const OPEN_TO_USERS: [&str; 6] = [
+const OPEN_TO_USERS: [&str; 7] = [
+    "/highwater.v1.TransactionService/ListTransactions",
     "/highwater.v1.AdminService/ListDeletedTopics",
     "/highwater.v1.AdminService/DescribeCluster",
     "/highwater.v1.AdminService/ListTopics",

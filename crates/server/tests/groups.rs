@@ -108,6 +108,7 @@ fn commit(group: &str, member: &str, epoch: u32, offsets: &[(&str, u32, i64)]) -
         ..Default::default()
     });
     v1::CommitOffsetsRequest {
+        transaction: None,
         group: group.to_owned(),
         member_id: member.to_owned(),
         member_epoch: epoch,

@@ -6,16 +6,17 @@
 use std::collections::BTreeSet;
 
 use highwater_kafka::messages::{
-    alter_client_quotas, alter_configs, alter_partition_reassignments, alter_replica_log_dirs,
-    alter_share_group_offsets, alter_user_scram_credentials, consumer_group_describe, consumer_group_heartbeat,
-    create_acls, create_partitions, create_topics, delete_acls, delete_groups, delete_records,
-    delete_share_group_offsets, delete_topics, describe_acls, describe_client_quotas, describe_configs,
-    describe_groups, describe_log_dirs, describe_producers, describe_quorum, describe_share_group_offsets,
-    describe_topic_partitions, describe_user_scram_credentials, elect_leaders, fetch, find_coordinator,
+    add_offsets_to_txn, add_partitions_to_txn, alter_client_quotas, alter_configs,
+    alter_partition_reassignments, alter_replica_log_dirs, alter_share_group_offsets,
+    alter_user_scram_credentials, consumer_group_describe, consumer_group_heartbeat, create_acls,
+    create_partitions, create_topics, delete_acls, delete_groups, delete_records, delete_share_group_offsets,
+    delete_topics, describe_acls, describe_client_quotas, describe_configs, describe_groups, describe_log_dirs,
+    describe_producers, describe_quorum, describe_share_group_offsets, describe_topic_partitions,
+    describe_transactions, describe_user_scram_credentials, elect_leaders, end_txn, fetch, find_coordinator,
     heartbeat, incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources,
     list_groups, list_offsets, list_partition_reassignments, metadata, offset_commit, offset_delete,
     offset_fetch, offset_for_leader_epoch, produce, share_acknowledge, share_fetch, share_group_describe,
-    share_group_heartbeat, sync_group,
+    share_group_heartbeat, sync_group, txn_offset_commit, write_txn_markers,
 };
 use highwater_kafka::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
@@ -46,7 +47,13 @@ fn codes_of_kafka(api: Api, version: i16) -> Vec<Kafka> {
         | Api::SaslAuthenticate
         | Api::DescribeCluster
         | Api::GetTelemetrySubscriptions
+        | Api::ListTransactions
         | Api::ListGroups => vec![],
+        Api::AddPartitionsToTxn
+        | Api::AddOffsetsToTxn
+        | Api::EndTxn
+        | Api::TxnOffsetCommit
+        | Api::DescribeTransactions => vec![Kafka::TransactionalIdAuthorizationFailed],
         // Older versions have no field for the error code. The node returns an empty list instead.
         Api::DescribeLogDirs if version < 3 => vec![],
         Api::Produce
@@ -83,6 +90,7 @@ fn codes_of_kafka(api: Api, version: i16) -> Vec<Kafka> {
             CONFIGS.map(|(_, code)| code).into()
         }
         Api::InitProducerId
+        | Api::WriteTxnMarkers
         | Api::DescribeAcls
         | Api::CreateAcls
         | Api::DeleteAcls
@@ -542,8 +550,73 @@ impl Asking<'_> {
                     it.error_code
                 ])
             }
-            _ => return None,
+            _ => return self.about_transaction().await,
         })
+    }
+
+    async fn about_transaction(&mut self) -> Option<Vec<i16>> {
+        let id = "checkout".to_owned();
+        Some(vec![match self.api {
+            Api::AddPartitionsToTxn => {
+                let asked =
+                    add_partitions_to_txn::AddPartitionsToTxnTopic { name: topic(), partitions: vec![0] };
+                ask!(
+                    self,
+                    add_partitions_to_txn::AddPartitionsToTxnRequest {
+                        transactional_id: id,
+                        topics: vec![asked]
+                    },
+                    AddPartitionsToTxnResponse,
+                    |it| it.results_by_topic[0].results_by_partition[0].partition_error_code
+                )
+            }
+            Api::AddOffsetsToTxn => ask!(
+                self,
+                add_offsets_to_txn::AddOffsetsToTxnRequest { transactional_id: id, group_id: group() },
+                AddOffsetsToTxnResponse,
+                |it| it.error_code
+            ),
+            Api::EndTxn => {
+                ask!(self, end_txn::EndTxnRequest { transactional_id: id }, EndTxnResponse, |it| it.error_code)
+            }
+            Api::TxnOffsetCommit => {
+                let asked = txn_offset_commit::TxnOffsetCommitRequestTopic {
+                    name: topic(),
+                    topic_id: self.topic_id,
+                    partitions: vec![Default::default()],
+                };
+                ask!(
+                    self,
+                    txn_offset_commit::TxnOffsetCommitRequest {
+                        transactional_id: id,
+                        group_id: group(),
+                        topics: vec![asked]
+                    },
+                    TxnOffsetCommitResponse,
+                    |it| it.topics[0].partitions[0].error_code
+                )
+            }
+            Api::DescribeTransactions => ask!(
+                self,
+                describe_transactions::DescribeTransactionsRequest { transactional_ids: vec![id] },
+                DescribeTransactionsResponse,
+                |it| it.transaction_states[0].error_code
+            ),
+            Api::WriteTxnMarkers => {
+                let topics = vec![write_txn_markers::WritableTxnMarkerTopic {
+                    name: topic(),
+                    partition_indexes: vec![0],
+                }];
+                let marker = write_txn_markers::WritableTxnMarker { topics, ..Default::default() };
+                ask!(
+                    self,
+                    write_txn_markers::WriteTxnMarkersRequest { markers: vec![marker] },
+                    WriteTxnMarkersResponse,
+                    |it| it.markers[0].topics[0].partitions[0].error_code
+                )
+            }
+            _ => return None,
+        }])
     }
 
     /// Sends a request about replicas. Returns the error codes, or `None` if the API is not about replicas.

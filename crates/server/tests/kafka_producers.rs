@@ -64,15 +64,6 @@ async fn each_producer_gets_an_id_and_writes_each_batch_once() {
 }
 
 #[tokio::test]
-async fn a_transactional_producer_gets_no_id() {
-    let (_node, mut client) = with_orders().await;
-    let request = InitProducerIdRequest { transactional_id: Some("payments".to_owned()), ..Default::default() };
-    let producer: InitProducerIdResponse = client.call(Api::InitProducerId, &request).await;
-    assert_eq!(producer.error_code, ErrorCode::ClusterAuthorizationFailed.code());
-    assert_eq!(producer.producer_id, -1);
-}
-
-#[tokio::test]
 async fn a_producer_that_the_partition_does_not_know_goes_on_at_its_sequence() {
     let (_node, mut client) = with_orders().await;
     // The partition has no state for this producer, as if the topic had been created again.

@@ -103,6 +103,9 @@ pub enum HistoryError {
     /// A snapshot, a repair or a pass came first, or the replica was removed.
     #[error("the replica's files were replaced in the meantime")]
     Outdated,
+    /// A goal is above the last stable offset, which no leader commits.
+    #[error("a transaction within the records to compact has no marker")]
+    OpenTransaction,
     /// See C4.
     #[error("one replica has dropped tombstones whose values the other one still has")]
     Incompatible,

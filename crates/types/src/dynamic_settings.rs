@@ -110,6 +110,14 @@ pub const CLEANER_RATE: Setting = Setting::without_field(
     "Bytes per second that compaction reads and writes on a node.",
 );
 
+/// Kafka's default of 15 minutes rejects Flink's default of an hour.
+pub const TRANSACTION_TIMEOUT_MAX: Setting = Setting::without_field(
+    "transaction.max.timeout.ms",
+    number(1, i32::MAX as i64),
+    "3600000",
+    "Longest timeout that a producer may choose for its transactions.",
+);
+
 /// Whether the cluster moves replicas and leaders by itself.
 pub const BALANCE_ENABLE: &str = "balance.enable";
 /// Time for which nodes and topics must have existed before they affect the balance.
@@ -157,7 +165,10 @@ pub const CLUSTER_SETTINGS: &[Setting] = &[
 
 /// Returns the settings of nodes that are not defaults for topics.
 pub fn settings_of_nodes_only() -> impl Iterator<Item = &'static Setting> {
-    REPLICATION_THROTTLES.iter().chain(&[CLEANER_MEMORY, CLEANER_RATE]).chain(NODE_SETTINGS_WITHOUT_EFFECT)
+    REPLICATION_THROTTLES
+        .iter()
+        .chain(&[CLEANER_MEMORY, CLEANER_RATE, TRANSACTION_TIMEOUT_MAX])
+        .chain(NODE_SETTINGS_WITHOUT_EFFECT)
 }
 
 /// Kafka's broker settings that are accepted although they have no effect, ordered by name. They only tune components

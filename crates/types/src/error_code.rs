@@ -100,6 +100,20 @@ pub enum ErrorCode {
     AccessDenied,
     /// Internal error. The node's log has the details.
     Internal,
+    /// No producer has this transactional id, or it has expired.
+    UnknownTransactionalId,
+    /// A newer producer has taken over the transactional id.
+    ProducerFenced,
+    /// The transaction was aborted by its timeout or by an operator.
+    TransactionAborted,
+    /// No transaction is open, or it has ended the other way.
+    InvalidTransactionState,
+    /// The timeout is 0, or above `transaction.max.timeout.ms`.
+    InvalidTransactionTimeout,
+    /// The previous transaction is still ending, or the transaction's coordinator has not answered.
+    ConcurrentTransactions,
+    /// An unfinished transaction may still change the offset.
+    UnstableOffsetCommit,
 }
 
 impl ErrorCode {
@@ -150,6 +164,13 @@ impl ErrorCode {
         Self::Unauthenticated,
         Self::AccessDenied,
         Self::Internal,
+        Self::UnknownTransactionalId,
+        Self::ProducerFenced,
+        Self::TransactionAborted,
+        Self::InvalidTransactionState,
+        Self::InvalidTransactionTimeout,
+        Self::ConcurrentTransactions,
+        Self::UnstableOffsetCommit,
     ];
 
     /// Returns the error code with this [`ErrorCode::name`]. Returns `None` if the name is unknown, for example
@@ -171,6 +192,8 @@ impl ErrorCode {
                 | Self::Throttled
                 | Self::Timeout
                 | Self::Unavailable
+                | Self::ConcurrentTransactions
+                | Self::UnstableOffsetCommit
         )
     }
 
@@ -222,6 +245,13 @@ impl ErrorCode {
             Self::Unauthenticated => "UNAUTHENTICATED",
             Self::AccessDenied => "ACCESS_DENIED",
             Self::Internal => "INTERNAL",
+            Self::UnknownTransactionalId => "UNKNOWN_TRANSACTIONAL_ID",
+            Self::ProducerFenced => "PRODUCER_FENCED",
+            Self::TransactionAborted => "TRANSACTION_ABORTED",
+            Self::InvalidTransactionState => "INVALID_TRANSACTION_STATE",
+            Self::InvalidTransactionTimeout => "INVALID_TRANSACTION_TIMEOUT",
+            Self::ConcurrentTransactions => "CONCURRENT_TRANSACTIONS",
+            Self::UnstableOffsetCommit => "UNSTABLE_OFFSET_COMMIT",
         }
     }
 }

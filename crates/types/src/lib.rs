@@ -20,6 +20,7 @@ pub mod producer;
 pub mod random;
 pub mod topic_config;
 pub mod topic_name;
+mod transaction;
 
 pub use backoff::Backoff;
 pub use clock::{Clock, SystemClock, TimestampMs};
@@ -34,3 +35,4 @@ pub use producer::{ProducerEpoch, ProducerId, Sequence};
 pub use random::{Random, RandomRng, SystemRandom};
 pub use topic_config::{CleanupPolicy, ConfigError, ConfigOverrides, Durability, TimestampType, TopicConfig};
 pub use topic_name::{TopicName, TopicNameError};
+pub use transaction::{Marker, TransactionNumber};

@@ -50,6 +50,17 @@ pub const PRODUCER_EXPIRY_MS: i64 = 24 * 60 * 60 * 1000;
 pub const FORGOTTEN_PRODUCERS_MAX: usize = 1000;
 /// Number of producer ids reserved by one metadata entry.
 pub const PRODUCER_ID_BLOCK: i64 = 1000;
+/// Beyond this, the id that has been idle the longest expires early. Flink can use a new id for each checkpoint, and each
+/// checkpoint of a node stores all ids.
+pub const TRANSACTIONAL_IDS_PER_SHARD_MAX: usize = 20_000;
+/// Kafka's `transactional.id.expiration.ms`.
+pub const TRANSACTIONAL_ID_EXPIRY_MS: i64 = 7 * 24 * 60 * 60 * 1000;
+/// Frameworks build ids from the names of groups and topics, and stay below half of this.
+pub const TRANSACTIONAL_ID_BYTES_MAX: usize = 2048;
+/// Limits both the partitions of one transaction, and its offsets in one shard.
+pub const TRANSACTION_PARTITIONS_MAX: usize = 50_000;
+/// From this age on, `cluster status` and a metric name a transaction. Half of the default timeout of most clients.
+pub const TRANSACTION_NOTICE_MS: u64 = 30_000;
 
 /// Size of a journal file.
 pub const JOURNAL_FILE_BYTES: u64 = 64 << 20;

@@ -105,11 +105,27 @@ pub enum Mutant {
     StaleHistoryKept,
     /// As in Kafka, the mark waits for no replica, and one that is behind it serves reads (C5).
     MarkIgnored,
+    /// A partition accepts a batch although its transaction's marker came first (T1).
+    LateBatchAdmitted,
+    /// A repeated marker ends the producer's next transaction (T1).
+    LateMarkerWritten,
+    /// A producer's next transaction begins before all markers of the last one are written (T2).
+    MarkersNotAwaited,
+    /// A new coordinator does not send the markers of decided transactions (T2).
+    MarkersNotResent,
+    /// After a timeout, the producer can commit the rest of its transaction.
+    TimeoutKeepsEpoch,
+    /// Readers do not stop at the last stable offset (T5).
+    OpenRecordsRead,
+    /// A snapshot of a partition lacks its aborted transactions (T5).
+    AbortsForgotten,
+    /// A consumer gets its group's offset while a transaction may still change it.
+    UnstableOffsetsRead,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 45] = [
+    pub const ALL: [Self; 53] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::LeaderRestore,
@@ -155,6 +171,14 @@ impl Mutant {
         Self::TombstonesDroppedEarly,
         Self::StaleHistoryKept,
         Self::MarkIgnored,
+        Self::LateBatchAdmitted,
+        Self::LateMarkerWritten,
+        Self::MarkersNotAwaited,
+        Self::MarkersNotResent,
+        Self::TimeoutKeepsEpoch,
+        Self::OpenRecordsRead,
+        Self::AbortsForgotten,
+        Self::UnstableOffsetsRead,
     ];
 }
 

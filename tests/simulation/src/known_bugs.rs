@@ -123,6 +123,15 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         | Mutant::UnfinishedDeleted => vec![FaultKind::Kill],
         // A seed has too few messages for stragglers. The server's test `queue_stragglers` finds this bug.
         Mutant::CopiesUnlogged => Vec::new(),
+        // The simulation has no load of transactions.
+        Mutant::LateBatchAdmitted
+        | Mutant::LateMarkerWritten
+        | Mutant::MarkersNotAwaited
+        | Mutant::MarkersNotResent
+        | Mutant::TimeoutKeepsEpoch
+        | Mutant::OpenRecordsRead
+        | Mutant::AbortsForgotten
+        | Mutant::UnstableOffsetsRead => Vec::new(),
         Mutant::AnsweredBeforeReplicated => vec![FaultKind::Isolate, FaultKind::Kill, FaultKind::Minority],
         Mutant::HistoryDeletedEarly => vec![FaultKind::Blackout, FaultKind::Kill],
         Mutant::HistoryNotCopied | Mutant::StaleHistoryKept => vec![FaultKind::Kill, FaultKind::Isolate],

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use highwater_controller::{ConfigChange, MetadataCommand, SettingsRecords, SettingsScope};
 use highwater_types::dynamic_settings::{
-    CLEANER_MEMORY, CLEANER_RATE, CLUSTER_SETTINGS, REPLICATION_THROTTLES, node_setting,
+    CLEANER_MEMORY, CLEANER_RATE, CLUSTER_SETTINGS, REPLICATION_THROTTLES, TRANSACTION_TIMEOUT_MAX,
+    node_setting,
 };
 use highwater_types::topic_config::{ConfigEntry, ConfigSource};
 use highwater_types::{ConfigOverrides, Gather as _};
@@ -39,14 +40,15 @@ impl Cluster {
     /// Returns the cluster's own settings, the throttles, and the defaults for topics that were changed, ordered by name.
     pub fn cluster_settings(&self) -> Vec<ConfigEntry> {
         let settings = self.settings();
-        let defaults =
-            CLUSTER_SETTINGS.iter().chain(REPLICATION_THROTTLES).chain(&[CLEANER_MEMORY, CLEANER_RATE]).map(
-                |setting| ConfigEntry {
-                    setting,
-                    value: setting.default.to_owned(),
-                    source: ConfigSource::Default,
-                },
-            );
+        let defaults = CLUSTER_SETTINGS
+            .iter()
+            .chain(REPLICATION_THROTTLES)
+            .chain(&[CLEANER_MEMORY, CLEANER_RATE, TRANSACTION_TIMEOUT_MAX])
+            .map(|setting| ConfigEntry {
+                setting,
+                value: setting.default.to_owned(),
+                source: ConfigSource::Default,
+            });
         let changed = settings.get(&SettingsScope::Cluster).iter().filter_map(|(name, value)| {
             Some(ConfigEntry {
                 setting: node_setting(name, false).ok()?,

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::ConsumerGroups;
 use super::shard_of_group::{shard_of, shards_of};
-use crate::cluster::leader_hint;
+use crate::cluster::Cluster;
 use crate::error::{BrokerError, LeaderHint};
 use crate::topics::CreateTopic;
 
@@ -96,15 +96,15 @@ impl ConsumerGroups {
 
     /// Returns the leader of a shard if it is known and is another node.
     fn leader_of_shard(&self, image: &MetadataImage, id: PartitionId) -> Option<LeaderHint> {
-        let own = self.cluster.node();
-        let status = self.replicas.group(id).map(|group| group.status());
-        if status.as_ref().is_some_and(|status| status.is_leader) {
-            return None;
-        }
-        // A quarantined replica no longer participates in its Raft group, so it does not know the leader.
-        let known = status.filter(|status| status.quarantined.is_none()).and_then(|status| status.leader);
-        let leader = known.or_else(|| self.leaders.leader(id)).filter(|leader| *leader != own)?;
-        leader_hint(image, leader)
+        self.leaders.elsewhere(&self.replicas, image, id)
+    }
+
+    /// Returns the shard that stores a group's offsets.
+    ///
+    /// # Errors
+    /// Returns `LEADER_NOT_AVAILABLE` if this node does not know the shards yet.
+    pub fn shard_id(&self, group: &GroupName) -> Result<PartitionId, BrokerError> {
+        shard_of(&self.cluster.image(), group).ok_or_else(|| no_coordinator(group))
     }
 
     /// Creates the consumer group shards if the cluster has none yet. Must be called before any request that
@@ -196,19 +196,24 @@ impl ConsumerGroups {
 
     /// Converts a coordinator error to an error for the client.
     pub(super) fn explain(&self, error: CoordinatorError) -> BrokerError {
-        let text = error.to_string();
-        match error {
-            CoordinatorError::NotLeader { leader } => {
-                let leader = leader.and_then(|leader| self.cluster.hint(leader));
-                let code = if leader.is_some() { ErrorCode::NotLeader } else { ErrorCode::LeaderNotAvailable };
-                let mut error = BrokerError::new(code, text);
-                error.leader = leader;
-                error
-            }
-            CoordinatorError::OutcomeUnknown { .. } => BrokerError::new(ErrorCode::Timeout, text),
-            CoordinatorError::Overloaded => BrokerError::new(ErrorCode::Throttled, text),
-            CoordinatorError::Refused(refusal) => refused(&refusal),
+        explain(&self.cluster, error)
+    }
+}
+
+pub(crate) fn explain(cluster: &Cluster, error: CoordinatorError) -> BrokerError {
+    let text = error.to_string();
+    match error {
+        CoordinatorError::NotLeader { leader } => {
+            let leader = leader.and_then(|leader| cluster.hint(leader));
+            let code = if leader.is_some() { ErrorCode::NotLeader } else { ErrorCode::LeaderNotAvailable };
+            let mut error = BrokerError::new(code, text);
+            error.leader = leader;
+            error
         }
+        CoordinatorError::OutcomeUnknown { .. } => BrokerError::new(ErrorCode::Timeout, text),
+        CoordinatorError::Overloaded => BrokerError::new(ErrorCode::Throttled, text),
+        CoordinatorError::Refused(refusal) => refused(&refusal),
+        CoordinatorError::Transaction(refusal) => BrokerError::new(refusal.code(), text),
     }
 }
 

@@ -8,7 +8,8 @@ use highwater_consumer_groups::{
     TopicPartitions,
 };
 use highwater_controller::MetadataImage;
-use highwater_types::{ErrorCode, Gather as _, LeaderEpoch, Offset, PartitionId, PartitionIndex};
+use highwater_transactions::{Producer, StagedOffsets};
+use highwater_types::{ErrorCode, Gather as _, LeaderEpoch, Offset, PartitionId, PartitionIndex, mutant};
 use tokio::time::Instant;
 
 use super::ConsumerGroups;
@@ -16,6 +17,7 @@ use super::coordinator::{no_coordinator, refused};
 use crate::cluster::{find_partition, find_topic};
 use crate::error::BrokerError;
 use crate::request::PartitionRef;
+use crate::transactions::InTransaction;
 
 /// An offset to commit for one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +43,8 @@ pub struct CommitOffsets {
     pub committer: Committer,
     /// Offsets to commit.
     pub offsets: Vec<NewOffset>,
+    /// The transaction with which they take effect.
+    pub transaction: Option<(InTransaction, Producer)>,
 }
 
 /// A group's offset in one partition.
@@ -56,6 +60,8 @@ pub struct FetchedOffset {
     pub offset: Option<Offset>,
     /// Committed offset, if any.
     pub committed: Option<CommittedOffset>,
+    /// Whether an unfinished transaction may still change it.
+    pub is_unstable: bool,
 }
 
 /// Who asks for a group's offsets. This decides whether a partition that was added to a topic starts at its first
@@ -89,12 +95,26 @@ impl OffsetReader {
 }
 
 impl FetchedOffset {
+    /// Returns the offset for a consumer that starts there.
+    ///
+    /// # Errors
+    /// Returns `UNSTABLE_OFFSET_COMMIT` if it might then repeat the work of a transaction (KIP-447).
+    pub fn stable(self) -> Result<Self, BrokerError> {
+        let message = "an unfinished transaction may still change the group's offset; `highwater transaction list` shows it";
+        if self.is_unstable {
+            Err(BrokerError::new(ErrorCode::UnstableOffsetCommit, message))
+        } else {
+            Ok(self)
+        }
+    }
+
     fn of(image: &MetadataImage, group: Option<&Group>, partition: PartitionId) -> Self {
         Self {
             topic: image.topic(partition.topic).map(|topic| topic.name.as_str().to_owned()),
             partition,
             offset: group.and_then(|group| group.resume_offset(partition)),
             committed: group.and_then(|group| group.offset(partition)).cloned(),
+            is_unstable: false,
         }
     }
 }
@@ -113,7 +133,7 @@ impl ConsumerGroups {
     /// `NOT_LEADER` with a leader hint.
     pub async fn commit_offsets(&self, request: CommitOffsets) -> Result<Results, BrokerError> {
         let began = Instant::now();
-        let CommitOffsets { group, committer, offsets } = request;
+        let CommitOffsets { group, committer, offsets, transaction } = request;
         let shard = self.shard(&group).await?.ok_or_else(|| no_coordinator(&group))?;
         let image = self.cluster.image();
         let named = offsets.into_iter().map(|new| (new.partition.clone(), new)).collect();
@@ -128,7 +148,15 @@ impl ConsumerGroups {
         // Send the request even if no partition could be resolved, because the coordinator must still check
         // whether the caller is allowed to commit.
         let request = CommitRequest { group, committer, offsets: known.collect() };
-        let committed = shard.commit(request).await.map_err(|error| self.explain(error))?;
+        let committed = match transaction {
+            None => shard.commit(request).await,
+            Some((within, producer)) => {
+                let number =
+                    self.transactions.enlist(&within, producer, self.shard_id(&request.group)?).await?;
+                shard.stage_offsets(producer.id(), number, request).await
+            }
+        };
+        let committed = committed.map_err(|error| self.explain(error))?;
         self.commit_us.record_time(began.elapsed());
         fill_in(&mut results, places, committed);
         Ok(results)
@@ -200,7 +228,7 @@ impl ConsumerGroups {
             None => known.into_iter().map(|partition| FetchedOffset::of(&image, None, partition)).collect(),
             Some(shard) => {
                 let image = image.clone();
-                let look = move |state: &GroupsState| {
+                let look = move |state: &GroupsState, staged: &StagedOffsets| {
                     let found = state.group(&group);
                     let wanted = match found {
                         Some(group) if all && reader == OffsetReader::Api => {
@@ -212,12 +240,14 @@ impl ConsumerGroups {
                     let gets_first_records = found.is_some_and(|group| reader.gets_first_records(group));
                     let fetched = wanted.into_iter().map(|partition| {
                         let mut fetched = FetchedOffset::of(&image, found, partition);
+                        fetched.is_unstable =
+                            staged.contains(group.as_str(), partition.into()) && !mutant!(UnstableOffsetsRead);
                         fetched.offset.take_if(|_| fetched.committed.is_none() && !gets_first_records);
                         fetched
                     });
-                    Ok(fetched.collect())
+                    fetched.collect()
                 };
-                shard.read(look).await.map_err(|error| self.explain(error))?
+                shard.read_offsets(look).await.map_err(|error| self.explain(error))?
             }
         };
         if all {

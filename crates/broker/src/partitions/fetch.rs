@@ -4,7 +4,7 @@
 
 use std::collections::HashSet;
 
-use highwater_partition::{DataWaiter, Fetched, PartitionError, ReadFrom};
+use highwater_partition::{DataWaiter, Fetched, Isolation, PartitionError, ReadFrom};
 use highwater_records::split_compacted_batches;
 use highwater_types::{NodeId, Offset, limits};
 use tokio::time::{Instant, sleep_until};
@@ -56,7 +56,12 @@ impl Partitions {
                 .zip(read_up_to)
                 .filter_map(|(route, read)| Some((route.as_ref().ok()?, read.ok()?)))
                 .map(|(route, read)| {
-                    route.partition.register_on(self.source_for(route, near), &waiter, read.next_offset)
+                    route.partition.register_on(
+                        self.source_for(route, near),
+                        request.isolation,
+                        &waiter,
+                        read.next_offset,
+                    )
                 })
                 .collect();
             drop(pass);
@@ -106,8 +111,16 @@ impl Partitions {
                     } else {
                         (request.max_bytes.saturating_sub(pass.bytes), pass.bytes == 0)
                     };
-                    let result =
-                        self.read_one(wanted, route, self.source_for(route, near), left, is_first).await;
+                    let result = self
+                        .read_one(
+                            wanted,
+                            route,
+                            self.source_for(route, near),
+                            request.isolation,
+                            left,
+                            is_first,
+                        )
+                        .await;
                     let preferred_replica = follower.filter(|_| result.is_ok());
                     pass.is_final |= preferred_replica.is_some();
                     FetchOutcome { topic_id: Some(route.topic.id), result, preferred_replica }
@@ -120,7 +133,16 @@ impl Partitions {
                 Ok(fetched) => {
                     pass.bytes += fetched.size_bytes();
                     // More records exist than fit within the size limits, so there is no need to wait.
-                    pass.is_final |= fetched.next_offset < fetched.high_watermark;
+                    let end = if request.isolation == Isolation::Uncommitted {
+                        fetched.high_watermark
+                    } else {
+                        fetched.last_stable_offset
+                    };
+                    pass.is_final |= fetched.next_offset < end;
+                    // The reader may be waiting to learn that it has reached the end.
+                    pass.is_final |= request.isolation == Isolation::Filtered
+                        && fetched.batches.is_empty()
+                        && fetched.next_offset > wanted.offset;
                 }
                 Err(_) => pass.is_final = true,
             }
@@ -136,13 +158,14 @@ impl Partitions {
         wanted: &FetchPartition,
         route: &Route,
         source: ReadFrom,
+        isolation: Isolation,
         bytes_left: usize,
         is_first: bool,
     ) -> Result<Fetched, BrokerError> {
         self.check_leader_epoch(route, wanted.leader_epoch)?;
         let max_bytes = wanted.max_bytes.min(bytes_left);
         let began = Instant::now();
-        let read = route.partition.fetch_from(source, wanted.offset, max_bytes).await;
+        let read = route.partition.fetch_from(source, isolation, wanted.offset, max_bytes).await;
         let mut fetched = read.map_err(|error| {
             if matches!(error, PartitionError::Damaged { .. }) {
                 self.replicas.damage().notify_found();
@@ -154,6 +177,7 @@ impl Partitions {
         }
         if fetched.size_bytes() > max_bytes && !is_first {
             fetched.batches.clear();
+            fetched.aborted.clear();
             fetched.next_offset = wanted.offset;
         }
         Ok(fetched)

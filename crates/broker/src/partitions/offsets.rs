@@ -54,9 +54,9 @@ impl Partitions {
         self.route(topic, index).ok().map(|route| route.partition.log_start())
     }
 
-    /// Returns the high watermark of a partition according to this node's replica, like [`Partitions::log_start`].
-    pub fn high_watermark(&self, topic: &TopicRef, index: PartitionIndex) -> Option<Offset> {
-        self.route(topic, index).ok().map(|route| route.partition.describe().watermarks.high_watermark())
+    /// Returns the last stable offset of a partition according to this node's replica, like [`Partitions::log_start`].
+    pub fn last_stable_offset(&self, topic: &TopicRef, index: PartitionIndex) -> Option<Offset> {
+        self.route(topic, index).ok().map(|route| route.partition.last_stable_offset())
     }
 
     /// Estimates the total size of some records in this node's replica, in bytes. Returns 0 if it has no replica.
@@ -86,8 +86,12 @@ impl Partitions {
         };
         let found = found.map_err(|error| self.explain(&error, route))?;
         let has_time = |time: &TimestampMs| *time != TimestampMs::NONE;
+        let (partition, is_stable_end) = (&route.partition, query == OffsetQuery::LastStable);
         Ok(FoundOffset {
-            leader_epoch: found.map(|(offset, _)| route.partition.leader_epoch_at(offset)),
+            leader_epoch: found.map(|(offset, _)| {
+                if is_stable_end { partition.term().into() } else { partition.leader_epoch_at(offset) }
+            }),
+            records_end: is_stable_end.then(|| partition.records_end()).flatten(),
             offset: found.map(|(offset, _)| offset),
             timestamp: found.map(|(_, time)| time).filter(has_time),
         })

@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use futures_util::future::BoxFuture;
 use highwater_partition::{Appended, NewAppend, PartitionError, PendingAppend};
 use highwater_records::{Batch, RecordsError};
+use highwater_transactions::Producer;
 use highwater_types::ErrorCode;
 use highwater_types::limits::BATCH_BYTES_MAX;
 use tokio::time::Instant;
@@ -16,6 +17,7 @@ use super::request_metrics::Operation;
 use super::{Location, Partitions, Route};
 use crate::error::BrokerError;
 use crate::request::{ProduceData, Produced};
+use crate::transactions::InTransaction;
 
 /// A batch that is queued for append. Resolves once the batch is committed: it is then readable, and durable on
 /// a majority of the replicas, as defined by the topic's `durability`. Dropping the future does not cancel the
@@ -39,8 +41,8 @@ impl Future for PendingProduce {
 pub enum Submission {
     /// The batch is queued for append.
     Queued(PendingProduce),
-    /// The partition does not serve yet, or has no room. Resolves once the batch is queued or rejected. Dropping
-    /// the future before that withdraws the batch.
+    /// The partition does not serve yet, has no room, or must ask the transaction's coordinator. Resolves once the batch is
+    /// queued or rejected. Dropping the future before that withdraws the batch.
     Waiting(BoxFuture<'static, Result<PendingProduce, BrokerError>>),
 }
 
@@ -70,11 +72,14 @@ impl Partitions {
         deadline: Instant,
     ) -> Result<Submission, BrokerError> {
         let validated = self.validate(location, data, deadline);
-        let (append, produce) =
+        let (append, produce, unadmitted) =
             validated.inspect_err(|error| self.counters.failed(Operation::Produce, error))?;
-        Ok(match append.try_admit() {
+        Ok(match append.try_admit().filter(|_| unadmitted.is_none()) {
             Some(permit) => Submission::Queued(produce.pending(append.queue(permit))),
             None => Submission::Waiting(Box::pin(async move {
+                if let Some((within, producer)) = unadmitted {
+                    produce.enlist(&within, producer).await?;
+                }
                 match append.wait_and_queue().await {
                     Ok(pending) => Ok(produce.pending(pending)),
                     Err(error) => Err(produce.failed(&error)),
@@ -89,7 +94,7 @@ impl Partitions {
         location: Location,
         data: ProduceData,
         deadline: Instant,
-    ) -> Result<(NewAppend, Produce), BrokerError> {
+    ) -> Result<(NewAppend, Produce, Unadmitted), BrokerError> {
         let began = Instant::now();
         if self.stopping.is_cancelled() {
             return Err(BrokerError::stopping());
@@ -101,14 +106,26 @@ impl Partitions {
             let message = format!("'{topic}' is the cluster's own topic: clients only read it");
             return Err(about(BrokerError::new(ErrorCode::InvalidRequest, message)));
         }
+        let mut unadmitted = None;
         let (count, append) = match data {
             // The parser would take its length for corrupt, and clients retry that error until they time out.
-            ProduceData::Batch(bytes, _) if bytes.len() > BATCH_BYTES_MAX => {
+            ProduceData::Batch(bytes, ..) if bytes.len() > BATCH_BYTES_MAX => {
                 let error = PartitionError::BatchTooLarge { bytes: bytes.len(), max: BATCH_BYTES_MAX };
                 return Err(self.explain(&error, &route));
             }
-            ProduceData::Batch(bytes, first) => {
+            ProduceData::Batch(bytes, first, within) => {
                 let batch = Batch::parse(bytes).map_err(|error| about(invalid_batch(&error)))?;
+                if batch.is_transactional() {
+                    let within = within.ok_or_else(|| {
+                        about(BrokerError::invalid_request("a transactional batch needs a transactional id"))
+                    })?;
+                    let (id, epoch) = (batch.producer_id(), batch.producer_epoch());
+                    let is_new = route
+                        .partition
+                        .needs_admission(id, epoch)
+                        .map_err(|error| self.explain(&error, &route))?;
+                    unadmitted = is_new.then(|| (within, Producer::new(id, epoch)));
+                }
                 (i64::from(batch.record_count()), route.partition.new_append(batch, first, deadline))
             }
             ProduceData::Records(records) => {
@@ -117,9 +134,12 @@ impl Partitions {
             }
         };
         let append = append.map_err(|error| self.explain(&error, &route))?;
-        Ok((append, Produce { partitions: Arc::clone(self), route, count, began }))
+        Ok((append, Produce { partitions: Arc::clone(self), route, count, began }, unadmitted))
     }
 }
+
+/// The transaction of a batch, if the partition does not know it yet.
+type Unadmitted = Option<(InTransaction, Producer)>;
 
 /// A produce request in progress.
 struct Produce {
@@ -131,6 +151,17 @@ struct Produce {
 }
 
 impl Produce {
+    async fn enlist(&self, within: &InTransaction, producer: Producer) -> Result<(), BrokerError> {
+        let Route { topic, index, partition } = &self.route;
+        let number =
+            self.partitions.transactions.enlist(within, producer, partition.id()).await.map_err(|error| {
+                self.partitions.counters.failed(Operation::Produce, &error);
+                error.with_topic(topic.name.as_str()).with_partition(*index)
+            })?;
+        partition.admit(producer.id(), producer.epoch(), number);
+        Ok(())
+    }
+
     fn pending(self, append: PendingAppend) -> PendingProduce {
         let outcome = Box::pin(async move {
             match append.outcome().await {

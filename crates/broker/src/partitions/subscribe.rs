@@ -31,11 +31,11 @@ pub struct Subscribe {
 pub enum StartAt {
     /// The log start offset.
     Earliest,
-    /// The high watermark.
+    /// The last stable offset.
     Latest,
     /// A specific offset.
     Offset(Offset),
-    /// First record with a timestamp at or after this time, or the high watermark if there is none.
+    /// First record with a timestamp at or after this time, or the last stable offset if there is none.
     Time(TimestampMs),
 }
 
@@ -105,14 +105,14 @@ impl Partitions {
     async fn start_reading(&self, route: &Route, at: StartAt) -> Result<Fetched, BrokerError> {
         let query = match at {
             StartAt::Earliest => OffsetQuery::Earliest,
-            StartAt::Latest => OffsetQuery::Latest,
+            StartAt::Latest => OffsetQuery::LastStable,
             StartAt::Time(time) => OffsetQuery::AtTime(time),
             StartAt::Offset(offset) => return self.start_at(route, offset).await,
         };
         let offset = match self.find_offset(route, query).await?.offset {
             Some(offset) => offset,
             None => {
-                let latest = self.find_offset(route, OffsetQuery::Latest).await?;
+                let latest = self.find_offset(route, OffsetQuery::LastStable).await?;
                 latest.offset.unwrap_or(Offset::ZERO)
             }
         };
@@ -160,7 +160,7 @@ impl Subscription {
                 let Reader { route, position } = &self.readers[turn];
                 let began = Instant::now();
                 let result = match route.partition.fetch(*position, max_bytes).await {
-                    Ok(fetched) if fetched.batches.is_empty() => continue,
+                    Ok(fetched) if fetched.next_offset == *position => continue,
                     Ok(fetched) => {
                         self.partitions.counters.read_us.record_time(began.elapsed());
                         count_read(route, *position, &fetched);

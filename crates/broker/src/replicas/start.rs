@@ -131,12 +131,14 @@ impl LocalReplicas {
         let options = shard_log_options();
         let group = self.start_group(id, placed, options, applied.applier(), pending()).await?;
         let stopping = self.shard_parts.stopping.child_token();
+        let decided = self.shard_parts.decided.clone();
         let shard = Shard::start(ShardParts {
             replica: Arc::new(group.clone()),
             applied,
             topics: Arc::clone(&self.shard_parts.topics),
             clock: Arc::clone(&self.clock),
             config: self.shard_parts.config.clone(),
+            markers: Arc::new(move |term, markers| drop(decided.send((id, term, markers)))),
             stopping: stopping.clone(),
         });
         Ok(Running::Groups(RunningShard { shard, _stops: Arc::new(stopping.drop_guard()) }, group))
@@ -282,6 +284,7 @@ mod tests {
         let shard_parts = GroupShardParts {
             topics: Arc::new(FixedTopics(metadata)),
             config: GroupsConfig::default(),
+            decided: tokio::sync::mpsc::unbounded_channel().0,
             stopping: CancellationToken::new(),
         };
         LocalReplicas::new(NodeId(3), host, Arc::new(SystemClock), shard_parts)

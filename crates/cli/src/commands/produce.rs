@@ -4,6 +4,7 @@
 //! pipelined: each is sent without waiting for earlier acknowledgements.
 
 mod acks;
+mod atomic;
 mod failures;
 mod input;
 mod input_location;
@@ -67,6 +68,12 @@ pub struct ProduceArgs {
     /// each line is a JSON object
     #[arg(long)]
     pub print_acks: bool,
+    /// Write the whole input or nothing, as one transaction. Readers of its partitions wait until it ends
+    #[arg(long, conflicts_with_all = ["rate", "print_acks"])]
+    atomic: bool,
+    /// With --atomic: write nothing if it takes longer than this. Readers wait this long if the command is killed
+    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = humantime::parse_duration, requires = "atomic")]
+    transaction_timeout: Duration,
     /// Print only errors and, with --print-acks, acknowledgements
     #[arg(long, short)]
     quiet: bool,
@@ -104,13 +111,16 @@ async fn produce(args: ProduceArgs, client: &Client, format: OutputFormat) -> Re
         compression: args.compression,
         ..ProducerConfig::default()
     };
-    let producer = client.producer(config)?;
     let mut interrupt = Interrupt::start()?;
     let mut input = Input::open(args.files, args.format, args.record_options);
     if input.is_typed() && !args.quiet {
         say("type one record per line; Ctrl-D ends the input");
     }
-    let is_typed = input.is_typed();
+    if args.atomic {
+        return atomic::produce(client, config, args.transaction_timeout, &topic, input, interrupt, args.quiet)
+            .await;
+    }
+    let (producer, is_typed) = (client.producer(config)?, input.is_typed());
     let ack_format = args.print_acks.then_some(format);
     let mut sender =
         InputSender::new(producer, &topic, &input, RateLimit::new(args.rate), ack_format, args.quiet);

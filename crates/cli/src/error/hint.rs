@@ -47,7 +47,7 @@ impl CliError {
                         .to_owned(),
                 )
             }
-            Self::IncompleteGroupList { .. } => {
+            Self::IncompleteList { .. } => {
                 Some("`highwater cluster status` shows which nodes are down".to_owned())
             }
             Self::OtherCluster { nodes, .. } => {

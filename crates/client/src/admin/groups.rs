@@ -194,7 +194,7 @@ impl Admin {
         }
     }
 
-    async fn group_call<T, F>(&self, call: impl Fn(Server) -> F) -> Result<T, ClientError>
+    pub(super) async fn group_call<T, F>(&self, call: impl Fn(Server) -> F) -> Result<T, ClientError>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {

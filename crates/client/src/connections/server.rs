@@ -8,6 +8,7 @@ use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
+use highwater_proto::v1::transaction_service_client::TransactionServiceClient;
 use highwater_proto::v1::{CommitOffsetsRequest, CommitOffsetsResponse};
 use highwater_types::limits::{GRPC_MESSAGE_BYTES_MAX, HTTP2_FRAME_BYTES};
 use tonic::transport::Endpoint;
@@ -78,6 +79,10 @@ impl Server {
         request: CommitOffsetsRequest,
     ) -> Result<Response<CommitOffsetsResponse>, Status> {
         self.commits.commit(self.groups(), request).await
+    }
+
+    pub(crate) fn transactions(&self) -> TransactionServiceClient<LoginChannel> {
+        TransactionServiceClient::new(self.channel.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn access(&self) -> AccessServiceClient<LoginChannel> {

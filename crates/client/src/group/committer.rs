@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_proto::v1::CommitOffsetsRequest;
+use highwater_proto::v1::{CommitOffsetsRequest, TransactionHandle};
 use highwater_types::PartitionId;
 use tokio::time::Instant;
 
@@ -61,7 +61,31 @@ impl OffsetCommitter {
             (identity, due)
         };
         let _turn = member.commit_lock.lock().await;
-        member.send_commit(identity, due, deadline).await
+        member.send_commit(identity, due, None, deadline).await
+    }
+
+    /// Makes the offset after the last returned records part of a transaction.
+    pub(crate) async fn stage_last(&self, transaction: TransactionHandle) -> Result<(), ClientError> {
+        let (member, invalid) = (&self.member, |reason| ClientError::InvalidTransaction { reason });
+        if !matches!(member.config.commit, CommitMode::ByHand) {
+            return Err(invalid(
+                "the consumer would commit its offsets without the transaction; set CommitMode::ByHand",
+            ));
+        }
+        let last = {
+            let mut state = member.state();
+            state.identity.clone().zip(state.offsets.hand_over_last())
+        };
+        let (identity, due) =
+            last.ok_or(invalid("the consumer has returned no record, or has lost its partition since"))?;
+        member
+            .send_commit(
+                identity,
+                vec![due],
+                Some(transaction),
+                Instant::now() + member.cluster.config.request_timeout,
+            )
+            .await
     }
 }
 
@@ -84,7 +108,7 @@ impl Member {
         match (identity, due.first()) {
             (_, None) => Ok(()),
             (None, Some(first)) => Err(not_assigned(&first.commit)),
-            (Some(identity), Some(_)) => self.send_commit(identity, due, deadline).await,
+            (Some(identity), Some(_)) => self.send_commit(identity, due, None, deadline).await,
         }
     }
 
@@ -92,12 +116,14 @@ impl Member {
         &self,
         identity: Identity,
         due: Vec<DueCommit>,
+        transaction: Option<TransactionHandle>,
         deadline: Instant,
     ) -> Result<(), ClientError> {
         let request = CommitOffsetsRequest {
             group: self.config.group.clone(),
             member_id: identity.member_id,
             member_epoch: identity.epoch,
+            transaction,
             offsets: due.iter().map(|due| due.commit.to_proto(&due.topic_id)).collect(),
         };
         let call = |server: Server| {
@@ -110,7 +136,7 @@ impl Member {
         }
         let mut state = self.state();
         for (due, result) in due.iter().zip(&results) {
-            if result.is_ok() {
+            if result.is_ok() && request.transaction.is_none() {
                 state.offsets.committed(due.partition, due.commit.offset);
             }
         }

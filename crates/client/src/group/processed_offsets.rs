@@ -243,6 +243,18 @@ impl OffsetTracker {
         owned.filter_map(due).collect()
     }
 
+    /// Returns the offset after the last delivered records, if their partition has been owned ever since. A transaction commits
+    /// it, so the member must not rewind to an earlier seek when it gives up the partition.
+    pub(crate) fn hand_over_last(&mut self) -> Option<DueCommit> {
+        let LastDelivered { partition, next, .. } = *self.last.as_ref()?;
+        let owned = self.partitions.get_mut(&partition)?;
+        let commit = OffsetCommit {
+            may_rewind: std::mem::take(&mut owned.may_rewind),
+            ..OffsetCommit::new(owned.name(), next)
+        };
+        Some(DueCommit { partition, topic_id: Arc::clone(&owned.key.topic_id), commit })
+    }
+
     /// Marks an offset as committed.
     pub(crate) fn committed(&mut self, partition: PartitionId, offset: Offset) {
         if let Some(owned) = self.partitions.get_mut(&partition) {

@@ -70,7 +70,7 @@ pub(crate) struct Accumulator {
 }
 
 impl Accumulator {
-    pub(crate) fn new(config: &ProducerConfig, random: Arc<dyn Random>) -> Self {
+    pub(crate) fn new(config: &ProducerConfig, is_transactional: bool, random: Arc<dyn Random>) -> Self {
         let state = State {
             topics: BTreeMap::new(),
             next_batch: BatchNumber(0),
@@ -84,7 +84,7 @@ impl Accumulator {
             fill_bytes: config.fill_bytes(),
             linger: config.linger,
             delivery_timeout: config.delivery_timeout,
-            template: BatchBuilder::new().compression(config.compression),
+            template: BatchBuilder::new().compression(config.compression).transactional(is_transactional),
         }
     }
 

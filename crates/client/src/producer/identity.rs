@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
+use highwater_proto::v1::TransactionHandle;
 use highwater_types::{Backoff, ProducerEpoch, ProducerId};
 use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
@@ -30,6 +31,15 @@ impl Identity {
     pub(crate) fn next_epoch(self) -> Option<Self> {
         let epoch = ProducerEpoch(self.epoch.0.checked_add(1)?);
         Some(Self { epoch, ..self })
+    }
+}
+
+impl From<&TransactionHandle> for Identity {
+    fn from(handle: &TransactionHandle) -> Self {
+        Self {
+            id: ProducerId(handle.producer_id),
+            epoch: ProducerEpoch(handle.producer_epoch.try_into().unwrap_or(-1)),
+        }
     }
 }
 

@@ -71,6 +71,8 @@ pub(crate) struct PartitionQueue {
     identity: Option<Identity>,
     /// Producer id whose epochs this partition has exhausted.
     spent: Option<ProducerId>,
+    /// Only the coordinator changes the epoch of a transaction, so a batch that would need a new one fails.
+    is_transactional: bool,
     next_sequence: Sequence,
     next_ordinal: u64,
     /// Whether sending is suspended until all batches in flight have received a response.
@@ -95,6 +97,7 @@ impl PartitionQueue {
             batches: VecDeque::new(),
             identity,
             spent: None,
+            is_transactional: false,
             next_sequence: Sequence(0),
             next_ordinal: 0,
             draining: false,
@@ -153,6 +156,14 @@ impl PartitionQueue {
     pub(crate) fn set_identity(&mut self, identity: Identity) {
         self.identity = Some(identity);
         self.next_sequence = Sequence(0);
+    }
+
+    /// Numbers the next batches for this transaction.
+    pub(crate) fn join_transaction(&mut self, identity: Identity) {
+        self.is_transactional = true;
+        if self.identity != Some(identity) {
+            self.set_identity(identity);
+        }
     }
 
     /// Returns the time by which this queue must be checked again, even if no event occurs.
@@ -228,7 +239,7 @@ impl PartitionQueue {
             return;
         }
         self.draining = false;
-        if let Some(from) = self.renumber_from.take() {
+        if let Some(from) = self.renumber_from.take().filter(|_| !self.is_transactional) {
             for queued in &mut self.batches {
                 if queued.place.is_some_and(|place| place.ordinal >= from) {
                     queued.place = None;

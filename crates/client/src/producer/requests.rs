@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use highwater_proto::v1::{InitProducerRequest, ProduceRequest, ProduceStreamRequest, produce_request};
+use highwater_proto::v1::{
+    InitProducerRequest, ProduceRequest, ProduceStreamRequest, TransactionHandle, produce_request,
+};
 use highwater_types::{ProducerEpoch, ProducerId};
 
 use crate::cluster::Cluster;
@@ -19,6 +21,7 @@ pub(crate) fn produce(
     key: &PartitionKey,
     correlation: CorrelationId,
     to_send: ToSend<'_>,
+    transaction: Option<&TransactionHandle>,
     timeout: Duration,
 ) -> Result<ProduceStreamRequest, ClientError> {
     let Identity { id, epoch } = to_send.identity;
@@ -30,6 +33,7 @@ pub(crate) fn produce(
             topic: key.topic.to_string(),
             topic_id: key.topic_id.to_string(),
             partition: key.partition.0,
+            transactional_id: transaction.map(|handle| handle.transactional_id.clone()).unwrap_or_default(),
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
             data: Some(produce_request::Data::Batch(batch.into_bytes())),
         }),

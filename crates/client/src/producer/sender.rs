@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures_util::future::BoxFuture;
+use highwater_proto::v1::TransactionHandle;
 use highwater_types::limits::PRODUCER_WINDOW_BATCHES;
 use tokio::sync::watch;
 use tokio::task::coop::unconstrained;
@@ -46,6 +47,8 @@ pub(crate) struct Sender {
     /// Whether partitions may have other leaders than those in `routes`.
     has_changes: bool,
     identities: Identities,
+    /// The open transaction, which takes the place of `identities`.
+    transaction: watch::Receiver<Option<TransactionHandle>>,
     next_correlation: u64,
     status: Arc<ProducerStatus>,
     /// All batches with numbers below this value have an outcome. Updated only while a flush waits for it. The channel
@@ -60,6 +63,7 @@ impl Sender {
         accumulator: Arc<Accumulator>,
         cluster: Arc<Cluster>,
         idempotent: bool,
+        transaction: watch::Receiver<Option<TransactionHandle>>,
         status: Arc<ProducerStatus>,
         done_below: watch::Sender<BatchNumber>,
     ) -> Self {
@@ -73,6 +77,7 @@ impl Sender {
             has_changes: false,
             identities: Identities::new(Arc::clone(&cluster), idempotent),
             cluster,
+            transaction,
             next_correlation: 0,
             status,
             done_below,
@@ -226,8 +231,11 @@ impl Sender {
     fn send_ready(&mut self, now: Instant) {
         let mut finished = Vec::new();
         let mut broken: BTreeSet<Arc<str>> = BTreeSet::new();
+        let transaction = self.transaction.borrow().clone();
         for (key, (route, _)) in &mut self.routes {
-            if route.queue.needs_identity() {
+            if let Some(handle) = &transaction {
+                route.queue.join_transaction(handle.into());
+            } else if route.queue.needs_identity() {
                 match self.identities.current() {
                     Some(identity) if route.queue.takes_identity(identity) => {
                         route.queue.set_identity(identity)
@@ -241,7 +249,13 @@ impl Sender {
                 let correlation = CorrelationId(self.next_correlation);
                 let Some(to_send) = route.queue.next_to_send(now, correlation) else { break };
                 self.next_correlation += 1;
-                match requests::produce(key, correlation, to_send, self.cluster.config.request_timeout) {
+                match requests::produce(
+                    key,
+                    correlation,
+                    to_send,
+                    transaction.as_ref(),
+                    self.cluster.config.request_timeout,
+                ) {
                     Ok(request) => {
                         let is_sent = stream.send(key, request, now);
                         route.on_sent(now);

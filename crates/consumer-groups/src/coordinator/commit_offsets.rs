@@ -19,6 +19,37 @@ type Results = Vec<Result<(), GroupsError>>;
 impl DecisionBuilder<'_> {
     pub(super) fn commit(&mut self, request: &CommitRequest) -> Result<Results, GroupsError> {
         let (name, committer) = (&request.group, &request.committer);
+        self.check_sender(name, committer)?;
+        self.ensure_group(name)?;
+        let commit_one =
+            |commit| self.check_offset(name, committer, commit).map(|()| self.store_offset(name, commit));
+        Ok(request.offsets.iter().map(commit_one).collect())
+    }
+
+    pub(super) fn check_transactional_commit(
+        &mut self,
+        request: &CommitRequest,
+    ) -> Result<Results, GroupsError> {
+        let (name, committer) = (&request.group, &request.committer);
+        match self.check_sender(name, committer) {
+            // As in Kafka: producers before KIP-447 name no member, and none of them retries after a rebalance.
+            Err(GroupsError::GroupNotEmpty { .. } | GroupsError::RebalanceInProgress { .. }) => {}
+            checked => checked?,
+        }
+        self.ensure_group(name)?;
+        Ok(request.offsets.iter().map(|commit| self.check_offset(name, committer, commit)).collect())
+    }
+
+    /// Does not check the topic, because a new coordinator may not know it yet. The limits were checked before.
+    pub(super) fn store_transactional_offset(&mut self, name: &GroupName, commit: &OffsetCommit) {
+        if self.ensure_group(name).is_ok()
+            && self.group(name).is_some_and(|group| has_room(group, commit.partition))
+        {
+            self.store_offset(name, commit);
+        }
+    }
+
+    fn check_sender(&mut self, name: &GroupName, committer: &Committer) -> Result<(), GroupsError> {
         match committer {
             _ if mutant!(CommitUnfenced) => {}
             Committer::Member { member, epoch } => self.check_committer(name, member, *epoch, None)?,
@@ -27,12 +58,15 @@ impl DecisionBuilder<'_> {
             }
             Committer::Outsider => self.check_is_empty(name)?,
         }
+        Ok(())
+    }
+
+    fn ensure_group(&mut self, name: &GroupName) -> Result<(), GroupsError> {
         if self.group(name).is_none() {
             self.check_group_limit(name)?;
             self.create_group(name, GroupKind::Consumer);
         }
-        let commit_one = |commit| self.commit_one(name, committer, commit);
-        Ok(request.offsets.iter().map(commit_one).collect())
+        Ok(())
     }
 
     /// Checks that the member is allowed to commit offsets. Does not check the partitions.
@@ -83,8 +117,8 @@ impl DecisionBuilder<'_> {
         Ok(())
     }
 
-    fn commit_one(
-        &mut self,
+    fn check_offset(
+        &self,
         name: &GroupName,
         committer: &Committer,
         commit: &OffsetCommit,
@@ -106,12 +140,17 @@ impl DecisionBuilder<'_> {
             }
             _ => self.check_exists(partition)?,
         }
-        let before = group.offset(partition).map(|committed| committed.offset);
-        if before.is_none() && group.offsets().len() >= GROUP_OFFSETS_MAX {
+        if !has_room(group, partition) {
             return Err(GroupsError::TooManyOffsets { group: name.clone(), max: GROUP_OFFSETS_MAX });
         }
-        if !commit.may_rewind && before.is_some_and(|before| commit.offset < before) {
-            return Ok(());
+        Ok(())
+    }
+
+    fn store_offset(&mut self, name: &GroupName, commit: &OffsetCommit) {
+        let partition = commit.partition;
+        let before = self.group(name).and_then(|group| group.offset(partition));
+        if !commit.may_rewind && before.is_some_and(|before| commit.offset < before.offset) {
+            return;
         }
         let offset = CommittedOffset {
             offset: commit.offset,
@@ -121,7 +160,6 @@ impl DecisionBuilder<'_> {
         };
         self.begin_topic(name, partition.topic);
         self.log(name, GroupChange::Offset { partition, offset });
-        Ok(())
     }
 
     /// Stores a topic's partition count when the group first uses the topic.
@@ -229,4 +267,8 @@ fn check_content(commit: &OffsetCommit) -> Result<(), GroupsError> {
         true => Err(GroupsError::OffsetMetadataTooLong { bytes, max }),
         false => Ok(()),
     }
+}
+
+fn has_room(group: &Group, partition: PartitionId) -> bool {
+    group.offsets().len() < GROUP_OFFSETS_MAX || group.offset(partition).is_some()
 }

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use highwater_access::{AccessRule, Pattern, Quota, QuotaEntity, QuotaKind, RuleUser, ScramCredential};
+use highwater_access::{
+    AccessRule, Pattern, Quota, QuotaEntity, QuotaKind, ResourceKind, RuleUser, ScramCredential,
+};
 use highwater_types::TimestampMs;
 use highwater_types::limits::{
     ACCESS_NAME_BYTES_MAX, ACCESS_RULES_MAX, CERTIFICATE_LIFETIME_MS_MAX, QUOTAS_MAX, REVOCATIONS_MAX,
@@ -11,6 +13,7 @@ use highwater_types::limits::{
 
 use super::{Decision, Effect};
 use crate::access::AccessRecords;
+use crate::cluster::FeatureLevel;
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
 use crate::image::MetadataImage;
@@ -51,6 +54,9 @@ pub(super) fn change_rules(
         access.rules.remove(rule);
     }
     for rule in add {
+        if rule.kind == ResourceKind::TransactionalId {
+            image.require(FeatureLevel::TRANSACTIONS)?;
+        }
         if let RuleUser::Named(user) = &rule.user {
             check_name("user", user)?;
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_types::dynamic_settings::CLUSTER_SETTINGS;
+use highwater_types::dynamic_settings::{CLUSTER_SETTINGS, TRANSACTION_TIMEOUT_MAX};
 use highwater_types::topic_config::{DELETION_PROTECTION, Setting};
 use highwater_types::{ConfigOverrides, NodeId, TimestampMs, TopicConfig, TopicId, TopicName};
 
@@ -97,6 +97,9 @@ pub(super) fn check_level(
     setting: &Setting,
     text: Option<&str>,
 ) -> Result<(), MetadataError> {
+    if setting.name == TRANSACTION_TIMEOUT_MAX.name {
+        return image.require(FeatureLevel::TRANSACTIONS);
+    }
     if text.is_some_and(|text| setting.is_rejected_before_compaction(text)) {
         return image.require(FeatureLevel::COMPACTION);
     }

@@ -54,6 +54,9 @@ actions! {
     AlterGroupSettings: AlterConfigs on Group,
     DeleteGroup: Delete on Group,
 
+    Transact: Write on TransactionalId,
+    DescribeTransaction: Describe on TransactionalId,
+
     DescribeCluster: Describe on Cluster,
     AlterCluster: Alter on Cluster,
     DescribeClusterSettings: DescribeConfigs on Cluster,
@@ -140,7 +143,7 @@ impl Rights {
         match kind {
             _ if !operation.is_administrative() => {}
             ResourceKind::Cluster => self.log_change(&name),
-            ResourceKind::Topic | ResourceKind::Group => {
+            ResourceKind::Topic | ResourceKind::Group | ResourceKind::TransactionalId => {
                 self.log_change(&format_args!("{operation} {resource}"))
             }
         }

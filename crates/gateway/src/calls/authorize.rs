@@ -23,8 +23,7 @@ impl Session {
     }
 }
 
-/// `topic` and `group` are the fields of that name. `each` takes a list of entries with a topic, and `names` a list of
-/// topic names.
+/// `each` takes a list of entries with a topic, and `names` a list of topic names. Any other word is the field of that name.
 macro_rules! authorize {
     ($($request:ident: $($action:ident $what:ident $($list:ident)?),+;)*) => {$(
         impl Authorize for v1::$request {
@@ -36,6 +35,12 @@ macro_rules! authorize {
     )*};
     ($session:ident, $it:ident, $action:expr, topic) => { $session.require_topic($action, &$it.topic, &$it.topic_id) };
     ($session:ident, $it:ident, $action:expr, group) => { $session.rights.require($action, &$it.group) };
+    ($session:ident, $it:ident, $action:expr, transactional_id) => {
+        if $it.transactional_id.is_empty() { Ok(()) } else { $session.rights.require($action, &$it.transactional_id) }
+    };
+    ($session:ident, $it:ident, $action:expr, transaction) => {
+        $it.transaction.iter().try_for_each(|handle| $session.rights.require($action, &handle.transactional_id))
+    };
     ($session:ident, $it:ident, $action:expr, each $list:ident) => {
         $it.$list.iter().try_for_each(|entry| authorize!($session, entry, $action, topic))
     };
@@ -45,7 +50,7 @@ macro_rules! authorize {
 }
 
 authorize! {
-    ProduceRequest: Produce topic;
+    ProduceRequest: Produce topic, Transact transactional_id;
     FetchRequest: Consume each partitions;
     SubscribeStart: Consume topic;
     ListOffsetsRequest: DescribeTopic topic;
@@ -57,7 +62,7 @@ authorize! {
     JoinGroupRequest: JoinGroup group, Consume names topics;
     HeartbeatRequest: JoinGroup group, Consume names topics;
     LeaveGroupRequest: JoinGroup group;
-    CommitOffsetsRequest: SetOffsets group, Consume each offsets;
+    CommitOffsetsRequest: SetOffsets group, Consume each offsets, Transact transaction;
     ResetOffsetsRequest: SetOffsets group, Consume each offsets;
     FetchOffsetsRequest: DescribeGroup group, DescribeTopic each topics;
     DeleteOffsetsRequest: DeleteOffsets group, Consume each topics;

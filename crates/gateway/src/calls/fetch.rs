@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
-use highwater_broker::{Broker, BrokerError, ByteBudget, Fetch, FetchOutcome, FetchPartition, LeaderHint};
+use highwater_broker::{
+    Broker, BrokerError, ByteBudget, Fetch, FetchOutcome, FetchPartition, Isolation, LeaderHint,
+};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset, PartitionIndex, limits};
 
@@ -217,6 +219,7 @@ fn parse(request: v1::FetchRequest) -> Result<Fetch, BrokerError> {
         .collect::<Result<Vec<_>, BrokerError>>()?;
     let wait_ms = u64::from(request.max_wait_ms).min(limits::FETCH_WAIT_MS_MAX);
     Ok(Fetch {
+        isolation: Isolation::Filtered,
         partitions,
         min_bytes: convert::bytes_or(request.min_bytes, 1),
         max_wait: Duration::from_millis(wait_ms),

@@ -124,7 +124,7 @@ fn parse(query: v1::OffsetQuery) -> Result<OffsetLookup, BrokerError> {
         }
         Some(Query::Place(place)) => match v1::OffsetPlace::try_from(place) {
             Ok(v1::OffsetPlace::Earliest) => OffsetQuery::Earliest,
-            Ok(v1::OffsetPlace::Latest) => OffsetQuery::Latest,
+            Ok(v1::OffsetPlace::Latest) => OffsetQuery::LastStable,
             Ok(v1::OffsetPlace::MaxTimestamp) => OffsetQuery::MaxTimestamp,
             Ok(v1::OffsetPlace::Unspecified) | Err(_) => {
                 return Err(wrong(format!("{place} is not a valid place")));
@@ -138,6 +138,7 @@ fn parse(query: v1::OffsetQuery) -> Result<OffsetLookup, BrokerError> {
 fn render(found: FoundOffset) -> v1::FoundOffset {
     v1::FoundOffset {
         offset: found.offset.map(|offset| offset.0),
+        records_end: found.records_end.map(|offset| offset.0),
         timestamp_ms: found.timestamp.map(|time| time.0),
         leader_epoch: found.leader_epoch.and_then(convert::write_epoch),
     }

@@ -25,7 +25,7 @@ impl Session {
 
 /// Returns the batch or the records in a request.
 pub(crate) fn parse_data(request: v1::ProduceRequest) -> Result<ProduceData, BrokerError> {
-    convert::produce_data(request.data)
+    convert::produce_data(request.data, request.transactional_id)
         .map_err(|error| error.with_topic(request.topic).with_partition(PartitionIndex(request.partition)))
 }
 

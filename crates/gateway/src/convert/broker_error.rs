@@ -16,7 +16,7 @@ pub fn detail(error: BrokerError) -> v1::ErrorDetail {
 }
 
 /// Converts a leader to a response field.
-pub(crate) fn hint(leader: LeaderHint) -> v1::LeaderHint {
+pub fn hint(leader: LeaderHint) -> v1::LeaderHint {
     v1::LeaderHint { node_id: leader.node.0, address: leader.address }
 }
 

@@ -70,7 +70,8 @@ fn split_at_gaps(mut fetched: Fetched, from: Offset, max_bytes: usize) -> Result
         let fits = out.is_empty() || out.len() + batch.size_in_bytes() <= max_bytes;
         if fits {
             out.extend_from_slice(batch.bytes());
-            fetched.next_offset = batch.next_offset();
+        } else {
+            fetched.next_offset = batch.base_offset();
         }
         fits
     };
@@ -178,6 +179,8 @@ mod tests {
         let stamped = batch.stamp(Offset(first), LeaderEpoch(1));
         Fetched {
             has_gaps: false,
+            aborted: Vec::new(),
+            last_stable_offset: Offset(first + count),
             batches: vec![stamped.to_bytes()],
             next_offset: Offset(first + count),
             high_watermark: Offset(first + count),

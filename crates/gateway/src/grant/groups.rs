@@ -137,6 +137,10 @@ impl Grant<'_, to::SetOffsets> {
     /// See [`ConsumerGroups::commit_offsets`].
     pub fn commit(&self, mut request: CommitOffsets) -> Outcome<'_, Results> {
         Box::pin(async {
+            request
+                .transaction
+                .iter()
+                .try_for_each(|(within, _)| self.session.rights.require(to::Transact, &within.id))?;
             let denials =
                 self.session.remove_denied(to::Consume, &mut request.offsets, |new| &new.partition.topic);
             if denials.is_all() {

@@ -266,6 +266,7 @@ pub(crate) fn start(
         replica,
         applied,
         topics: Arc::new(topics.clone()),
+        markers: Arc::new(|_, _| unreachable!("these tests have no transactions")),
         clock: Arc::new(SystemClock),
         config: GroupsConfig { initial_rebalance_delay: Duration::ZERO, ..GroupsConfig::default() }
             .with_session_timeout(Duration::from_secs(45)),

@@ -152,8 +152,13 @@ async fn send(
     mut backoff: Backoff,
 ) -> Vec<v1::GroupOffsetResult> {
     let Some((member_id, epoch)) = committer.filter(|_| !offsets.is_empty()) else { return Vec::new() };
-    let request =
-        v1::CommitOffsetsRequest { group, member_id, member_epoch: epoch.0, offsets: offsets.clone() };
+    let request = v1::CommitOffsetsRequest {
+        transaction: None,
+        group,
+        member_id,
+        member_epoch: epoch.0,
+        offsets: offsets.clone(),
+    };
     let give_up_at = Instant::now() + COMMIT_TIMEOUT;
     let outcome = loop {
         match caller.commit_offsets(request.clone()).await {

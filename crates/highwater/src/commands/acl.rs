@@ -38,6 +38,9 @@ pub(crate) struct RuleArgs {
     /// Name of a consumer group. A * at the end matches all names with that prefix
     #[arg(long, group = "resource")]
     group: Option<String>,
+    /// A transactional id. A * at the end matches all ids with that prefix
+    #[arg(long, group = "resource", value_name = "ID")]
+    transactional_id: Option<String>,
     /// Apply the rule to the cluster itself
     #[arg(long, group = "resource")]
     cluster: bool,
@@ -134,7 +137,7 @@ fn operation_name(rule: &AccessRule) -> String {
 }
 
 fn kind_name(rule: &AccessRule) -> String {
-    rule.resource().as_str_name().trim_start_matches("RESOURCE_KIND_").to_ascii_lowercase()
+    rule.resource().as_str_name().trim_start_matches("RESOURCE_KIND_").to_ascii_lowercase().replace('_', "-")
 }
 
 fn resource(rule: &AccessRule) -> String {
@@ -146,10 +149,11 @@ fn resource(rule: &AccessRule) -> String {
 
 impl RuleArgs {
     fn rule(&self) -> AccessRule {
-        let (kind, name) = match (&self.topic, &self.group) {
-            (Some(topic), _) => (ResourceKind::Topic, topic.as_str()),
-            (None, Some(group)) => (ResourceKind::Group, group.as_str()),
-            (None, None) => (ResourceKind::Cluster, "*"),
+        let (kind, name) = match (&self.topic, &self.group, &self.transactional_id) {
+            (Some(topic), ..) => (ResourceKind::Topic, topic.as_str()),
+            (None, Some(group), _) => (ResourceKind::Group, group.as_str()),
+            (None, None, Some(id)) => (ResourceKind::TransactionalId, id.as_str()),
+            (None, None, None) => (ResourceKind::Cluster, "*"),
         };
         let operation = match self.operation {
             Operation::All => AccessOperation::All,

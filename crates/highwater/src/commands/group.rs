@@ -59,7 +59,7 @@ pub(crate) async fn run(command: GroupCommand, client: &Client, format: OutputFo
 
 /// Returns an error if any coordinator did not respond, because its groups are then missing from the list.
 fn check_complete(errors: Vec<ClientError>) -> Result<(), CliError> {
-    if errors.is_empty() { Ok(()) } else { Err(CliError::IncompleteGroupList { errors }) }
+    if errors.is_empty() { Ok(()) } else { Err(CliError::IncompleteList { what: "groups", errors }) }
 }
 
 fn say_no_groups(prefix: &str) {

@@ -13,8 +13,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use highwater_cli::output::{bytes, counted, name_list, span};
-use highwater_types::limits::DISK_RESERVE_BYTES;
+use highwater_cli::output::{bytes, counted, escaped, name_list, span};
+use highwater_client::v1::{TransactionState, TransactionSummary};
+use highwater_types::limits::{DISK_RESERVE_BYTES, TRANSACTION_NOTICE_MS};
 use serde::Serialize;
 
 use super::cluster_status::{ClusterStatus, PartitionSet};
@@ -57,6 +58,8 @@ pub(crate) enum FindingKind {
     NodeVacated,
     Reassigning,
     MixedVersions,
+    /// Readers of committed records have been waiting for a transaction.
+    LongTransaction,
 }
 
 /// A problem or notice.
@@ -344,5 +347,30 @@ fn mode_notice(node: &NodeView) -> Option<Finding> {
             let next = format!("progress: `highwater node drain {id}`; to keep it: {back}");
             Some(node_finding(FindingKind::NodeDraining, node, message, next))
         }
+    }
+}
+
+impl ClusterStatus {
+    /// Adds a notice for the oldest transactions.
+    pub(crate) fn note_transactions(&mut self, mut unfinished: Vec<TransactionSummary>) {
+        unfinished.retain(|transaction| transaction.age_ms() >= TRANSACTION_NOTICE_MS);
+        unfinished.sort_by_key(|transaction| std::cmp::Reverse(transaction.age_ms));
+        let time = |ms| span(Duration::from_millis(ms));
+        self.notices.extend(unfinished.iter().take(NAMED_MAX).map(|transaction| Finding {
+            kind: FindingKind::LongTransaction,
+            node_id: None,
+            message: format!(
+                "transaction {} has held readers back for {}",
+                escaped(&transaction.transactional_id),
+                time(transaction.age_ms())
+            ),
+            next: match transaction.state() {
+                TransactionState::Open => format!(
+                    "it is aborted in {} at the latest; `highwater transaction describe` shows its partitions",
+                    time(u64::from(transaction.timeout_ms).saturating_sub(transaction.age_ms()))
+                ),
+                _ => "it ends when all its partitions have a leader with disk space".to_owned(),
+            },
+        }));
     }
 }

@@ -24,7 +24,10 @@ fn a_topic_reads_as_the_same_table_before_and_after_compaction() {
     assert!(node.feed(&["produce", "t", "-K", ":"], b"c:1\na:2\nb:3\na:4\n").status.success());
     assert!(node.feed(&["produce", "t", "--tombstones"], b"\xef\xbb\xbfb\r\n").status.success());
     assert_eq!(node.stdout(&["consume", "t", "--table"]), "a\t4\nc\t1\n");
-    assert!(stderr(&node.run(&["topic", "compact", "t"])).contains("min.compaction.lag.ms protects 5 records"));
+    assert!(
+        stderr(&node.run(&["topic", "compact", "t"]))
+            .contains("min.compaction.lag.ms or an open transaction protects 5 records")
+    );
     assert!(node.stdout(&["topic", "describe", "t"]).contains("not compacted yet"));
 
     node.stdout(&["topic", "alter", "t", "--set", "min.compaction.lag.ms=0"]);

@@ -166,6 +166,11 @@ impl<R: Replica> Appender<R> {
                     self.admit_batch(batch, first, &config, &mut round)
                 }
                 Work::Records(_) => self.admit_run(&config, &mut round),
+                &Work::Marker(marker) => self.admit_marker(marker, &config, &mut round),
+                &Work::AbortOrphan(orphan) => {
+                    let marker = self.partition.applied.transactions.lock().abort_orphan(orphan);
+                    self.propose_marker(marker, &config, &mut round)
+                }
             };
             if admitted.is_break() {
                 break;

@@ -5,7 +5,7 @@
 use std::ops::ControlFlow;
 
 use highwater_records::{Batch, BatchHeader};
-use highwater_types::{Offset, ProducerId, TimestampMs, TimestampType, TopicConfig};
+use highwater_types::{Marker, Offset, ProducerId, TimestampMs, TimestampType, TopicConfig};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::appender::{Appender, Proposed, Round, respond};
@@ -14,6 +14,7 @@ use super::{Appended, Reply, Request, Work};
 use crate::error::PartitionError;
 use crate::producer_state::{FirstSequence, Verdict};
 use crate::replica::{NoRoom, Proposal, Replica};
+use crate::transaction_state::MarkerVerdict;
 use crate::validation::check_size;
 
 /// Maximum number of in-flight batches built from individual records. With a limit of 1, new records are
@@ -30,7 +31,14 @@ impl<R: Replica> Appender<R> {
         config: &TopicConfig,
         round: &mut Round<R>,
     ) -> ControlFlow<()> {
-        let is_sequenced = batch.producer_id().is_some();
+        let is_sequenced = batch.producer_id().is_some() && !batch.is_control();
+        if is_sequenced
+            && batch.is_transactional()
+            && !self.partition.applied.transactions.lock().admits(batch.producer_id(), batch.producer_epoch())
+        {
+            self.refuse_head(&PartitionError::NotAdmitted);
+            return ControlFlow::Continue(());
+        }
         if is_sequenced {
             match self.check_sequence(&batch, first) {
                 Ok(Verdict::New) => {}
@@ -71,6 +79,36 @@ impl<R: Replica> Appender<R> {
         ControlFlow::Continue(())
     }
 
+    /// Like [`Appender::admit_batch`], for a coordinator's marker.
+    pub(super) fn admit_marker(
+        &mut self,
+        marker: Marker,
+        config: &TopicConfig,
+        round: &mut Round<R>,
+    ) -> ControlFlow<()> {
+        let verdict = self.partition.applied.transactions.lock().check_marker(marker);
+        if verdict == MarkerVerdict::Unverified {
+            self.refuse_head(&PartitionError::MarkerUnverified);
+            return ControlFlow::Continue(());
+        }
+        self.propose_marker((verdict == MarkerVerdict::New).then_some(marker), config, round)
+    }
+
+    /// Without a marker, the request at the head of the queue succeeds at once.
+    pub(super) fn propose_marker(
+        &mut self,
+        marker: Option<Marker>,
+        config: &TopicConfig,
+        round: &mut Round<R>,
+    ) -> ControlFlow<()> {
+        let now = self.partition.clock.now();
+        let Some(marker) = marker else {
+            self.answer_duplicate(self.partition.replica.watermarks().high_watermark(), now, config);
+            return ControlFlow::Continue(());
+        };
+        self.admit_batch(Batch::of_marker(marker, now), FirstSequence::Zero, config, round)
+    }
+
     /// Combines the records at the head of the queue into a batch, and adds this batch to `round`. Returns
     /// `Break` if the records have to wait.
     pub(super) fn admit_run(&mut self, config: &TopicConfig, round: &mut Round<R>) -> ControlFlow<()> {
@@ -85,7 +123,7 @@ impl<R: Replica> Appender<R> {
         let requests: Vec<Request> = self.waiting.drain(..run.requests).collect();
         let records = requests.iter().flat_map(|request| match &request.work {
             Work::Records(records) => records.as_slice(),
-            Work::Batch(..) => &[],
+            Work::Batch(..) | Work::Marker(_) | Work::AbortOrphan(_) => &[],
         });
         let built = build_batch(records, self.partition.clock.now())
             .map_err(PartitionError::from)
@@ -180,16 +218,16 @@ impl<R: Replica> Appender<R> {
     }
 }
 
-/// Returns the number of records in a validated batch.
+/// Returns the number of records in a validated batch. A marker is none.
 fn record_count(batch: &Batch) -> u64 {
-    u64::try_from(batch.record_count()).unwrap_or(0)
+    if batch.is_control() { 0 } else { u64::try_from(batch.record_count()).unwrap_or(0) }
 }
 
 /// Returns the idempotent producer of a request, if any.
 fn producer_of(request: &Request) -> Option<ProducerId> {
     match &request.work {
         Work::Batch(batch, _) => Some(batch.producer_id()).filter(|producer| producer.is_some()),
-        Work::Records(_) => None,
+        Work::Records(_) | Work::Marker(_) | Work::AbortOrphan(_) => None,
     }
 }
 

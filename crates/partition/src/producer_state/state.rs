@@ -26,6 +26,8 @@ pub struct ProducerState {
     producers: BTreeMap<ProducerId, ProducerEntry>,
     by_age: BTreeSet<(Offset, ProducerId)>,
     forgotten: ForgottenProducers,
+    /// These are never forgotten, because a transaction must not commit a batch twice.
+    in_transaction: BTreeSet<ProducerId>,
     producers_max: usize,
 }
 
@@ -43,6 +45,7 @@ impl ProducerState {
             producers: BTreeMap::new(),
             by_age: BTreeSet::new(),
             forgotten: ForgottenProducers::default(),
+            in_transaction: BTreeSet::new(),
             producers_max,
         }
     }
@@ -54,16 +57,24 @@ impl ProducerState {
         if let Ok(Some(batch)) = Sequenced::of(header) {
             self.remember(&batch, header);
         }
-        while self.producers.len() > self.producers_max {
-            self.forget_longest_idle();
+        if header.attributes.is_control() {
+            self.in_transaction.remove(&header.producer_id);
+        } else if header.attributes.is_transactional() {
+            self.in_transaction.insert(header.producer_id);
         }
+        while self.producers.len() > self.producers_max + self.in_transaction.len() {
+            self.forget_longest_idle(Offset(i64::MAX));
+        }
+    }
+
+    /// Names the producers that had an open transaction at the time of a snapshot.
+    pub(crate) fn keep_until_marker(&mut self, producers: impl Iterator<Item = ProducerId>) {
+        self.in_transaction.extend(producers);
     }
 
     /// Forgets the producers whose newest batch is below an offset.
     pub fn forget_before(&mut self, offset: Offset) {
-        while self.by_age.first().is_some_and(|(newest, _)| *newest < offset) {
-            self.forget_longest_idle();
-        }
+        while self.forget_longest_idle(offset) {}
     }
 
     /// Returns whether the producer's last sequence is known.
@@ -83,6 +94,7 @@ impl ProducerState {
             epoch: entry.epoch,
             last_sequence: entry.newest().last,
             last_timestamp: entry.newest().timestamp,
+            transaction_start: None,
         });
         active.collect()
     }
@@ -105,7 +117,7 @@ impl ProducerState {
         let (producers, forgotten) = snapshot::decode(snapshot)?;
         let age = |(id, entry): (&ProducerId, &ProducerEntry)| (entry.newest().base_offset, *id);
         let by_age = producers.iter().map(age).gather();
-        Ok(Self { producers, by_age, forgotten, producers_max })
+        Ok(Self { producers, by_age, forgotten, in_transaction: BTreeSet::new(), producers_max })
     }
 
     /// Returns the entry for a producer, if the producer is known.
@@ -145,9 +157,14 @@ impl ProducerState {
         self.by_age.insert((written.base_offset, batch.producer));
     }
 
-    fn forget_longest_idle(&mut self) {
-        let (_, producer) = self.by_age.pop_first().expect("there is a producer");
+    /// Returns whether a producer without a transaction had its newest batch below this offset.
+    fn forget_longest_idle(&mut self, below: Offset) -> bool {
+        let is_idle = |(_, producer): &(Offset, ProducerId)| !self.in_transaction.contains(producer);
+        let Some((_, producer)) = self.by_age.extract_if(..(below, ProducerId::NONE), is_idle).next() else {
+            return false;
+        };
         let entry = self.producers.remove(&producer).expect("`by_age` contains only known producers");
         self.forgotten.push(producer, entry.position());
+        true
     }
 }

@@ -103,7 +103,7 @@ async fn transactional_and_log_time_batches_are_refused_from_outside() {
         BatchBuilder::new().producer(ProducerId(1), ProducerEpoch(0), Sequence(0)).transactional(true);
     builder.append(None, None, &[], START).unwrap();
     let error = scenario.append(builder.build().unwrap()).await.unwrap_err();
-    assert_eq!(error, PartitionError::Transactional);
+    assert_eq!(error, PartitionError::NotAdmitted);
     assert_eq!(error.code(), ErrorCode::Unsupported);
 
     let claims_log_time = batch_of(1).with_log_append_time(START);

@@ -4009,6 +4009,8 @@ pub enum ResourceKind {
     Group = 2,
     /// The cluster.
     Cluster = 3,
+    /// The id of a producer that uses transactions.
+    TransactionalId = 4,
 }
 impl ResourceKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -4021,6 +4023,7 @@ impl ResourceKind {
             Self::Topic => "RESOURCE_KIND_TOPIC",
             Self::Group => "RESOURCE_KIND_GROUP",
             Self::Cluster => "RESOURCE_KIND_CLUSTER",
+            Self::TransactionalId => "RESOURCE_KIND_TRANSACTIONAL_ID",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -4030,6 +4033,7 @@ impl ResourceKind {
             "RESOURCE_KIND_TOPIC" => Some(Self::Topic),
             "RESOURCE_KIND_GROUP" => Some(Self::Group),
             "RESOURCE_KIND_CLUSTER" => Some(Self::Cluster),
+            "RESOURCE_KIND_TRANSACTIONAL_ID" => Some(Self::TransactionalId),
             _ => None,
         }
     }
@@ -4950,8 +4954,8 @@ pub struct RecordData {
     /// record.
     #[prost(message, repeated, tag = "2")]
     pub records: ::prost::alloc::vec::Vec<Record>,
-    /// Offset at which to continue reading: the one after the last returned record, or the requested offset if no
-    /// records were returned.
+    /// Offset at which to continue reading: at least the one after the last returned record. It can advance
+    /// without any record, because the end of a transaction and aborted records take offsets too.
     #[prost(int64, tag = "3")]
     pub next_offset: i64,
     /// High watermark known to the node: the first uncommitted offset. Only records below it are returned.
@@ -5017,6 +5021,10 @@ pub struct ProduceRequest {
     /// means the node's default (30 s).
     #[prost(uint32, tag = "4")]
     pub timeout_ms: u32,
+    /// Makes the batch part of a transaction: see TransactionService. The batch must have the transactional
+    /// attribute, and the producer id and epoch of the TransactionHandle.
+    #[prost(string, tag = "7")]
+    pub transactional_id: ::prost::alloc::string::String,
     /// Data to append. Either all records are appended or none. Requests without records are rejected with
     /// INVALID_REQUEST.
     #[prost(oneof = "produce_request::Data", tags = "5, 6")]
@@ -5399,6 +5407,10 @@ pub struct FoundOffset {
     /// Leader epoch of the record. For LATEST, the current leader epoch.
     #[prost(uint64, optional, tag = "3")]
     pub leader_epoch: ::core::option::Option<u64>,
+    /// For LATEST in a partition with transactions: a reader at this offset has read everything, although a
+    /// transaction's end or its aborted records may take further offsets.
+    #[prost(int64, optional, tag = "4")]
+    pub records_end: ::core::option::Option<i64>,
 }
 /// Requests a producer id. Has no fields yet.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5510,6 +5522,9 @@ pub mod log_service_client {
     /// the client gets TIMEOUT, because the batch may have been appended. If the leader cannot be reached, the
     /// client gets UNAVAILABLE, and nothing was appended. A node that is starting up or shutting down responds
     /// with UNAVAILABLE. It never reports a topic as unknown just because it has not read its metadata yet.
+    ///
+    /// Readers get no record of an open or aborted transaction, so offsets can have gaps. For them, the high
+    /// watermark is the first offset of the oldest open transaction.
     ///
     /// Consumer groups have a separate service in this package: GroupService.
     #[derive(Debug, Clone)]
@@ -5916,6 +5931,9 @@ pub mod log_service_server {
     /// client gets UNAVAILABLE, and nothing was appended. A node that is starting up or shutting down responds
     /// with UNAVAILABLE. It never reports a topic as unknown just because it has not read its metadata yet.
     ///
+    /// Readers get no record of an open or aborted transaction, so offsets can have gaps. For them, the high
+    /// watermark is the first offset of the oldest open transaction.
+    ///
     /// Consumer groups have a separate service in this package: GroupService.
     #[derive(Debug)]
     pub struct LogServiceServer<T> {
@@ -6307,6 +6325,869 @@ pub mod log_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Names one transaction of a producer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransactionHandle {
+    /// Chosen by the producer, and the same after its restart. At most 2048 bytes.
+    #[prost(string, tag = "1")]
+    pub transactional_id: ::prost::alloc::string::String,
+    /// For the batches of the transaction.
+    #[prost(int64, tag = "2")]
+    pub producer_id: i64,
+    /// For the batches of the transaction.
+    #[prost(int32, tag = "3")]
+    pub producer_epoch: i32,
+}
+/// Takes over a transactional id.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InitTransactionsRequest {
+    /// The id.
+    #[prost(string, tag = "1")]
+    pub transactional_id: ::prost::alloc::string::String,
+    /// Time after which an open transaction is aborted. At most the cluster's transaction.max.timeout.ms.
+    #[prost(uint32, tag = "2")]
+    pub timeout_ms: u32,
+}
+/// Response to InitTransactions.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InitTransactionsResponse {
+    /// The producer's first transaction.
+    #[prost(message, optional, tag = "1")]
+    pub next: ::core::option::Option<TransactionHandle>,
+}
+/// Ends a transaction.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EndTransactionRequest {
+    /// The transaction. Required.
+    #[prost(message, optional, tag = "1")]
+    pub transaction: ::core::option::Option<TransactionHandle>,
+    /// False for an abort.
+    #[prost(bool, tag = "2")]
+    pub commit: bool,
+}
+/// Response to EndTransaction.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EndTransactionResponse {
+    /// The producer's next transaction.
+    #[prost(message, optional, tag = "1")]
+    pub next: ::core::option::Option<TransactionHandle>,
+    /// The node that should get the next call, so that it need not be forwarded.
+    #[prost(message, optional, tag = "2")]
+    pub coordinator: ::core::option::Option<LeaderHint>,
+}
+/// Lists transactional ids.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTransactionsRequest {
+    /// Whether to include the ids that hold no reader back.
+    #[prost(bool, tag = "1")]
+    pub include_finished: bool,
+    /// Lists only the ids after this one. Empty for the first page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+}
+/// A page of transactional ids.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListTransactionsResponse {
+    /// Ordered by id.
+    #[prost(message, repeated, tag = "1")]
+    pub transactions: ::prost::alloc::vec::Vec<TransactionSummary>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// Why the ids of some coordinators are missing.
+    #[prost(message, repeated, tag = "3")]
+    pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
+}
+/// A transactional id with its latest transaction.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransactionSummary {
+    /// The id.
+    #[prost(string, tag = "1")]
+    pub transactional_id: ::prost::alloc::string::String,
+    /// State of the transaction.
+    #[prost(enumeration = "TransactionState", tag = "2")]
+    pub state: i32,
+    /// Tells the transaction from the id's earlier and later ones.
+    #[prost(int32, tag = "3")]
+    pub number: i32,
+    /// Of the producer that may use the id now.
+    #[prost(int64, tag = "4")]
+    pub producer_id: i64,
+    /// Of the producer that may use the id now.
+    #[prost(int32, tag = "5")]
+    pub producer_epoch: i32,
+    /// The producer's timeout.
+    #[prost(uint32, tag = "6")]
+    pub timeout_ms: u32,
+    /// Time since the transaction began. Absent unless it is open, committing or aborting.
+    #[prost(uint64, optional, tag = "7")]
+    pub age_ms: ::core::option::Option<u64>,
+}
+/// Asks for the latest transaction of an id.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeTransactionRequest {
+    /// The id.
+    #[prost(string, tag = "1")]
+    pub transactional_id: ::prost::alloc::string::String,
+}
+/// Response to DescribeTransaction.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DescribeTransactionResponse {
+    /// The transaction.
+    #[prost(message, optional, tag = "1")]
+    pub transaction: ::core::option::Option<TransactionSummary>,
+    /// The partitions of an unfinished transaction. Those of the topic __groups stand for its offsets.
+    #[prost(message, repeated, tag = "2")]
+    pub partitions: ::prost::alloc::vec::Vec<TransactionPartition>,
+}
+/// A partition within a transaction.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransactionPartition {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Partition index, starting at 0.
+    #[prost(uint32, tag = "2")]
+    pub partition: u32,
+}
+/// Aborts a transaction.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AbortTransactionRequest {
+    /// The id.
+    #[prost(string, tag = "1")]
+    pub transactional_id: ::prost::alloc::string::String,
+    /// From a TransactionSummary, so that a late call cannot abort the next transaction.
+    #[prost(int32, tag = "2")]
+    pub number: i32,
+}
+/// Response to AbortTransaction.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AbortTransactionResponse {}
+/// State of a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum TransactionState {
+    /// Never sent.
+    Unspecified = 0,
+    /// The producer has not begun one yet.
+    Empty = 1,
+    /// It accepts records and offsets.
+    Open = 2,
+    /// It is committed, and a partition does not know that yet.
+    Committing = 3,
+    /// It is aborted, and a partition does not know that yet.
+    Aborting = 4,
+    /// All partitions know of the commit.
+    Committed = 5,
+    /// All partitions know of the abort.
+    Aborted = 6,
+}
+impl TransactionState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "TRANSACTION_STATE_UNSPECIFIED",
+            Self::Empty => "TRANSACTION_STATE_EMPTY",
+            Self::Open => "TRANSACTION_STATE_OPEN",
+            Self::Committing => "TRANSACTION_STATE_COMMITTING",
+            Self::Aborting => "TRANSACTION_STATE_ABORTING",
+            Self::Committed => "TRANSACTION_STATE_COMMITTED",
+            Self::Aborted => "TRANSACTION_STATE_ABORTED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "TRANSACTION_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "TRANSACTION_STATE_EMPTY" => Some(Self::Empty),
+            "TRANSACTION_STATE_OPEN" => Some(Self::Open),
+            "TRANSACTION_STATE_COMMITTING" => Some(Self::Committing),
+            "TRANSACTION_STATE_ABORTING" => Some(Self::Aborting),
+            "TRANSACTION_STATE_COMMITTED" => Some(Self::Committed),
+            "TRANSACTION_STATE_ABORTED" => Some(Self::Aborted),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod transaction_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Writes records to several partitions, and offsets to groups, so that all or none of them take effect.
+    ///
+    /// A producer calls InitTransactions once. Its first ProduceRequest or CommitOffsetsRequest with the
+    /// transactional id begins a transaction. It waits for all responses, and calls EndTransaction. Each transaction
+    /// has its own epoch, and starts at sequence 0 in each partition.
+    ///
+    /// Every node accepts every call. After a retriable error, the call may have taken effect: repeat it.
+    #[derive(Debug, Clone)]
+    pub struct TransactionServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl TransactionServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> TransactionServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> TransactionServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            TransactionServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Takes over a transactional id. Its earlier producers get PRODUCER_FENCED, and their open transaction is
+        /// aborted.
+        pub async fn init_transactions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InitTransactionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InitTransactionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.TransactionService/InitTransactions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.v1.TransactionService",
+                        "InitTransactions",
+                    ),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Commits or aborts. The outcome is durable on return. Readers already see it, unless a partition has not
+        /// answered within a second. A repeated call gets the same answer.
+        ///
+        /// After TRANSACTION_ABORTED, abort to get the next epoch. A transaction without records and offsets can only
+        /// be aborted.
+        pub async fn end_transaction(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EndTransactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EndTransactionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.TransactionService/EndTransaction",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.TransactionService", "EndTransaction"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists the transactional ids that the client may describe.
+        pub async fn list_transactions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListTransactionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListTransactionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.TransactionService/ListTransactions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.v1.TransactionService",
+                        "ListTransactions",
+                    ),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Returns the latest transaction of an id, or UNKNOWN_TRANSACTIONAL_ID.
+        pub async fn describe_transaction(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DescribeTransactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeTransactionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.TransactionService/DescribeTransaction",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.v1.TransactionService",
+                        "DescribeTransaction",
+                    ),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Aborts another program's transaction, as its timeout would.
+        pub async fn abort_transaction(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AbortTransactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AbortTransactionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.TransactionService/AbortTransaction",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.v1.TransactionService",
+                        "AbortTransaction",
+                    ),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+    }
+}
+/// Generated server implementations.
+pub mod transaction_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with TransactionServiceServer.
+    #[async_trait]
+    pub trait TransactionService: std::marker::Send + std::marker::Sync + 'static {
+        /// Takes over a transactional id. Its earlier producers get PRODUCER_FENCED, and their open transaction is
+        /// aborted.
+        async fn init_transactions(
+            &self,
+            request: tonic::Request<super::InitTransactionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InitTransactionsResponse>,
+            tonic::Status,
+        >;
+        /// Commits or aborts. The outcome is durable on return. Readers already see it, unless a partition has not
+        /// answered within a second. A repeated call gets the same answer.
+        ///
+        /// After TRANSACTION_ABORTED, abort to get the next epoch. A transaction without records and offsets can only
+        /// be aborted.
+        async fn end_transaction(
+            &self,
+            request: tonic::Request<super::EndTransactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EndTransactionResponse>,
+            tonic::Status,
+        >;
+        /// Lists the transactional ids that the client may describe.
+        async fn list_transactions(
+            &self,
+            request: tonic::Request<super::ListTransactionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListTransactionsResponse>,
+            tonic::Status,
+        >;
+        /// Returns the latest transaction of an id, or UNKNOWN_TRANSACTIONAL_ID.
+        async fn describe_transaction(
+            &self,
+            request: tonic::Request<super::DescribeTransactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeTransactionResponse>,
+            tonic::Status,
+        >;
+        /// Aborts another program's transaction, as its timeout would.
+        async fn abort_transaction(
+            &self,
+            request: tonic::Request<super::AbortTransactionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AbortTransactionResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Writes records to several partitions, and offsets to groups, so that all or none of them take effect.
+    ///
+    /// A producer calls InitTransactions once. Its first ProduceRequest or CommitOffsetsRequest with the
+    /// transactional id begins a transaction. It waits for all responses, and calls EndTransaction. Each transaction
+    /// has its own epoch, and starts at sequence 0 in each partition.
+    ///
+    /// Every node accepts every call. After a retriable error, the call may have taken effect: repeat it.
+    #[derive(Debug)]
+    pub struct TransactionServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> TransactionServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for TransactionServiceServer<T>
+    where
+        T: TransactionService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/highwater.v1.TransactionService/InitTransactions" => {
+                    #[allow(non_camel_case_types)]
+                    struct InitTransactionsSvc<T: TransactionService>(pub Arc<T>);
+                    impl<
+                        T: TransactionService,
+                    > tonic::server::UnaryService<super::InitTransactionsRequest>
+                    for InitTransactionsSvc<T> {
+                        type Response = super::InitTransactionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InitTransactionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TransactionService>::init_transactions(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InitTransactionsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.TransactionService/EndTransaction" => {
+                    #[allow(non_camel_case_types)]
+                    struct EndTransactionSvc<T: TransactionService>(pub Arc<T>);
+                    impl<
+                        T: TransactionService,
+                    > tonic::server::UnaryService<super::EndTransactionRequest>
+                    for EndTransactionSvc<T> {
+                        type Response = super::EndTransactionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EndTransactionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TransactionService>::end_transaction(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EndTransactionSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.TransactionService/ListTransactions" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListTransactionsSvc<T: TransactionService>(pub Arc<T>);
+                    impl<
+                        T: TransactionService,
+                    > tonic::server::UnaryService<super::ListTransactionsRequest>
+                    for ListTransactionsSvc<T> {
+                        type Response = super::ListTransactionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListTransactionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TransactionService>::list_transactions(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListTransactionsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.TransactionService/DescribeTransaction" => {
+                    #[allow(non_camel_case_types)]
+                    struct DescribeTransactionSvc<T: TransactionService>(pub Arc<T>);
+                    impl<
+                        T: TransactionService,
+                    > tonic::server::UnaryService<super::DescribeTransactionRequest>
+                    for DescribeTransactionSvc<T> {
+                        type Response = super::DescribeTransactionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DescribeTransactionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TransactionService>::describe_transaction(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DescribeTransactionSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.TransactionService/AbortTransaction" => {
+                    #[allow(non_camel_case_types)]
+                    struct AbortTransactionSvc<T: TransactionService>(pub Arc<T>);
+                    impl<
+                        T: TransactionService,
+                    > tonic::server::UnaryService<super::AbortTransactionRequest>
+                    for AbortTransactionSvc<T> {
+                        type Response = super::AbortTransactionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AbortTransactionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TransactionService>::abort_transaction(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AbortTransactionSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for TransactionServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "highwater.v1.TransactionService";
+    impl<T> tonic::server::NamedService for TransactionServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// Partitions of a topic.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TopicPartitions {
@@ -6476,6 +7357,10 @@ pub struct CommitOffsetsRequest {
     /// Offsets to commit.
     #[prost(message, repeated, tag = "4")]
     pub offsets: ::prost::alloc::vec::Vec<OffsetCommit>,
+    /// If set, the offsets take effect when this transaction commits. Until it ends, FetchOffsets answers a
+    /// request for their partitions with UNSTABLE_OFFSET_COMMIT.
+    #[prost(message, optional, tag = "5")]
+    pub transaction: ::core::option::Option<TransactionHandle>,
 }
 /// Offset to commit for a partition.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -12,7 +12,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_broker::{BrokerError, Fetch, FetchPartition, OffsetLookup, OffsetQuery, TopicRef};
+use highwater_broker::{BrokerError, Fetch, FetchPartition, Isolation, OffsetLookup, OffsetQuery, TopicRef};
 use highwater_consumer_groups::MemberId;
 use highwater_consumer_groups::share::{
     DeliveredRecords, Outcome, PartitionLog, ShareDelivery, ShareJoin, ShareSettle, ShareTake,
@@ -255,7 +255,7 @@ impl SharedPartition {
         self.topic = context.broker.cluster().topic_name(topic).ok_or_else(unknown)?;
         rights.require(to::Consume, &self.topic)?;
         let lookup = |query| OffsetLookup { partition: index, leader_epoch: None, query };
-        let lookups = vec![lookup(OffsetQuery::Earliest), lookup(OffsetQuery::Latest)];
+        let lookups = vec![lookup(OffsetQuery::Earliest), lookup(OffsetQuery::LastStable)];
         let listed = context.broker.partitions().list_offsets(&self.topic_ref(), lookups).await?;
         let mut found = listed.results.into_iter();
         if let (Some(start), Some(end)) = (found.next().transpose()?, found.next().transpose()?) {
@@ -388,7 +388,8 @@ impl SharedPartition {
                 leader_epoch: None,
             };
             let (partitions, max_wait) = (vec![partition], Duration::ZERO);
-            let fetch = Fetch { partitions, min_bytes: 0, max_wait, max_bytes: left };
+            let fetch =
+                Fetch { partitions, isolation: Isolation::Filtered, min_bytes: 0, max_wait, max_bytes: left };
             let fetched = context.broker.partitions().fetch(fetch).await?;
             let Some(fetched) = fetched.into_iter().next() else { break };
             let before = read;
@@ -398,7 +399,7 @@ impl SharedPartition {
                 fetched => fetched?,
             };
             if fetched.has_gaps {
-                self.finish_gaps(context, gaps(offset, &fetched.batches)).await;
+                self.finish_gaps(context, gaps(offset..fetched.next_offset, &fetched.batches)).await;
             }
             for batch in fetched.batches.into_iter().flat_map(split_compacted_batches) {
                 let Ok(batch) = batch else { break };

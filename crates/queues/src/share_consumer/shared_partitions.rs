@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all, select_all};
-use highwater_broker::{BrokerError, Fetch, FetchPartition, TopicRef};
+use highwater_broker::{BrokerError, Fetch, FetchPartition, Isolation, TopicRef};
 use highwater_consumer_groups::share::PartitionLog;
 use highwater_gateway::FetchTurn;
 use highwater_gateway::access::Rights;
@@ -241,7 +241,13 @@ async fn report_growth(context: &ShareContext, mut logs: Vec<(TopicRef, Partitio
             max_bytes: 1,
             leader_epoch: None,
         });
-        let fetch = Fetch { partitions: partitions.collect(), min_bytes: 1, max_wait, max_bytes: 1 };
+        let fetch = Fetch {
+            partitions: partitions.collect(),
+            isolation: Isolation::Filtered,
+            min_bytes: 1,
+            max_wait,
+            max_bytes: 1,
+        };
         let Ok(fetched) = context.broker.partitions().fetch(fetch).await else { return };
         for ((_, log), outcome) in logs.iter_mut().zip(fetched) {
             let Ok(fetched) = outcome.result else { return };

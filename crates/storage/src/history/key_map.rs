@@ -44,6 +44,11 @@ impl KeyMap {
         self.offsets.clone()
     }
 
+    /// Covers no offset from `end` on. None of them may have been added.
+    pub(super) fn end_at(&mut self, end: Offset) {
+        self.offsets.end = self.offsets.end.min(end);
+    }
+
     /// Adds records, which must follow the earlier ones. Ignores those outside [`KeyMap::offsets`].
     pub(super) fn add(&mut self, records: &[EncodedRecord<'_>]) {
         let within = records.iter().filter(|record| self.offsets.contains(&record.offset));

@@ -4,6 +4,9 @@
 //! 2. Rewrite history files and segments from oldest to newest. Each new file takes effect on its own.
 //! 3. Raise `clean_below`.
 //!
+//! At the first transactional batch, the pass reads ahead for the markers. It removes aborted batches, and turns committed ones
+//! into ordinary ones. A marker then goes like a tombstone.
+//!
 //! A pass may be dropped at any step. It only removes superseded records, and tombstones whose values an earlier pass has
 //! removed (C3), so every state in between is a valid log.
 
@@ -12,7 +15,7 @@ use std::io::ErrorKind;
 use std::ops::Range;
 use std::sync::Arc;
 
-use highwater_records::{Batch, EncodedRecord, split_compacted_batches};
+use highwater_records::{Batch, EncodedRecord, TransactionScan, split_compacted_batches};
 use highwater_types::{Offset, mutant};
 
 use super::HistoryError;
@@ -22,11 +25,13 @@ use crate::RaftLog;
 use crate::segment::SegmentError;
 
 const STEP_BYTES: usize = 1 << 20;
+/// Limits the memory for aborted transactions to about 16 MiB.
+const ABORTED_MAX: usize = 1 << 18;
 
 /// What a pass may do.
 #[derive(Clone, Copy)]
 pub struct PassPlan {
-    /// The records below this offset supersede older ones. At most the high watermark.
+    /// The records below this offset supersede older ones. At most the last stable offset.
     pub clean_below: Offset,
     /// The tombstones below this offset have been readable for long enough.
     pub drop_tombstones_below: Offset,
@@ -55,6 +60,8 @@ pub struct Pass {
     version: u64,
     merges_files: bool,
     filter: Filter,
+    /// `None` until the first transactional batch.
+    transactions: Option<TransactionScan>,
     phase: Phase,
     /// What the current phase has yet to read.
     unread: Range<Offset>,
@@ -73,6 +80,8 @@ pub struct Pass {
 
 enum Phase {
     Map,
+    /// Finds the outcomes of the transactions from this offset on, where the map then continues.
+    FindMarkers(Offset),
     /// Looks for a record that the file at this offset would lose. Without one, the file stays.
     Check(Offset),
     RewriteFile,
@@ -151,6 +160,7 @@ impl Pass {
         Ok(Self {
             version,
             merges_files: plan.merges_files,
+            transactions: None,
             phase: Phase::Map,
             unread: map.offsets(),
             expected_bytes: log.bytes_in(map.offsets()) + log.bytes_in(log_start..end),
@@ -179,6 +189,10 @@ impl Pass {
         {
             self.rewrite_file_from(start);
         }
+        if matches!(self.phase, Phase::FindMarkers(_)) && self.unread.start < self.filter.log_start {
+            // The search would miss the deleted markers.
+            self.transactions = None;
+        }
         self.unread.start = self.unread.start.max(self.filter.log_start);
         if self.unread.is_empty() {
             self.next_input()?;
@@ -205,15 +219,37 @@ impl Pass {
     /// Returns whether the phase continues with the next batch.
     fn handle(&mut self, batch: Batch) -> Result<bool, HistoryError> {
         let (offsets, size) = (batch.base_offset()..batch.next_offset(), batch.size_in_bytes());
+        let (end, is_transactional) =
+            (self.filter.map.offsets().end, batch.is_transactional() && !batch.is_control());
+        let is_aborted = self.transactions.as_ref().is_some_and(|scan| scan.aborted().contains(&batch));
+        let is_decided = is_aborted || (is_transactional && offsets.end <= end);
         match self.phase {
+            Phase::Map if is_transactional && self.transactions.is_none() => {
+                (self.phase, self.unread) =
+                    (Phase::FindMarkers(offsets.start), offsets.start..self.log.watermarks().high_watermark());
+                return Ok(false);
+            }
+            Phase::FindMarkers(_) => {
+                batch.verify()?;
+                let scan = self.transactions.get_or_insert_default();
+                scan.add(&batch, end);
+                if scan.aborted().iter().len() >= ABORTED_MAX {
+                    self.filter.map.end_at(offsets.end);
+                }
+                if offsets.end >= end && scan.is_decided() {
+                    self.unread.end = offsets.end;
+                }
+            }
             Phase::Map => {
                 batch.verify()?;
-                self.filter.map.add(&batch.unpack()?.records()?);
+                if !is_aborted {
+                    self.filter.map.add(&batch.unpack()?.records()?);
+                }
                 self.dirty_bytes += size as u64;
                 self.unread.end = self.filter.map.offsets().end;
             }
             Phase::Check(start) => {
-                if !batch.unpack()?.records()?.iter().all(|record| self.filter.keeps(record)) {
+                if is_decided || !batch.unpack()?.records()?.iter().all(|record| self.filter.keeps(record)) {
                     self.rewrite_file_from(start);
                     return Ok(false);
                 }
@@ -224,7 +260,9 @@ impl Pass {
                     return Err(HistoryError::Outdated);
                 }
                 (self.rewritten.end, self.freed_bytes) = (offsets.end, self.freed_bytes + size as i64);
-                if !self.filter.map.supersedes_all(offsets) {
+                if !is_aborted && !self.filter.map.supersedes_all(offsets) {
+                    let batch =
+                        if is_decided { batch.verify().map(|()| batch.without_transaction())? } else { batch };
                     self.writer.append(batch, |record| self.filter.keeps(record))?;
                 }
                 if matches!(self.phase, Phase::RewriteSegment) && self.writer.size() >= self.writer.file_bytes {
@@ -243,6 +281,13 @@ impl Pass {
         let mapped = self.filter.map.offsets();
         match self.phase {
             Phase::Map => self.inputs.retain(|input| input.base < mapped.end),
+            Phase::FindMarkers(start) => {
+                if !self.transactions.get_or_insert_default().is_decided() {
+                    return Err(HistoryError::OpenTransaction);
+                }
+                (self.phase, self.unread) = (Phase::Map, start..mapped.end);
+                return Ok(());
+            }
             Phase::Check(_) => {}
             Phase::RewriteFile | Phase::RewriteSegment => self.rewritten.end = self.unread.end,
         }

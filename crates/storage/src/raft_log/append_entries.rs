@@ -62,9 +62,8 @@ impl RaftLog {
             let (id, next_offset) = (entry.id, offset_after(&entry.payload, state.tail.next_offset()));
             let change = Change::Append(entry);
             let frame = Frame::new(self.id, &change);
-            let is_batch =
-                matches!(&change, Change::Append(entry) if matches!(entry.payload, Payload::Batch(_)));
-            if let Some(full) = chunk.push(frame, id, is_batch, submission_bytes_max) {
+            let has_records = matches!(&change, Change::Append(entry) if matches!(&entry.payload, Payload::Batch(batch) if !batch.is_control()));
+            if let Some(full) = chunk.push(frame, id, has_records, submission_bytes_max) {
                 journal.submit(self.submission(full, |_| ()));
             }
             if let Change::Append(entry) = change {
@@ -156,12 +155,12 @@ pub(super) struct AppendChunk {
 impl AppendChunk {
     /// Adds an entry. If the chunk would exceed `bytes_max`, starts a new chunk with this entry and returns
     /// the full one.
-    fn push(&mut self, frame: Frame, id: LogId, is_batch: bool, bytes_max: u64) -> Option<Self> {
+    fn push(&mut self, frame: Frame, id: LogId, has_records: bool, bytes_max: u64) -> Option<Self> {
         let bytes = frame.len() as u64;
         let is_full = self.ids.is_some() && self.bytes + bytes > bytes_max;
         let full = is_full.then(|| std::mem::take(self));
         self.frames.push(frame);
-        self.is_synced |= !is_batch;
+        self.is_synced |= !has_records;
         self.bytes += bytes;
         self.ids = Some((self.ids.map_or(id.index, |(first, _)| first), id));
         full

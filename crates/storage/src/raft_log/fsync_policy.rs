@@ -1,7 +1,7 @@
 //! Decides whether an append is synced to disk before it is acknowledged.
 //!
 //! With `durability=fsync`, every append is synced first. With `durability=memory`, a record batch is
-//! acknowledged as soon as it is in the page cache. Votes and all other entries are still synced first (R20).
+//! acknowledged as soon as it is in the page cache. Votes, markers and other entries are still synced first (R20).
 
 use std::sync::Arc;
 

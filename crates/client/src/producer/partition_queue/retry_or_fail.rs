@@ -42,6 +42,10 @@ impl PartitionQueue {
         let code = detail.error_code();
         self.batches[index].in_flight = None;
         self.draining = true;
+        let is_follow_up = is_gap(code) && index > 0;
+        if self.is_transactional && !detail.retriable && !is_follow_up {
+            return Some((self.batches.remove(index)?.batch, Err(detail.into())));
+        }
         if idempotent && is_gap(code) {
             return self.on_gap(index, detail, now);
         }

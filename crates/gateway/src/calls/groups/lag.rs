@@ -18,7 +18,7 @@ use crate::convert::broker_error::detail;
 use crate::forward::missing_result;
 
 /// Log start offset and high watermark of a partition, or the reason why they are unknown.
-pub(super) type Bounds = Result<(i64, i64), Box<v1::ErrorDetail>>;
+pub(super) type Bounds = Result<(v1::FoundOffset, v1::FoundOffset), Box<v1::ErrorDetail>>;
 
 /// A partition, identified by its topic id and its number.
 pub(super) type TopicPartition = (String, u32);
@@ -134,18 +134,19 @@ impl Session {
 pub(super) fn add_lag(partition: &mut v1::GroupPartition, bounds: &BTreeMap<TopicPartition, Bounds>) {
     match bounds.get(&(partition.topic_id.clone(), partition.partition)) {
         Some(Ok((start, end))) => {
-            partition.log_start_offset = Some(*start);
-            partition.high_watermark = Some(*end);
-            partition.lag = Some(lag(partition.committed_offset, *start, *end));
+            partition.log_start_offset = Some(start.offset());
+            partition.high_watermark = Some(end.offset());
+            let records_end = end.records_end.unwrap_or(i64::MAX).min(end.offset());
+            partition.lag = Some(lag(partition.committed_offset, start.offset(), records_end));
         }
         Some(Err(error)) => partition.error = Some(*error.clone()),
         None => {}
     }
 }
 
-fn found(result: &v1::OffsetResult) -> Result<i64, Box<v1::ErrorDetail>> {
+fn found(result: &v1::OffsetResult) -> Result<v1::FoundOffset, Box<v1::ErrorDetail>> {
     match &result.result {
-        Some(Found::Found(found)) => Ok(found.offset.unwrap_or_default()),
+        Some(Found::Found(found)) => Ok(*found),
         Some(Found::Error(error)) => Err(Box::new(error.clone())),
         None => Err(Box::new(detail(missing_result()))),
     }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_broker::{BrokerError, CommitOffsets, FetchedOffset, NewOffset, OffsetReader, PartitionRef};
+use highwater_broker::{
+    BrokerError, CommitOffsets, FetchedOffset, InTransaction, NewOffset, OffsetReader, PartitionRef,
+};
 use highwater_consumer_groups::{Committer, Epoch, GroupName};
 use highwater_proto::v1;
 use highwater_proto::v1::offset_query::Query;
@@ -17,7 +19,7 @@ use crate::Session;
 use crate::calls::authorize::Authorize as _;
 use crate::calls::list_offsets::list_offsets;
 use crate::convert::broker_error::detail;
-use crate::convert::{check_partition_count, offset, partition_ref, read_epoch, write_epoch};
+use crate::convert::{check_partition_count, offset, partition_ref, producer, read_epoch, write_epoch};
 use crate::forward::{CallKind, Origin};
 
 /// Timeout for the partition leaders to return the high watermarks.
@@ -46,8 +48,14 @@ impl Session {
             let offsets =
                 request.offsets.into_iter().map(new_offset).collect::<Result<Vec<_>, BrokerError>>()?;
             let named: Vec<_> = offsets.iter().map(|new| named(&new.partition)).collect();
-            let results =
-                self.broker.groups().commit_offsets(CommitOffsets { group, committer, offsets }).await?;
+            let transaction = request.transaction.map(|handle| {
+                (InTransaction { id: handle.transactional_id.clone(), is_announced: false }, producer(&handle))
+            });
+            let results = self
+                .broker
+                .groups()
+                .commit_offsets(CommitOffsets { group, committer, offsets, transaction })
+                .await?;
             let results = named.into_iter().zip(results);
             let results = results.map(|(named, result)| convert::offset_result(named, result)).collect();
             Ok(v1::CommitOffsetsResponse { results })
@@ -73,7 +81,10 @@ impl Session {
             let names: Vec<_> = partitions.iter().map(named).collect();
             let fetched = self.broker.groups().fetch_offsets(group, partitions, OffsetReader::Api).await?;
             let mut names = names.into_iter();
-            let offsets = fetched.into_iter().map(|fetched| committed(names.next(), fetched));
+            // Consumers name their partitions, and tools that only show offsets do not.
+            let fetched =
+                fetched.into_iter().map(|fetched| if is_for_all { fetched } else { fetched?.stable() });
+            let offsets = fetched.map(|fetched| committed(names.next(), fetched));
             let offsets =
                 offsets.filter(|offset| !is_for_all || self.rights.lists_topic(&offset.topic)).collect();
             Ok(v1::FetchOffsetsResponse { offsets })
@@ -226,7 +237,7 @@ fn new_offset(commit: v1::OffsetCommit) -> Result<NewOffset, BrokerError> {
 fn committed(named: Option<(String, u32)>, fetched: Result<FetchedOffset, BrokerError>) -> v1::CommittedOffset {
     let (topic, partition) = named.unwrap_or_default();
     match fetched {
-        Ok(FetchedOffset { topic: name, partition, offset, committed }) => {
+        Ok(FetchedOffset { topic: name, partition, offset, committed, .. }) => {
             let kept = committed.as_ref();
             v1::CommittedOffset {
                 topic: name.unwrap_or_default(),

@@ -12,6 +12,9 @@ use highwater_client::Client;
 use crate::views::ClusterStatus;
 use crate::wait::{PollResult, Wait};
 
+/// The status must not be slow just when a node hangs.
+const TRANSACTIONS_WAIT: Duration = Duration::from_secs(2);
+
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
     "highwater cluster status",
@@ -50,7 +53,17 @@ pub(super) async fn run(args: StatusArgs, client: &Client, format: OutputFormat)
 }
 
 async fn fetch(client: &Client) -> Result<ClusterStatus, CliError> {
-    Ok(client.admin().cluster_status().await?.into())
+    let admin = client.admin();
+    let (status, listed) = tokio::join!(
+        admin.cluster_status(),
+        tokio::time::timeout(TRANSACTIONS_WAIT, admin.list_transactions(false))
+    );
+    let mut status = ClusterStatus::from(status?);
+    // An older node has no transactions, and a coordinator that does not answer is among the problems.
+    if let Ok(Ok(listed)) = listed {
+        status.note_transactions(listed.transactions);
+    }
+    Ok(status)
 }
 
 async fn wait_until(

@@ -40,7 +40,7 @@ pub(super) async fn run(args: CompactArgs, client: &Client, format: OutputFormat
     let young: u64 = ends.zip(&goals).map(|(end, (_, below))| u64::try_from(end - below.0).unwrap_or(0)).sum();
     if young > 0 {
         say(&format!(
-            "warning: min.compaction.lag.ms protects {}; the older values of their keys stay",
+            "warning: min.compaction.lag.ms or an open transaction protects {}; the older values of their keys stay",
             counted(young, "record")
         ));
     }

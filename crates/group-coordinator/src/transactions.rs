@@ -1,0 +1,118 @@
+//! Runs the shard's transactions beside its groups. A marker and the offsets that it commits share one log entry.
+
+use std::sync::Arc;
+
+use highwater_consumer_groups::{CommitRequest, Decision, GroupName, GroupsError, Now, OffsetCommit};
+use highwater_transactions::{Answer, Call, Connection, Coordinator, Markers, OffsetKey, StagedOffset};
+use highwater_types::{LeaderEpoch, Marker, Offset, ProducerId, Term, TransactionNumber};
+use tokio::time::Instant;
+
+use crate::request_queue::DecisionContext;
+use crate::{CoordinatorError, Replica, Shard};
+
+/// Gets the markers of each decision once it is durable, and again after each takeover. Must not block.
+pub type MarkerSink = Arc<dyn Fn(Term, Markers) + Send + Sync>;
+
+/// The connection on which a Kafka client has sent a call.
+#[derive(Debug, Clone, Copy)]
+pub struct ClientConnection {
+    /// Unique within this node.
+    pub serial: u64,
+    /// When the node accepted it.
+    pub opened_at: Instant,
+}
+
+pub(crate) fn time(now: Now) -> highwater_transactions::Now {
+    highwater_transactions::Now { uptime: now.uptime.0, wall: now.wall }
+}
+
+impl<R: Replica> Shard<R> {
+    /// Lets the coordinator of transactions decide a call.
+    ///
+    /// # Errors
+    /// See [`CoordinatorError`].
+    pub async fn call(
+        &self,
+        call: Call,
+        connection: Option<ClientConnection>,
+    ) -> Result<Answer, CoordinatorError> {
+        let answer = self.with_transactions(move |coordinator, now| {
+            let connection = connection.map(|ClientConnection { serial, opened_at }| Connection {
+                serial,
+                opened_at: now.uptime.saturating_sub(opened_at.elapsed()),
+            });
+            coordinator.decide(now, &call, connection)
+        });
+        Ok(answer.await??)
+    }
+
+    /// Runs a function on the coordinator of transactions. Returns its result once all that it has seen is durable.
+    ///
+    /// # Errors
+    /// See [`CoordinatorError`].
+    pub async fn with_transactions<T: Send + 'static>(
+        &self,
+        decide: impl FnOnce(&mut Coordinator, highwater_transactions::Now) -> T + Send + 'static,
+    ) -> Result<T, CoordinatorError> {
+        self.decide(|context| Decision::without_records(Ok(decide(context.transactions, time(context.now)))))
+            .await
+    }
+
+    /// Checks offsets like [`Shard::commit`], and keeps them until the marker of a transaction in which the shard is enlisted.
+    ///
+    /// # Errors
+    /// See [`CoordinatorError`].
+    pub async fn stage_offsets(
+        &self,
+        producer: ProducerId,
+        number: TransactionNumber,
+        request: CommitRequest,
+    ) -> Result<Vec<Result<(), GroupsError>>, CoordinatorError> {
+        let staged = self.decide(move |DecisionContext { coordinator, transactions, now, topics }| {
+            let Decision { records, answer, wakes } =
+                coordinator.check_transactional_commit(now, topics, &request);
+            let answer = answer.map(|results| {
+                let mut accepted =
+                    request.offsets.into_iter().zip(&results).filter(|(_, result)| result.is_ok());
+                let staged = accepted.try_for_each(|(commit, _)| {
+                    transactions.stage_offset(StagedOffset {
+                        producer_id: producer.0,
+                        number: number.0,
+                        key: OffsetKey {
+                            group: request.group.as_str().to_owned(),
+                            partition: commit.partition.into(),
+                        },
+                        offset: commit.offset.0,
+                        leader_epoch: commit.leader_epoch.map(|epoch| epoch.0),
+                        metadata: commit.metadata,
+                        may_rewind: commit.may_rewind,
+                    })
+                });
+                staged.map(|()| results)
+            });
+            Decision { records, answer, wakes }
+        });
+        Ok(staged.await??)
+    }
+
+    /// Commits or drops the staged offsets of a transaction. May be repeated.
+    ///
+    /// # Errors
+    /// See [`CoordinatorError`].
+    pub async fn write_marker(&self, marker: Marker) -> Result<(), CoordinatorError> {
+        self.decide(move |DecisionContext { coordinator, transactions, now, topics }| {
+            let offsets = transactions.end_offsets(time(now), marker).into_iter().filter_map(|staged| {
+                let commit = OffsetCommit {
+                    partition: staged.key.partition.into(),
+                    offset: Offset(staged.offset),
+                    leader_epoch: staged.leader_epoch.map(LeaderEpoch),
+                    metadata: staged.metadata,
+                    may_rewind: staged.may_rewind,
+                };
+                Some((GroupName::new(&staged.key.group).ok()?, commit))
+            });
+            coordinator.store_transactional_offsets(now, topics, &offsets.collect::<Vec<_>>())
+        })
+        .await
+    }
+}

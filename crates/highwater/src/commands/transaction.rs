@@ -1,0 +1,109 @@
+//! `highwater transaction`: finds the transactions that hold readers back, and aborts them.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use highwater_cli::args::OutputFormat;
+use highwater_cli::error::CliError;
+use highwater_cli::output::{Screen, Table, escaped, print_json, print_text, say, span};
+use highwater_client::Client;
+use highwater_client::v1::TransactionSummary;
+use serde_json::{Value, json};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum TransactionCommand {
+    /// List the unfinished transactions, oldest first
+    List {
+        /// Also list the transactional ids without one
+        #[arg(long)]
+        all: bool,
+    },
+    /// Show the latest transaction of an id, and the partitions in which it holds readers back
+    Describe {
+        /// The transactional id
+        id: String,
+    },
+    /// Abort an open transaction, as its timeout would. Flink loses its records if a checkpoint has included them
+    Abort {
+        /// The transactional id
+        id: String,
+    },
+}
+
+pub(crate) async fn run(
+    command: TransactionCommand,
+    client: &Client,
+    format: OutputFormat,
+) -> Result<(), CliError> {
+    let admin = client.admin();
+    match command {
+        TransactionCommand::List { all } => {
+            let mut list = admin.list_transactions(all).await?;
+            list.transactions.sort_by_key(|transaction| std::cmp::Reverse(transaction.age_ms));
+            match format {
+                OutputFormat::Json => print_json(&list.transactions.iter().map(view).collect::<Vec<_>>())?,
+                OutputFormat::Table if !list.transactions.is_empty() => print_text(&table(&list.transactions))?,
+                OutputFormat::Table if all => say("no transactional ids"),
+                OutputFormat::Table => say("no unfinished transactions; --all also lists the idle ids"),
+            }
+            let errors: Vec<_> = list.errors.into_iter().map(Into::into).collect();
+            if errors.is_empty() {
+                Ok(())
+            } else {
+                Err(CliError::IncompleteList { what: "transactions", errors })
+            }
+        }
+        TransactionCommand::Describe { id } => describe(&id, client, format).await,
+        TransactionCommand::Abort { id } => {
+            admin
+                .abort_transaction(&admin.describe_transaction(&id).await?.transaction.unwrap_or_default())
+                .await?;
+            describe(&id, client, format).await
+        }
+    }
+}
+
+async fn describe(id: &str, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+    let described = client.admin().describe_transaction(id).await?;
+    let (transaction, partitions) = (described.transaction.unwrap_or_default(), described.partitions.iter());
+    if format == OutputFormat::Json {
+        let mut view = view(&transaction);
+        view["partitions"] =
+            partitions.map(|of| json!({"topic": of.topic, "partition": of.partition})).collect();
+        return print_json(&view);
+    }
+    print_text(&table(&[transaction]))?;
+    let names: Vec<_> = partitions.map(|of| format!("{}-{}", of.topic, of.partition)).collect();
+    if names.is_empty() { Ok(()) } else { print_text(&format!("\npartitions: {}\n", names.join(" "))) }
+}
+
+fn table(transactions: &[TransactionSummary]) -> String {
+    let mut table = Table::new(&["ID", "STATE", "AGE", "TIMEOUT", "PRODUCER", "EPOCH"]);
+    let time = |ms| span(Duration::from_millis(ms));
+    for transaction in transactions {
+        table.row(vec![
+            escaped(&transaction.transactional_id).into_owned(),
+            state(transaction),
+            transaction.age_ms.map_or_else(|| "-".to_owned(), time),
+            time(transaction.timeout_ms.into()),
+            transaction.producer_id.to_string(),
+            transaction.producer_epoch.to_string(),
+        ]);
+    }
+    table.render_on(&Screen::stdout())
+}
+
+fn view(transaction: &TransactionSummary) -> Value {
+    json!({
+        "transactional_id": transaction.transactional_id,
+        "state": state(transaction),
+        "age_ms": transaction.age_ms,
+        "timeout_ms": transaction.timeout_ms,
+        "producer_id": transaction.producer_id,
+        "producer_epoch": transaction.producer_epoch,
+    })
+}
+
+fn state(transaction: &TransactionSummary) -> String {
+    transaction.state().as_str_name().trim_start_matches("TRANSACTION_STATE_").to_ascii_lowercase()
+}

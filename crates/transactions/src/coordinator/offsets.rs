@@ -1,0 +1,47 @@
+//! The shard as a participant: it keeps the offsets of transactions, whichever shard coordinates them.
+
+use highwater_types::Marker;
+use highwater_types::limits::TRANSACTION_PARTITIONS_MAX;
+
+use super::{Coordinator, Now};
+use crate::staged_offsets::OffsetsEnd;
+use crate::state::Change;
+use crate::{OffsetKey, Participant, StagedOffset, StagedOffsets, TransactionError};
+
+impl Coordinator {
+    /// Returns the offsets that wait for a marker.
+    pub fn staged_offsets(&self) -> &StagedOffsets {
+        &self.state.offsets
+    }
+
+    /// Keeps an offset until its marker arrives. The shard must be enlisted in the transaction.
+    ///
+    /// # Errors
+    /// Returns an error if the marker came first (T1), or if the transaction has too many offsets.
+    pub fn stage_offset(&mut self, offset: StagedOffset) -> Result<(), TransactionError> {
+        if self.state.offsets.has_ended(offset.transaction()) {
+            // A retry asks the coordinator again, which knows the reason.
+            return Err(TransactionError::Ending);
+        }
+        if self.state.offsets.count(offset.transaction()) >= TRANSACTION_PARTITIONS_MAX {
+            return Err(TransactionError::TooLarge);
+        }
+        self.log(Change::OffsetStaged(offset));
+        Ok(())
+    }
+
+    /// Returns the offsets that the marker commits. The groups must store them in the same entry.
+    pub fn end_offsets(&mut self, now: Now, marker: Marker) -> Vec<StagedOffset> {
+        let (producer_id, number, is_commit) = (marker.producer.0, marker.number.0, marker.is_commit);
+        let committed = self.state.offsets.of((producer_id, number)).filter(|_| is_commit).cloned().collect();
+        self.log(Change::OffsetsEnded(OffsetsEnd { producer_id, number, is_commit, at_ms: now.wall.0 }));
+        committed
+    }
+
+    /// Drops the staged offsets of a partition, because the group has committed a newer one without a transaction.
+    pub fn supersede_offsets(&mut self, group: &str, partition: Participant) {
+        if self.state.offsets.contains(group, partition) {
+            self.log(Change::OffsetSuperseded(OffsetKey { group: group.to_owned(), partition }));
+        }
+    }
+}

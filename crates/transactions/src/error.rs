@@ -1,0 +1,65 @@
+//! Why a coordinator refuses a call. The caller adds the transactional id to the message.
+
+use highwater_types::ErrorCode;
+use highwater_types::limits::{TRANSACTION_PARTITIONS_MAX, TRANSACTIONAL_IDS_PER_SHARD_MAX};
+
+/// A refusal by the coordinator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
+pub enum TransactionError {
+    /// The id has expired, or the producer id is not its own.
+    #[error("it is not in use, or not by this producer; an id expires after 7 days without a transaction")]
+    UnknownId,
+    /// Whether an earlier commit of this producer has succeeded is not known.
+    #[error("a newer producer has taken it over; give each running producer its own id")]
+    Fenced,
+    /// The transaction is certainly aborted.
+    #[error(
+        "its transaction was aborted, by an operator or because it took longer than its timeout of {timeout_ms} ms"
+    )]
+    Aborted {
+        /// The producer's timeout.
+        timeout_ms: u32,
+    },
+    /// The same call succeeds once all markers are written.
+    #[error("its previous transaction is still ending, because a partition has not answered; try again")]
+    Ending,
+    /// Nothing was enlisted since the last end.
+    #[error("it has no open transaction")]
+    NotOpen,
+    /// An older client writes without having added the partition or group.
+    #[error("the partition or group is not part of its open transaction")]
+    NotEnlisted,
+    /// The producer asks for the opposite of what it has asked before.
+    #[error("its transaction is already {}", if *.is_commit { "committed" } else { "aborted" })]
+    AlreadyEnded {
+        /// The outcome that holds.
+        is_commit: bool,
+    },
+    /// No id can expire in favor of a new one.
+    #[error("its coordinator already has {TRANSACTIONAL_IDS_PER_SHARD_MAX} open transactions; try again later")]
+    TooManyTransactions,
+    /// The transaction stays open.
+    #[error(
+        "a transaction can have {TRANSACTION_PARTITIONS_MAX} partitions and as many offsets; commit more often"
+    )]
+    TooLarge,
+    /// The feature level should have prevented the call.
+    #[error("its coordinator runs an older version, which does not know this call")]
+    UnknownAction,
+}
+
+impl TransactionError {
+    /// Returns the error code to send to clients.
+    pub fn code(self) -> ErrorCode {
+        match self {
+            Self::UnknownId => ErrorCode::UnknownTransactionalId,
+            Self::Fenced => ErrorCode::ProducerFenced,
+            Self::Aborted { .. } => ErrorCode::TransactionAborted,
+            Self::Ending => ErrorCode::ConcurrentTransactions,
+            Self::NotOpen | Self::NotEnlisted | Self::AlreadyEnded { .. } => ErrorCode::InvalidTransactionState,
+            Self::TooManyTransactions => ErrorCode::Throttled,
+            Self::TooLarge => ErrorCode::InvalidRequest,
+            Self::UnknownAction => ErrorCode::Unsupported,
+        }
+    }
+}
