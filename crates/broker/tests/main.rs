@@ -3,3 +3,4 @@
 
 mod layers;
 mod queues;
+mod transaction_model;
