@@ -244,7 +244,7 @@ mod tests {
             Some(v1::produce_request::Data::Records(v1::RecordList::default())),
             Some(v1::produce_request::Data::Records(with_offset)),
         ] {
-            let error = produce_data(data).expect_err("not possible");
+            let error = produce_data(data, String::new()).expect_err("not possible");
             assert_eq!(error.code, ErrorCode::InvalidRequest);
         }
     }

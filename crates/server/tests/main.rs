@@ -71,3 +71,4 @@ mod small_requests;
 mod stalled_disk;
 mod strangers;
 mod topics;
+mod transactions;

@@ -62,6 +62,7 @@ async fn the_leader_lists_each_producer_with_its_last_batch() {
         epoch: ProducerEpoch(epoch),
         last_sequence: Sequence(last),
         last_timestamp: START,
+        transaction_start: None,
     };
     assert_eq!(scenario.partition.active_producers(), Ok(vec![expected(5, 1, 0), expected(7, 0, 4)]));
 }
