@@ -147,8 +147,21 @@ impl Leaders {
         self.full_disks.send_if_modified(|full| if is_full { full.insert(node) } else { full.remove(&node) });
     }
 
-    /// Waits until a node other than `before` reports that it leads the partition. Cancel-safe.
-    pub(crate) async fn until_led_by_other(&self, partition: PartitionId, before: NodeId) {
+    /// Waits until a node other than `before` leads the partition. A local replica knows that sooner than the reports. Cancel-safe.
+    pub(crate) async fn until_led_by_other(
+        &self,
+        replicas: &LocalReplicas,
+        partition: PartitionId,
+        before: NodeId,
+    ) {
+        if let Some(replica) =
+            replicas.group(partition).filter(|replica| replica.status().quarantined.is_none())
+        {
+            // Ignore the error: the replica was removed, so the caller has to look for the leader again.
+            let _ =
+                replica.watch().wait_for(|status| status.leader.is_some_and(|leader| leader != before)).await;
+            return;
+        }
         let mut news = self.news.subscribe();
         while self.leader(partition).is_none_or(|leader| leader == before) && news.changed().await.is_ok() {}
     }

@@ -154,7 +154,7 @@ impl Transactions {
         tokio::select! {
             biased;
             answer = self.remote.call_coordinator(&leader.address, call.encode_to_vec().into()) => decode(answer?),
-            () = self.leaders.until_led_by_other(shard, leader.node) => Err(BrokerError::new(ErrorCode::Timeout, "the coordinator has changed before it answered")),
+            () = self.leaders.until_led_by_other(&self.replicas, shard, leader.node) => Err(BrokerError::new(ErrorCode::Timeout, "the coordinator has changed before it answered")),
         }
     }
 

@@ -63,11 +63,7 @@ impl ConsumerGroups {
     /// Waits until a node other than `before` coordinates a group. Cancel-safe.
     pub async fn coordinator_changed(&self, group: &GroupName, before: NodeId) {
         let Some(shard) = shard_of(&self.cluster.image(), group) else { return pending().await };
-        let replica = self.replicas.group(shard).filter(|replica| replica.status().quarantined.is_none());
-        let Some(replica) = replica else { return self.leaders.until_led_by_other(shard, before).await };
-        let mut status = replica.watch();
-        // Ignore the error: the replica was removed, so the caller has to look for the coordinator again.
-        let _ = status.wait_for(|status| status.leader.is_some_and(|leader| leader != before)).await;
+        self.leaders.until_led_by_other(&self.replicas, shard, before).await;
     }
 
     /// Returns the other nodes that coordinate groups, without duplicates. Cancel-safe.

@@ -100,7 +100,7 @@ impl Transactions {
         tokio::select! {
             biased;
             left = self.remote.write_markers(&leader.address, markers.encode_to_vec().into()) => left.and_then(decode).unwrap_or(markers),
-            () = self.leaders.until_led_by_other(markers.participants[0].into(), leader.node) => markers,
+            () = self.leaders.until_led_by_other(&self.replicas, markers.participants[0].into(), leader.node) => markers,
         }
     }
 
