@@ -1,6 +1,6 @@
 //! `ListOffsets`: finds offsets by position or timestamp, in the partitions that this node leads.
 
-use highwater_gateway::{FoundOffset, Grant, OffsetLookup, OffsetQuery, to};
+use highwater_gateway::{BrokerError, FoundOffset, Grant, OffsetLookup, OffsetQuery, to};
 use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
@@ -93,21 +93,46 @@ impl Handler {
                 None => responses[place].error_code = Kafka::UnsupportedVersion.code(),
             }
         }
-        if lookups.is_empty() {
-            return responses;
-        }
-        let listed = grant.list_offsets(None, lookups).await;
-        let results = match listed {
-            Ok(listed) => listed.results,
-            Err(error) => vec![Err(error); places.len()],
+
+        // A search must not find a record of an open transaction.
+        let searches = |lookup: &OffsetLookup| {
+            reads_committed && !matches!(lookup.query, OffsetQuery::Earliest | OffsetQuery::LastStable)
         };
-        for (place, result) in places.into_iter().zip(results) {
+        let (searched, ends): (Vec<usize>, Vec<_>) = places
+            .iter()
+            .zip(&lookups)
+            .filter(|(_, lookup)| searches(lookup))
+            .map(|(place, lookup)| (*place, OffsetLookup { query: OffsetQuery::LastStable, ..*lookup }))
+            .unzip();
+        for (place, result) in places.into_iter().zip(look_up(grant, lookups).await) {
             match result {
                 Ok(found) => add_found(&mut responses[place], &found),
                 Err(error) => responses[place].error_code = errors::read_code(&error).code(),
             }
         }
+        for (place, end) in searched.into_iter().zip(look_up(grant, ends).await) {
+            match end {
+                Ok(end)
+                    if end.offset.is_some_and(|end| responses[place].offset < end.0)
+                        || responses[place].error_code != 0 => {}
+                Ok(_) => responses[place] = nothing_found(&topic.partitions[place]),
+                Err(error) => responses[place].error_code = errors::read_code(&error).code(),
+            }
+        }
         responses
+    }
+}
+
+async fn look_up(
+    grant: &Grant<'_, to::DescribeTopic>,
+    lookups: Vec<OffsetLookup>,
+) -> Vec<Result<FoundOffset, BrokerError>> {
+    match lookups.len() {
+        0 => Vec::new(),
+        count => grant
+            .list_offsets(None, lookups)
+            .await
+            .map_or_else(|error| vec![Err(error); count], |listed| listed.results),
     }
 }
 
