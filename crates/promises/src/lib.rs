@@ -2,8 +2,9 @@
 //!
 //! `highwater tour` and the crash, chaos and simulation tests use this crate. A [`History`] tracks which
 //! records were sent, acknowledged, rejected and read. A [`GroupHistory`] tracks the assignments, processed
-//! records and commits of a consumer group. A [`QueueHistory`] tracks the messages of a queue and its workers, and a
-//! [`TableHistory`] the keys of a compacted topic. Together, they detect violations of these guarantees:
+//! records and commits of a consumer group. A [`QueueHistory`] tracks the messages of a queue and its workers, a
+//! [`TableHistory`] the keys of a compacted topic, and a [`TransactionHistory`] the outcomes of transactions.
+//! Together, they detect violations of these guarantees:
 //!
 //! | guarantee | violation |
 //! | --- | --- |
@@ -25,6 +26,7 @@
 //! | only the first delivery of a message is marked as such | [`Violation::NewTwice`] |
 //! | the length of a queue is the number of its messages | [`Violation::WrongLength`] |
 //! | a key that was deleted from a compacted topic stays deleted | [`Violation::KeyReturned`] |
+//! | readers get only committed transactions, and all their records | [`Violation::UncommittedRead`], [`Violation::Torn`] |
 //!
 //! This crate performs no I/O and has no clock. It trusts neither the cluster nor the client.
 
@@ -35,6 +37,7 @@ mod queue;
 mod record_id;
 mod report;
 mod table;
+mod transaction;
 
 pub use group::{GroupHistory, GroupStats, GroupViolation};
 pub use history::{Floor, History, ReadBatch, Reader, RecordStats};
@@ -42,3 +45,4 @@ pub use queue::{Delivery, KnownLength, MessageOutcome, QueueHistory, QueueStats,
 pub use record_id::RecordId;
 pub use report::{Report, Violation};
 pub use table::{TableHistory, TableRecord};
+pub use transaction::{TransactionHistory, TransactionOutcome, TransactionRecord};

@@ -63,11 +63,15 @@ pub enum Violation {
     KeyReturned,
     /// A file contains a value that the cluster has reported as erased.
     NotErased,
+    /// A reader of committed records got one of an open or aborted transaction.
+    UncommittedRead,
+    /// Only some records of a transaction are committed.
+    Torn,
 }
 
 impl Violation {
     /// All kinds of violations.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 27] = [
         Self::Lost,
         Self::Duplicated,
         Self::Reordered,
@@ -93,6 +97,8 @@ impl Violation {
         Self::WrongLength,
         Self::KeyReturned,
         Self::NotErased,
+        Self::UncommittedRead,
+        Self::Torn,
     ];
 
     /// Returns a short name for tables and log messages.
@@ -101,6 +107,8 @@ impl Violation {
             Self::Lost => "lost",
             Self::KeyReturned => "deleted key returned",
             Self::NotErased => "not erased",
+            Self::UncommittedRead => "uncommitted record read",
+            Self::Torn => "torn transaction",
             Self::Duplicated => "duplicated",
             Self::Reordered => "out of order",
             Self::OffsetConflict => "two records at one offset",

@@ -115,6 +115,10 @@ pub enum Mutant {
     MarkersNotResent,
     /// After a timeout, the producer can commit the rest of its transaction.
     TimeoutKeepsEpoch,
+    /// An older client's late `EndTxn` ends its next transaction (T3).
+    LateEndAccepted,
+    /// A repeated commit is reported as aborted (T4).
+    RepeatedCommitRefused,
     /// Readers do not stop at the last stable offset (T5).
     OpenRecordsRead,
     /// A snapshot of a partition lacks its aborted transactions (T5).
@@ -125,7 +129,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 53] = [
+    pub const ALL: [Self; 55] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::LeaderRestore,
@@ -176,6 +180,8 @@ impl Mutant {
         Self::MarkersNotAwaited,
         Self::MarkersNotResent,
         Self::TimeoutKeepsEpoch,
+        Self::LateEndAccepted,
+        Self::RepeatedCommitRefused,
         Self::OpenRecordsRead,
         Self::AbortsForgotten,
         Self::UnstableOffsetsRead,

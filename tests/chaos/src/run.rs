@@ -10,6 +10,7 @@ use highwater_crash::TestError;
 use highwater_crash::binary::binary;
 use highwater_crash::faults::requirements;
 use highwater_promises::Violation;
+use highwater_transaction_load::TransactionLoad;
 use highwater_types::Offset;
 use tokio::time::Instant;
 
@@ -38,6 +39,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(180);
 const READ_ALL_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time under load before the first fault.
 const WARM_UP: Duration = Duration::from_secs(2);
+const TRANSACTION_PAUSE_MAX: Duration = Duration::from_millis(400);
 /// Base size of each disk, enough for an idle node.
 const DISK_MIB: u64 = 640;
 /// Additional disk size per minute of load.
@@ -110,6 +112,9 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
     };
     let recreated = RecreatedTopic::start(clients.of_all()?, &state, group.state())?;
     let compacted = CompactedTopic::start(clients.of_all()?, &state, faketime.is_none());
+    highwater_transaction_load::create_topics(&clients.of_all()?).await;
+    let transactions =
+        TransactionLoad::start(clients.of_all()?, Arc::default(), plan.seed, TRANSACTION_PAUSE_MAX, false);
     let effects = BTreeMap::new();
     let limits = TimeLimits::for_start_time(Duration::ZERO);
     let started = Instant::now();
@@ -138,6 +143,8 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
     queue::wait_until_empty(&client, &state, limits.heal).await;
     let group = group.finish(&client, &state, limits.heal).await?;
     let queue = queue::check_end(&client, &queue, &state, limits.heal).await;
+    let transactions = transactions.finish(2 * limits.heal).await;
+    let transactions = transactions.map_err(|(violation, what)| state.add(violation, what)).unwrap_or(0);
     let dropped_tombstones = compacted.finish(limits.heal).await;
     let compared = stop_and_compare(&mut cluster, &state).await?;
     let unavailability = state.unavailability.lock();
@@ -167,6 +174,7 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
         incarnations,
         kafka,
         dropped_tombstones,
+        transactions,
         records: history.stats(),
         report: history.report().clone(),
     })

@@ -50,6 +50,8 @@ pub struct Summary {
     pub incarnations: usize,
     /// Number of keys of the compacted topic whose tombstones a reader has found to be dropped.
     pub dropped_tombstones: usize,
+    /// Number of transactions that were committed and copied.
+    pub transactions: usize,
     /// Statistics of the Apache Kafka clients.
     pub kafka: KafkaStats,
     /// Statistics of the producers and consumers.
@@ -79,7 +81,7 @@ impl Summary {
             "{} commit {} ({}, {} TLS), seed {}, {} min, {faults} faults: {acknowledged} acknowledged, {read} read, \
              {refused} refused, {unknown} unknown, {} batches compared; group: {processed} processed, \
              {reprocessed} reprocessed, {handovers} handovers; queue: {} confirmed, {} finished, {} delivered \
-             again, {rejected} rejected; {} incarnations; {} tombstones dropped; Kafka's clients: {} \
+             again, {rejected} rejected; {} incarnations; {} tombstones dropped; {} transactions; Kafka's clients: {} \
              acknowledged, {} received; violations: {}; longest pauses: {}, \
              without a fault {} s",
             humantime::format_rfc3339_seconds(SystemTime::now()),
@@ -94,6 +96,7 @@ impl Summary {
             messages.redelivered,
             self.incarnations,
             self.dropped_tombstones,
+            self.transactions,
             self.kafka.acknowledged,
             self.kafka.received,
             if violations.is_empty() { "none".to_owned() } else { violations.join(", ") },

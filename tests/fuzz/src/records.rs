@@ -5,7 +5,9 @@ use highwater_records::{
     Attributes, Batch, BatchHeader, Compression, RecordsError, StampedBatch, field, split_batches,
     split_compacted_batches,
 };
-use highwater_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use highwater_types::{
+    LeaderEpoch, Marker, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TransactionNumber,
+};
 
 /// Maximum number of decompressed bytes. Small, so that many inputs reach the limit and runs are short.
 const DECOMPRESSED_BYTES_MAX: usize = 64 << 10;
@@ -25,6 +27,7 @@ pub fn batch_parse(data: &[u8]) {
         assert_eq!(batch.bytes()[..], data[split_bytes..][..batch.size_in_bytes()]);
         split_bytes += batch.size_in_bytes();
         let _ = batch.verify_from_producer();
+        assert!(batch.marker().is_none() || batch.is_control());
         let stamped = batch.clone().stamp(Offset(7), LeaderEpoch(3));
         assert_eq!(
             stamped.to_batch().verify(),
@@ -122,7 +125,18 @@ pub fn batch_seeds() -> Vec<Vec<u8>> {
         .collect();
     paths.sort();
     let read = |path| std::fs::read(path).expect("a golden batch is readable");
-    paths.into_iter().map(read).filter(|batch| batch.len() <= SEED_BYTES_MAX).collect()
+    let marker = Marker {
+        producer: ProducerId(1),
+        epoch: ProducerEpoch(2),
+        number: TransactionNumber(3),
+        is_commit: true,
+    };
+    paths
+        .into_iter()
+        .map(read)
+        .filter(|batch| batch.len() <= SEED_BYTES_MAX)
+        .chain([Batch::of_marker(marker, TimestampMs(4)).bytes().to_vec()])
+        .collect()
 }
 
 /// Returns the payloads of [`batch_seeds`] as inputs for [`decompress`].

@@ -9,12 +9,14 @@ mod consumer;
 mod final_check;
 pub(crate) mod group_member;
 mod kafka_connection;
+mod older_producer;
 pub(crate) mod operator;
 mod producer;
 mod queue_load;
 pub(crate) mod queue_worker;
 mod single_replica_topic;
 mod topic_admin;
+mod transactions;
 mod watermark_probe;
 
 use std::collections::BTreeMap;
@@ -43,6 +45,8 @@ use queue_load::{DEAD_LETTERS, QUEUE};
 
 /// Number of replicas of each partition.
 const REPLICAS: u32 = 3;
+/// Ends before the run's own limit for healing, which would not name the cause.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(25);
 /// Timeout for a call, after which it is retried.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -90,6 +94,7 @@ pub(crate) struct Load {
     /// True if the members' machines also run classic group members.
     pub(crate) has_classic_group: bool,
     pub(crate) has_compaction: bool,
+    pub(crate) has_transactions: bool,
     /// Number of members' machines that also run workers of the queue.
     pub(crate) workers: u32,
 }
@@ -151,6 +156,7 @@ impl Load {
             members,
             has_classic_group: options.has_classic_group,
             has_compaction: options.has_compaction,
+            has_transactions: options.has_transactions,
             workers: if seed.is_multiple_of(4) || options.has_only_queue { workers } else { 0 },
         };
         if !options.has_only_queue {
@@ -293,6 +299,10 @@ impl Shared {
             self.in_flight.send_modify(|count| *count += 1);
             tasks.push(tokio::spawn(compacted_topic::run(self.clone())));
         }
+        if self.load.has_transactions && machine == 1 {
+            self.in_flight.send_modify(|count| *count += 1);
+            tasks.push(tokio::spawn(transactions::run(self.clone())));
+        }
         if self.load.administers && machine == 1 {
             tasks.push(tokio::spawn(administrator::run(self.clone())));
         }
@@ -381,10 +391,13 @@ impl Shared {
         if self.load.has_compaction {
             highwater_table_load::create_topic(&client).await;
         }
+        if self.load.has_transactions {
+            highwater_transaction_load::create_topics(&client).await;
+        }
         if self.load.has_lone {
             single_replica_topic::prepare(self, &client).await;
         }
-        if self.load.members > 0 || self.load.workers > 0 {
+        if self.load.members > 0 || self.load.workers > 0 || self.load.has_transactions {
             group_member::prepare(self, &client).await;
         }
         if self.load.workers > 0 {

@@ -76,6 +76,23 @@ fn concerns_compaction(mutant: Mutant) -> bool {
     )
 }
 
+/// Returns whether only transactions can reveal a bug.
+fn concerns_transactions(mutant: Mutant) -> bool {
+    matches!(
+        mutant,
+        Mutant::LateBatchAdmitted
+            | Mutant::LateMarkerWritten
+            | Mutant::MarkersNotAwaited
+            | Mutant::MarkersNotResent
+            | Mutant::TimeoutKeepsEpoch
+            | Mutant::LateEndAccepted
+            | Mutant::RepeatedCommitRefused
+            | Mutant::OpenRecordsRead
+            | Mutant::AbortsForgotten
+            | Mutant::UnstableOffsetsRead
+    )
+}
+
 /// Returns the faults that expose a bug, or an empty list if only other tests can find it.
 fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
     match mutant {
@@ -123,15 +140,16 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         | Mutant::UnfinishedDeleted => vec![FaultKind::Kill],
         // A seed has too few messages for stragglers. The server's test `queue_stragglers` finds this bug.
         Mutant::CopiesUnlogged => Vec::new(),
-        // The simulation has no load of transactions.
-        Mutant::LateBatchAdmitted
-        | Mutant::LateMarkerWritten
-        | Mutant::MarkersNotAwaited
-        | Mutant::MarkersNotResent
+        Mutant::LateBatchAdmitted | Mutant::LateMarkerWritten | Mutant::MarkersNotAwaited => {
+            vec![FaultKind::SlowLink, FaultKind::Hold]
+        }
+        Mutant::MarkersNotResent
         | Mutant::TimeoutKeepsEpoch
+        | Mutant::LateEndAccepted
+        | Mutant::RepeatedCommitRefused
         | Mutant::OpenRecordsRead
         | Mutant::AbortsForgotten
-        | Mutant::UnstableOffsetsRead => Vec::new(),
+        | Mutant::UnstableOffsetsRead => vec![FaultKind::Kill, FaultKind::Restart],
         Mutant::AnsweredBeforeReplicated => vec![FaultKind::Isolate, FaultKind::Kill, FaultKind::Minority],
         Mutant::HistoryDeletedEarly => vec![FaultKind::Blackout, FaultKind::Kill],
         Mutant::HistoryNotCopied | Mutant::StaleHistoryKept => vec![FaultKind::Kill, FaultKind::Isolate],
@@ -166,6 +184,7 @@ pub(crate) fn survey(arguments: &Arguments) -> ExitCode {
             seeds,
             only_queue,
             compaction,
+            transactions: arguments.transactions || concerns_transactions(mutant),
             ..arguments.clone()
         };
         match seed_runner::run_until_broken(&arguments) {

@@ -68,6 +68,9 @@ struct Arguments {
     /// Add a compacted topic, whose keys are set, deleted and read as a table.
     #[arg(long)]
     compaction: bool,
+    /// Add transactions that end in every way, and a group that copies them exactly once.
+    #[arg(long)]
+    transactions: bool,
     /// Use TLS for all connections. Nodes and clients log in with certificates.
     #[arg(long)]
     tls: bool,
@@ -102,6 +105,7 @@ impl Arguments {
             has_operator: self.operator,
             has_tls: self.tls,
             has_compaction: self.compaction,
+            has_transactions: self.transactions,
             faults: self.faults.clone(),
             mutant: self.mutant.clone(),
             prints_trace: self.trace,

@@ -45,6 +45,7 @@ pub(crate) struct Options {
     /// True if all connections use TLS, and nodes and clients log in with certificates.
     pub(crate) has_tls: bool,
     pub(crate) has_compaction: bool,
+    pub(crate) has_transactions: bool,
     /// Kinds of faults, or empty to let the seed decide.
     pub(crate) faults: Vec<FaultKind>,
     /// Name of the bug to inject, if any.
@@ -132,7 +133,7 @@ fn build<'a>(
         .build();
     let machine = |node| {
         let certificate = certificates.map(|certificates| certificates.of_node(NodeId(node)));
-        let has_kafka = options.has_classic_group || options.has_compaction;
+        let has_kafka = options.has_classic_group || options.has_compaction || options.has_transactions;
         Machine::new(options.seed, node, has_kafka, certificate, Arc::clone(trace))
     };
     let machines: Vec<_> = (1..=shared.load.nodes).map(machine).map(Arc::new).collect();

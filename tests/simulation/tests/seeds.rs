@@ -57,6 +57,12 @@ fn a_compacted_topic_keeps_the_newest_value_of_each_key_under_faults() {
 }
 
 #[test]
+fn transactions_are_atomic_and_are_copied_exactly_once_under_faults() {
+    let output = simulate(&["--transactions", "--seed", "1", "--seeds", "3"]);
+    assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
+}
+
+#[test]
 fn workers_of_a_queue_lose_no_message_under_faults() {
     let output = simulate(&["--only-queue", "--seed", "1", "--seeds", "4"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");

@@ -134,6 +134,7 @@ impl Coordinator {
                 && status.producer == end.producer
         }) && open.connection != Some(connection.serial)
             && connection.opened_at <= open.since
+            && !mutant!(LateEndAccepted)
     }
 
     fn end(&mut self, now: Now, id: &str, end: End) -> Result<Producer, TransactionError> {
@@ -152,7 +153,9 @@ impl Coordinator {
         }
         match status.last_end.filter(|last| last.of == end.producer) {
             // An older client cannot learn its new epoch from this answer.
-            Some(last) if last.is_forced && (end.is_commit || !end.ends_epoch) => {
+            Some(last)
+                if (last.is_forced || mutant!(RepeatedCommitRefused)) && (end.is_commit || !end.ends_epoch) =>
+            {
                 Err(TransactionError::Aborted { timeout_ms: status.timeout_ms })
             }
             Some(last) if last.is_commit == end.is_commit => Ok(last.next),

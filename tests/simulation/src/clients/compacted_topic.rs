@@ -13,12 +13,10 @@ use highwater_types::dynamic_settings::CLEANER_RATE;
 use tokio::time::{sleep, timeout};
 
 use super::kafka_connection::KafkaConnection;
-use super::{CALL_TIMEOUT, Shared};
+use super::{CALL_TIMEOUT, FINISH_TIMEOUT, Shared};
 use crate::machine::name_of;
 use crate::network::KAFKA_PORT;
 
-/// Ends before the run's own limit for healing, which would not name the cause.
-const FINISH_TIMEOUT: Duration = Duration::from_secs(25);
 /// Kafka's type of resource for the settings of a node.
 const BROKER: i8 = 4;
 

@@ -1,0 +1,181 @@
+//! A transactional producer before version 2 of KIP-890. All its transactions have the same epoch, so only their numbers keep
+//! them apart. Its aborts race with its batches, and copies of its `EndTxn` arrive during the next transaction (KAFKA-17754).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_kafka::messages::add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
+};
+use highwater_kafka::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use highwater_kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use highwater_kafka::messages::produce::{
+    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
+};
+use highwater_kafka::{Api, ErrorCode, Message};
+use highwater_promises::TransactionOutcome;
+use highwater_records::BatchBuilder;
+use highwater_transaction_load::{Ledger, PARTITIONS, TOPIC, TRANSACTION_TIMEOUT};
+use highwater_types::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use tokio::time::{sleep, timeout};
+
+use super::Shared;
+use super::kafka_connection::KafkaConnection;
+use crate::machine::name_of;
+use crate::network::{KAFKA_PORT, SimNetwork};
+use crate::seeded_random::SeededRandom;
+
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Of all four APIs.
+const VERSION: i16 = 3;
+
+/// Gets a new epoch after any request whose outcome it does not know (KIP-360).
+pub(super) async fn run(shared: &Shared, ledger: &Ledger, number: u32) {
+    let id = format!("older-{}-{number}", shared.seed);
+    let chance = Arc::new(shared.chance(&id));
+    let network = shared.network(Arc::clone(&chance));
+    let mut producer = Producer { ledger, chance, network, nodes: shared.load.nodes, id, identity: (-1, -1) };
+    loop {
+        producer.use_one_epoch().await;
+        sleep(Duration::from_millis(20)).await;
+    }
+}
+
+struct Producer<'a> {
+    ledger: &'a Ledger,
+    chance: Arc<SeededRandom>,
+    network: SimNetwork,
+    nodes: u64,
+    id: String,
+    /// Producer id and epoch.
+    identity: (i64, i16),
+}
+
+/// The presumed leader of a partition, and the next sequence number there.
+#[derive(Default)]
+struct Route {
+    leader: Option<KafkaConnection>,
+    sequence: i32,
+}
+
+impl Producer<'_> {
+    async fn use_one_epoch(&mut self) -> Option<()> {
+        let node = self.any_node();
+        let mut coordinator = self.connect(node).await?;
+        let transaction_timeout_ms = TRANSACTION_TIMEOUT.as_millis().try_into().ok()?;
+        let request = InitProducerIdRequest {
+            transactional_id: Some(self.id.clone()),
+            transaction_timeout_ms,
+            ..Default::default()
+        };
+        let assigned: InitProducerIdResponse = call(&mut coordinator, Api::InitProducerId, &request).await?;
+        self.identity =
+            (assigned.error_code == 0).then_some((assigned.producer_id, assigned.producer_epoch))?;
+        let (mut routes, mut late) = (BTreeMap::<i32, Route>::new(), None);
+        loop {
+            let (number, mut partition) = (self.ledger.begin(), 0);
+            for _ in 0..self.chance.within(1..4) {
+                partition = self.add_partition(&mut coordinator).await?;
+                self.produce(routes.entry(partition).or_default(), partition, number).await?.then_some(())?;
+                if let Some((mut connection, commits)) = late.take().filter(|_| self.chance.one_in(3)) {
+                    self.end(&mut connection, commits).await;
+                }
+                sleep(if self.chance.one_in(100) {
+                    TRANSACTION_TIMEOUT
+                } else {
+                    Duration::from_millis(self.chance.below(40))
+                })
+                .await;
+            }
+            let (mut connection, commits) = (self.connect(node).await?, self.chance.one_in(2));
+            if commits {
+                self.ledger.set_outcome(number, TransactionOutcome::Unknown);
+                self.end(&mut connection, true).await?;
+                self.ledger.set_outcome(number, TransactionOutcome::Committed);
+            } else {
+                if !self.chance.one_in(4) {
+                    partition = self.add_partition(&mut coordinator).await?;
+                }
+                let abort = async {
+                    sleep(Duration::from_millis(1 << self.chance.below(8))).await;
+                    self.end(&mut connection, false).await
+                };
+                let (produced, aborted) =
+                    tokio::join!(self.produce(routes.entry(partition).or_default(), partition, number), abort);
+                produced.and(aborted)?;
+            }
+            late = Some((connection, commits));
+        }
+    }
+
+    async fn add_partition(&self, coordinator: &mut KafkaConnection) -> Option<i32> {
+        let (partition, (producer_id, producer_epoch)) =
+            (self.chance.below(PARTITIONS.into()).try_into().ok()?, self.identity);
+        let topics = vec![AddPartitionsToTxnTopic { name: TOPIC.to_owned(), partitions: vec![partition] }];
+        let request = AddPartitionsToTxnRequest {
+            transactional_id: self.id.clone(),
+            producer_id,
+            producer_epoch,
+            topics,
+        };
+        let added: AddPartitionsToTxnResponse = call(coordinator, Api::AddPartitionsToTxn, &request).await?;
+        (added.results_by_topic[0].results_by_partition[0].partition_error_code == 0).then_some(partition)
+    }
+
+    /// Returns `false` if the transaction has ended before the record arrived.
+    async fn produce(&self, route: &mut Route, index: i32, number: usize) -> Option<bool> {
+        let (id, epoch) = self.identity;
+        let mut batch = BatchBuilder::new().transactional(true).producer(
+            ProducerId(id),
+            ProducerEpoch(epoch),
+            Sequence(route.sequence),
+        );
+        batch.append(None, Some(self.ledger.value(number).as_bytes()), &[], TimestampMs(0)).ok()?;
+        let partition_data =
+            vec![PartitionProduceData { index, records: Some(batch.build().ok()?.into_bytes()) }];
+        let topic_data =
+            vec![TopicProduceData { name: TOPIC.to_owned(), partition_data, ..Default::default() }];
+        let request =
+            ProduceRequest { transactional_id: Some(self.id.clone()), acks: -1, timeout_ms: 1000, topic_data };
+        for node in 1..=self.nodes {
+            let mut leader = match route.leader.take() {
+                Some(leader) => leader,
+                None => self.connect(node).await?,
+            };
+            let produced: ProduceResponse = call(&mut leader, Api::Produce, &request).await?;
+            let code = produced.responses[0].partition_responses[0].error_code;
+            if code != ErrorCode::NotLeaderOrFollower.code() {
+                *route = Route { leader: Some(leader), sequence: route.sequence + i32::from(code == 0) };
+                return (code == 0 || (code == ErrorCode::InvalidTxnState.code() && node == 1))
+                    .then_some(code == 0);
+            }
+        }
+        None
+    }
+
+    async fn end(&self, coordinator: &mut KafkaConnection, committed: bool) -> Option<()> {
+        let (producer_id, producer_epoch) = self.identity;
+        let request =
+            EndTxnRequest { transactional_id: self.id.clone(), producer_id, producer_epoch, committed };
+        (call::<EndTxnResponse>(coordinator, Api::EndTxn, &request).await?.error_code == 0).then_some(())
+    }
+
+    fn any_node(&self) -> u64 {
+        1 + self.chance.below(self.nodes)
+    }
+
+    async fn connect(&self, node: u64) -> Option<KafkaConnection> {
+        timeout(
+            ATTEMPT_TIMEOUT,
+            KafkaConnection::open(&self.network, &format!("{}:{KAFKA_PORT}", name_of(node))),
+        )
+        .await
+        .ok()?
+        .ok()
+    }
+}
+
+async fn call<T: Message>(connection: &mut KafkaConnection, api: Api, request: &impl Message) -> Option<T> {
+    timeout(ATTEMPT_TIMEOUT, connection.call(api, VERSION, request)).await.ok()?.ok()
+}
