@@ -6,3 +6,4 @@ mod inspect;
 mod records;
 mod shell;
 mod topics;
+mod transactions;

@@ -19,7 +19,7 @@ use highwater_proto::v1::group_service_client::GroupServiceClient;
 use uuid::Uuid;
 
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, once_led, soon, with_kafka};
+use crate::support::{TestNode, once_led, soon, until_healthy, with_kafka};
 
 /// Last version of `OffsetCommit` and `OffsetFetch` that identifies topics by name.
 const BY_NAME: i16 = 9;
@@ -220,8 +220,9 @@ async fn the_coordinator_of_several_groups_is_a_broker_with_a_kafka_listener() {
 }
 
 #[tokio::test]
-async fn a_transactional_producer_learns_why_it_has_no_coordinator() {
-    let (_node, mut client) = started().await;
+async fn a_transactional_producer_finds_its_coordinator() {
+    let (node, mut client) = started().await;
+    until_healthy(&node, 1).await;
     let request = FindCoordinatorRequest {
         key_type: 1,
         coordinator_keys: vec!["payments".to_owned()],
@@ -229,9 +230,7 @@ async fn a_transactional_producer_learns_why_it_has_no_coordinator() {
     };
     let found: FindCoordinatorResponse = client.call(Api::FindCoordinator, &request).await;
     let coordinator = &found.coordinators[0];
-    assert_eq!(coordinator.error_code, ErrorCode::ClusterAuthorizationFailed.code());
-    let message = coordinator.error_message.as_deref().expect("a reason");
-    assert!(message.contains("transactions are not supported"), "{message}");
+    assert_eq!((coordinator.error_code, coordinator.node_id), (ErrorCode::None.code(), 1));
 }
 
 #[tokio::test]

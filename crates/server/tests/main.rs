@@ -47,6 +47,7 @@ mod kafka_partial_access;
 mod kafka_producers;
 mod kafka_share;
 mod kafka_share_offsets;
+mod kafka_transactions;
 mod lagging_replica;
 mod login_floods;
 mod login_tokens;

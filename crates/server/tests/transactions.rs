@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use highwater_client::{
-    Client, ClientError, ProducerRecord, Transaction, TransactionConfig, TransactionalProducer, v1,
+    Client, ClientError, GroupConsumerConfig, PartitionIndex, ProducerRecord, Transaction, TransactionConfig,
+    TransactionalProducer, v1,
 };
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
 use tokio::time::sleep;
 
-use crate::support::{self, TestNode, soon, until_healthy};
+use crate::support::share_member::Member;
+use crate::support::work_queues::{Taker, body, create, queues};
+use crate::support::{self, TestNode, busy_upkeep, contents, soon, until_healthy, with_kafka};
 
 const TOPICS: [&str; 2] = ["orders", "invoices"];
 const ID: &str = "checkout";
@@ -20,7 +23,7 @@ struct Scene {
 }
 
 impl Scene {
-    async fn new(count: u8) -> Self {
+    async fn new(count: u8, settings: &[(&str, &str)]) -> Self {
         let mut nodes: Vec<TestNode> = Vec::new();
         let addresses = |nodes: &[TestNode]| {
             nodes.iter().map(|node| node.node.grpc_address().to_string()).collect::<Vec<_>>()
@@ -31,14 +34,14 @@ impl Scene {
                 TestNode::start_in(tempfile::tempdir().unwrap(), |config| NodeConfig {
                     node: NodeId(id),
                     seeds,
-                    ..config
+                    ..with_kafka(busy_upkeep(config))
                 })
                 .await,
             );
         }
         until_healthy(&nodes[0], count.into()).await;
         for topic in TOPICS {
-            nodes[0].create_replicated(topic, 1, count.into(), &[]).await;
+            nodes[0].create_replicated(topic, 1, count.into(), settings).await;
         }
         Self { client: Client::connect(addresses(&nodes)).unwrap(), nodes }
     }
@@ -47,11 +50,43 @@ impl Scene {
         self.client.transactional_producer(TransactionConfig::new(id)).await.unwrap()
     }
 
+    async fn set(&self, name: &str, value: &str) {
+        for topic in TOPICS {
+            let set = [(name.to_owned(), value.to_owned())].into();
+            let request = v1::AlterTopicConfigsRequest { topic: topic.to_owned(), set, ..Default::default() };
+            self.client.admin().alter_topic_configs(request).await.unwrap();
+        }
+    }
+
+    async fn compact(&self) {
+        let admin = self.client.admin();
+        for topic in TOPICS {
+            let end = admin.compact_partition(topic, PartitionIndex(0)).await.unwrap();
+            let erased = async || {
+                admin.describe_compaction(topic, PartitionIndex(0)).await.unwrap().replicas[0]
+                    .erased_below_offset
+            };
+            soon("the pass ends", async {
+                while erased().await < end.0 {
+                    sleep(Duration::from_millis(20)).await;
+                }
+            })
+            .await;
+        }
+    }
+
+    async fn log_start(&self, topic: &str) -> Option<i64> {
+        let client = Client::connect([self.nodes[0].node.grpc_address().to_string()]).unwrap();
+        Some(client.admin().offsets(topic, &[PartitionIndex(0)], v1::OffsetPlace::Earliest).await.ok()?[0]?.0)
+    }
+
     /// Returns `None` during an election.
     async fn read(&self, topic: &str) -> Option<Vec<String>> {
-        let (mut offset, mut values) = (0, Vec::new());
+        let (mut offset, mut values) = (self.log_start(topic).await?, Vec::new());
         loop {
+            // One batch at a time, so that no response has a record together with its marker.
             let request = v1::FetchRequest {
+                max_bytes: 1,
                 format: v1::RecordFormat::Records.into(),
                 ..support::fetch(topic, 0, offset)
             };
@@ -86,14 +121,14 @@ impl Scene {
 async fn write<'a>(producer: &'a mut TransactionalProducer, value: &'static str) -> Transaction<'a> {
     let mut transaction = producer.begin().await.unwrap();
     for topic in TOPICS {
-        transaction.send(topic, ProducerRecord::value(value)).await.unwrap().await.unwrap();
+        transaction.send(topic, ProducerRecord::key_value("key", value)).await.unwrap().await.unwrap();
     }
     transaction
 }
 
 #[tokio::test]
 async fn an_open_transaction_holds_readers_back_until_it_is_dropped() {
-    let scene = Scene::new(1).await;
+    let scene = Scene::new(1, &[]).await;
     let (mut producer, mut other) = (scene.producer(ID).await, scene.producer("other").await);
     write(&mut producer, "first").await.commit().await.unwrap();
     write(&mut producer, "aborted").await.abort().await.unwrap();
@@ -110,7 +145,7 @@ async fn an_open_transaction_holds_readers_back_until_it_is_dropped() {
 
 #[tokio::test]
 async fn a_successor_aborts_the_open_transaction_and_fences_its_producer() {
-    let scene = Scene::new(1).await;
+    let scene = Scene::new(1, &[]).await;
     let mut zombie = scene.producer(ID).await;
     let open = write(&mut zombie, "zombie").await;
 
@@ -123,7 +158,7 @@ async fn a_successor_aborts_the_open_transaction_and_fences_its_producer() {
 
 #[tokio::test]
 async fn a_transaction_ends_by_its_timeout_and_cannot_be_committed_afterwards() {
-    let scene = Scene::new(1).await;
+    let scene = Scene::new(1, &[]).await;
     let mut config = TransactionConfig::new(ID);
     config.timeout = Duration::from_secs(3);
     let mut slow = scene.client.transactional_producer(config).await.unwrap();
@@ -140,7 +175,7 @@ async fn a_transaction_ends_by_its_timeout_and_cannot_be_committed_afterwards() 
 #[tokio::test]
 async fn open_transactions_outlive_a_node() {
     const IDS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
-    let mut scene = Scene::new(3).await;
+    let mut scene = Scene::new(3, &[]).await;
     let (mut producers, mut open) = (Vec::new(), Vec::new());
     for id in IDS {
         producers.push(scene.producer(id).await);
@@ -155,4 +190,79 @@ async fn open_transactions_outlive_a_node() {
         transaction.commit().await.unwrap();
     }
     scene.until_read(&["a", "c", "e", "g"]).await;
+}
+
+#[tokio::test]
+async fn a_large_aborted_transaction_stays_hidden_after_a_restart_and_the_loss_of_its_beginning() {
+    let mut scene = Scene::new(1, &[("segment.bytes", "100000")]).await;
+    let mut producer = scene.producer(ID).await;
+    let mut large = producer.begin().await.unwrap();
+    for topic in TOPICS.repeat(8) {
+        large.send(topic, ProducerRecord::value(vec![b'x'; 300_000])).await.unwrap().await.unwrap();
+    }
+    large.abort().await.unwrap();
+    write(&mut producer, "kept").await.commit().await.unwrap();
+    scene.until_read(&["kept"]).await;
+
+    scene.set("retention.bytes", "2000000").await;
+    soon("retention deletes a segment", async { while scene.log_start(TOPICS[0]).await == Some(0) {} }).await;
+    scene.nodes = vec![scene.nodes.remove(0).restart().await];
+
+    scene.until_read(&["kept"]).await;
+}
+
+#[tokio::test]
+async fn compaction_erases_aborted_values_and_lets_only_committed_ones_supersede_others() {
+    let scene = Scene::new(1, &[("cleanup.policy", "compact"), ("delete.retention.ms", "0")]).await;
+    let mut producer = scene.producer(ID).await;
+    for value in ["superseded", "current"] {
+        write(&mut producer, value).await.commit().await.unwrap();
+    }
+    write(&mut producer, "a secret").await.abort().await.unwrap();
+    let open = write(&mut producer, "open").await;
+
+    scene.compact().await;
+
+    scene.until_read(&["current"]).await;
+    open.commit().await.unwrap();
+    // This waits for the markers.
+    scene.producer(ID).await;
+    scene.compact().await;
+    scene.until_read(&["open"]).await;
+    let directory = scene.nodes.into_iter().next().unwrap().stop().await;
+    for (path, bytes) in contents(directory.path()) {
+        assert!(!String::from_utf8_lossy(&bytes).contains("a secret"), "{}", path.display());
+    }
+}
+
+#[tokio::test]
+async fn groups_and_queues_get_only_committed_records_and_reach_the_end_of_the_log() {
+    let scene = Scene::new(1, &[]).await;
+    let (mut producer, mut queues) = (scene.producer(ID).await, queues(&scene.nodes[0]).await);
+    for value in ["first", "second"] {
+        write(&mut producer, value).await.commit().await.unwrap();
+        write(&mut producer, "aborted").await.abort().await.unwrap();
+    }
+
+    let mut consumer =
+        scene.client.group_consumer(GroupConsumerConfig::new("readers", [TOPICS[0]]), ()).unwrap();
+    create(&mut queues, TOPICS[1], "").await;
+    let mut taker = Taker::start(&mut queues, TOPICS[1], 1).await;
+    for value in ["first", "second"] {
+        assert_eq!(consumer.next().await.unwrap().record.value.unwrap(), value);
+        let message = taker.next().await;
+        assert_eq!(body(&message), value);
+        taker.finish(&message).await;
+    }
+    consumer.commit().await.unwrap();
+    assert_eq!(scene.client.admin().describe_group("readers", true).await.unwrap().partitions[0].lag, Some(0));
+    soon("the queue is empty", async { while !scene.client.queue(TOPICS[1]).is_empty().await.unwrap() {} })
+        .await;
+
+    let _open = write(&mut producer, "open").await;
+    let (mut member, mut shared) = (Member::join(&scene.nodes[0], "a", TOPICS[0]).await, Vec::new());
+    while shared.len() < 2 {
+        shared.extend(member.receive().await.into_iter().map(|(_, offset, _)| offset));
+    }
+    assert_eq!(shared, [0, 4]);
 }

@@ -9,11 +9,12 @@ use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use highwater_client::{Client, ClientError, ProducerRecord, TransactionConfig};
 use highwater_launcher::NodeProcess;
 use serde_json::Value;
 
 use crate::released::classic_groups::{self, Joined};
-use crate::support::node::{BINARY, program};
+use crate::support::node::{BINARY, program, stderr};
 use crate::support::waiting::wait_for;
 
 const NODES: usize = 3;
@@ -93,6 +94,8 @@ fn upgrade(released: &Path) {
             let versions =
                 status["nodes"].as_array().expect("nodes").iter().map(|node| node["server_version"].as_str());
             assert_eq!(versions.collect::<BTreeSet<_>>().len(), 2, "the status tells the builds apart");
+            let refused = machines.run(&["produce", "orders", "--atomic"], &machines.grpc(node));
+            assert!(stderr(&refused).contains("finish the upgrade"), "{}", stderr(&refused));
             // Old nodes do not know every call that a new one makes for a new queue.
             if !is_first_release {
                 let create = machines.run(&["queue", "create", &format!("new-{node}")], &machines.grpc(node));
@@ -153,6 +156,33 @@ fn upgrade(released: &Path) {
         b"2\n4\n5\n",
         "a released client reads a batch with gaps"
     );
+    read_transactions(released, &machines);
+}
+
+/// A released client knows nothing of transactions, so the nodes must hide aborted records and markers.
+fn read_transactions(released: &Path, machines: &Machines) {
+    machines.stdout(&["topic", "create", "atomic", "--partitions", "1"]);
+    tokio::runtime::Runtime::new()
+        .expect("a runtime")
+        .block_on(async {
+            let client = Client::connect([machines.grpc(0)])?;
+            let mut producer = client.transactional_producer(TransactionConfig::new("upgraded")).await?;
+            for number in 0..5 {
+                let mut transaction = producer.begin().await?;
+                transaction.send("atomic", ProducerRecord::value(number.to_string())).await?.await?;
+                if number % 2 == 1 { transaction.commit().await? } else { transaction.abort().await? }
+            }
+            Ok::<_, ClientError>(())
+        })
+        .expect("all nodes have transactions");
+    for how in [["--from", "earliest"], ["--group", "auditors"]] {
+        let read = program(released)
+            .args(["consume", "atomic", "--until-end", "--server", &machines.servers()])
+            .args(how)
+            .output()
+            .expect("the binary runs");
+        assert_eq!(read.stdout, b"1\n3\n", "{how:?}: {}", stderr(&read));
+    }
 }
 
 /// Addresses and data directories of the nodes, regardless of which build runs them.

@@ -1,0 +1,53 @@
+//! Tests `produce --atomic`, and how an operator finds and aborts the transaction of a producer that has died.
+
+use std::io::Write as _;
+use std::process::Stdio;
+
+use serde_json::{Value, json};
+
+use crate::support::node::{started, stderr};
+use crate::support::waiting::wait_for;
+
+const READ: &[&str] = &["consume", "t", "--from", "earliest", "--until-end"];
+
+#[test]
+fn an_atomic_input_with_a_bad_line_writes_nothing() {
+    let (_folder, node) = started();
+    node.stdout(&["topic", "create", "t", "--partitions", "1"]);
+    let input = ["good\n".repeat(50_000), "x".repeat(17 << 20)].concat();
+    let failed = node.feed(&["produce", "t", "--atomic"], input.as_bytes());
+    assert!(
+        !failed.status.success() && stderr(&failed).contains("no record of the input is written"),
+        "{}",
+        stderr(&failed)
+    );
+    for input in ["", "a\nb\n"] {
+        assert!(node.feed(&["produce", "t", "--atomic"], input.as_bytes()).status.success());
+        assert_eq!(node.stdout(READ), input);
+    }
+}
+
+#[test]
+fn the_transaction_of_a_killed_producer_is_named_and_can_be_aborted() {
+    let (_folder, node) = started();
+    let json = |args: &[&str]| {
+        serde_json::from_str::<Value>(&node.stdout(&[args, &["--output", "json"]].concat())).unwrap()
+    };
+    node.stdout(&["topic", "create", "t", "--partitions", "1"]);
+    let mut producer = node.command(&["produce", "t", "--atomic"]).stdin(Stdio::piped()).spawn().unwrap();
+    producer.stdin.as_mut().unwrap().write_all(b"abandoned\n").unwrap();
+    wait_for("the record is stored", || json(&["partition", "describe", "t-0"])["high_watermark"] == 1);
+    producer.kill().unwrap();
+    producer.wait().unwrap();
+    assert!(node.feed(&["produce", "t"], b"held back\n").status.success());
+    assert_eq!(node.stdout(READ), "");
+
+    let list = json(&["transaction", "list"]);
+    let id = list[0]["transactional_id"].as_str().unwrap();
+    assert_eq!(json(&["transaction", "describe", id])["partitions"], json!([{"topic": "t", "partition": 0}]));
+    wait_for("the status names it", || node.stdout(&["cluster", "status"]).contains(id));
+    node.stdout(&["transaction", "abort", id]);
+
+    wait_for("it has ended", || json(&["transaction", "describe", id])["state"] == "aborted");
+    assert_eq!((node.stdout(READ).as_str(), json(&["transaction", "list"])), ("held back\n", json!([])));
+}
