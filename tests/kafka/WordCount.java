@@ -1,7 +1,7 @@
 // Counts words with Kafka Streams, for tests/kafka/tools. Reads lines from a topic, and writes each new count of a word as text
 // to a second topic. Exits with status 1 if Kafka Streams gives up.
 //
-//   java -cp "$jars/*" WordCount.java SERVERS DIRECTORY INPUT OUTPUT
+//   java -cp "$jars/*" WordCount.java SERVERS DIRECTORY INPUT OUTPUT GUARANTEE
 
 import java.util.Arrays;
 import java.util.Properties;
@@ -13,7 +13,8 @@ import org.apache.kafka.streams.StreamsBuilder;
 public class WordCount {
     public static void main(String[] arguments) throws InterruptedException {
         Properties settings = new Properties();
-        settings.put("application.id", "word-count");
+        settings.put("application.id", "word-count-" + arguments[4]);
+        settings.put("processing.guarantee", arguments[4]);
         settings.put("bootstrap.servers", arguments[0]);
         settings.put("state.dir", arguments[1]);
         settings.put("default.key.serde", Serdes.StringSerde.class.getName());

@@ -60,7 +60,7 @@ class Cluster:
     def records(self, topic: str) -> list[tuple[str, str]]:
         """Returns the keys and values of a topic. A tombstone has an empty value."""
         records = self.run("consume", topic, "--from", "earliest", "--until-end", "--format", "json").splitlines()
-        return [(record["key"], record.get("value") or "") for record in map(json.loads, records)]
+        return [(record.get("key") or "", record.get("value") or "") for record in map(json.loads, records)]
 
     def compact(self, pattern: str) -> None:
         """Compacts the topics whose names match, of which there must be one."""

@@ -5,28 +5,29 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from .program import free_ports
-from .stage import Stage, absent, call
+from .stage import Stage, absent, call, require_once
 
-TOPIC = "connect-lines"
 CONNECTORS = "org.apache.kafka.connect.file.FileStream"
 
 
-def run(stage: Stage) -> str:
-    """Kills one of two workers. Each of them runs a connector, and their topics are compacted before."""
+def run(stage: Stage, exactly_once: bool = False) -> str:
+    """Kills the one of two workers that runs the source. Their topics are compacted before."""
+    group = stage.folder.name
+    topic = f"{group}-lines"
+    guarantee = {"exactly.once.source.support": "enabled", "consumer.isolation.level": "read_committed"} if exactly_once else {}
     source, sink = stage.folder / "source.txt", stage.folder / "sink.txt"
     source.touch()
     sink.touch()
-    stage.cluster.create_topic(TOPIC, partitions=4)
+    stage.cluster.create_topic(topic, partitions=4)
     ports = free_ports(2)
     workers = [
         stage.start_java(
             f"worker-{port}",
             "org.apache.kafka.connect.cli.ConnectDistributed",
-            stage.write_settings(f"worker-{port}.properties", worker_settings(stage.cluster.kafka, "connect", port)),
+            stage.write_settings(f"worker-{port}.properties", worker_settings(stage.cluster.kafka, group, port) | guarantee),
         )
         for port in ports
     ]
-    # The second worker is not killed, so it can always be asked.
     connectors = f"http://127.0.0.1:{ports[1]}/connectors"
 
     def configure(name: str, kind: str, **settings: str) -> None:
@@ -37,21 +38,30 @@ def run(stage: Stage) -> str:
         lost = absent(lines, set(sink.read_text().splitlines()))
         return lost and f"{lost}; {problems(connectors)}"
 
-    configure("source", "Source", file=str(source), topic=TOPIC)
-    configure("sink", "Sink", file=str(sink), topics=TOPIC)
+    def kill_source() -> None:
+        port = call("GET", f"{connectors}/source/status")["tasks"][0]["worker_id"].rpartition(":")[2]
+        workers.sort(key=lambda worker: worker.name != f"worker-{port}")
+        workers[0].kill()
+
+    support = {"exactly.once.support": "required" if exactly_once else "requested"}
+    configure("source", "Source", file=str(source), topic=topic, **support)
+    configure("sink", "Sink", file=str(sink), topics=topic)
     with source.open("a", buffering=1) as file:
         stage.feed(
             stage.lines,
             lambda line: print(line, file=file),
             missing,
             [
-                lambda: stage.cluster.kill_leader(TOPIC),
+                lambda: stage.cluster.kill_leader(topic),
                 stage.cluster.start_killed_node,
-                lambda: stage.cluster.compact("connect-(configs|offsets|status)"),
-                workers[0].kill,
-                workers[0].start,
+                lambda: stage.cluster.compact(f"{group}-(configs|offsets|status)"),
+                kill_source,
+                lambda: workers[0].start(),
             ],
         )
+    if exactly_once:
+        require_once(stage.lines, [value for _, value in stage.cluster.records(topic)])
+        return f"{len(stage.lines)} lines went from the file to the topic, each once"
     repeated = len(sink.read_text().splitlines()) - len(stage.lines)
     return f"{len(stage.lines)} lines went from file to file, {repeated} again after a fault"
 

@@ -12,8 +12,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from .connect import worker_settings
-from .program import Failure, free_ports, install, installed
-from .stage import HERE, Stage, call
+from .program import Failure, free_ports, install
+from .stage import HERE, Stage, call, maven_jars
 
 TOPIC = "shop.public.customers"
 ROWS = 200
@@ -22,8 +22,7 @@ JSON = "org.apache.kafka.connect.json.JsonConverter"
 
 def run(stage: Stage) -> str:
     """Kills a node and the worker. The worker then continues from its compacted topics."""
-    download = ["mvn", "-q", "-B", "-f", "debezium.xml", "dependency:copy-dependencies", "-DoutputDirectory=plugins/debezium"]
-    plugins = installed("debezium", [HERE / "debezium.xml"], lambda _: [download]) / "plugins"
+    plugins = maven_jars("debezium", "plugins/debezium").parent
     database_port, port = free_ports(2)
     with postgres(stage, database_port) as sql:
         sql("CREATE TABLE customers (id integer PRIMARY KEY, address text); INSERT INTO customers VALUES (-1, 'from the snapshot')")

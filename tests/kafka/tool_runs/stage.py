@@ -8,12 +8,13 @@ import json
 import time
 import urllib.error
 import urllib.request
+from collections import Counter
 from collections.abc import Callable, Container, Sequence
 from pathlib import Path
 from typing import Any
 
 from .cluster import Cluster
-from .program import PATIENCE_SECONDS, Failure, Program, install
+from .program import PATIENCE_SECONDS, Failure, Program, install, installed
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
@@ -43,10 +44,12 @@ class Stage:
         return program
 
     def start_java(
-        self, name: str, main_class: str, *arguments: object, classes: Path | None = None, output: Path | None = None
+        self, name: str, main_class: str, *arguments: object, classes: Path | None = None, output: Path | None = None,
+        jars: Path | None = None,
     ) -> Program:
-        """Starts a program from Kafka's jars. `classes` contains further classes."""
-        path = f"{kafka_jars()}/*" if classes is None else f"{classes}:{kafka_jars()}/*"
+        """Starts a program from Kafka's jars, or from `jars`. `classes` contains further classes."""
+        jars = jars or kafka_jars()
+        path = f"{jars}/*" if classes is None else f"{classes}:{jars}/*"
         options = [
             "-Xmx512m", "-XX:+UseSerialGC", f"-Djava.io.tmpdir={self.folder}",
             f"-Dlog4j2.configurationFile={HERE / 'log4j2.properties'}", "-cp", path,
@@ -113,6 +116,19 @@ def absent(lines: Sequence[str], arrived: Container[str]) -> str | None:
     """Describes the lines that have not arrived, if there are any."""
     lost = [line for line in lines if line not in arrived]
     return f"{len(lost)} of {len(lines)} lines have not arrived, the first is {lost[0]!r}" if lost else None
+
+
+def require_once(expected: Sequence[str], found: Sequence[str]) -> None:
+    """Fails unless the output equals the input, in any order."""
+    if sorted(expected) != sorted(found):
+        surplus = list(Counter(found) - Counter(expected))
+        raise Failure(f"the output has {len(found)} records instead of {len(expected)}; too many: {surplus[:3]}")
+
+
+def maven_jars(name: str, folder: str) -> Path:
+    """Returns a folder with the dependencies that the file `name`.xml lists."""
+    download = ["mvn", "-q", "-B", "-f", f"{name}.xml", "dependency:copy-dependencies", f"-DoutputDirectory={folder}"]
+    return installed(name, [HERE / f"{name}.xml"], lambda _: [download]) / folder
 
 
 def call(method: str, url: str, body: object = None, content_type: str = "application/json") -> Any:

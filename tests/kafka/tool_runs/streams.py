@@ -5,48 +5,52 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from .stage import HERE, Stage, kafka_jars
-
-INPUT, OUTPUT = "streams-lines", "streams-counts"
+from .stage import HERE, Stage, kafka_jars, require_once
 
 
-def run(stage: Stage) -> str:
+def run(stage: Stage, exactly_once: bool = False) -> str:
     """Kills one of the instances. The other one restores its counts from the compacted changelog."""
+    guarantee = "exactly_once_v2" if exactly_once else "at_least_once"
+    lines_topic, counts_topic = f"{stage.folder.name}-lines", f"{stage.folder.name}-counts"
     classes = stage.folder / "classes"
     source = HERE.parent / "WordCount.java"
     stage.start("javac", ["javac", "-proc:none", "-cp", f"{kafka_jars()}/*", "-d", classes, source]).finish()
-    for topic in [INPUT, OUTPUT]:
+    for topic in [lines_topic, counts_topic]:
         stage.cluster.create_topic(topic, partitions=4)
     instances = [
         stage.start_java(
-            name, "WordCount", stage.cluster.kafka, stage.folder / f"{name}-state", INPUT, OUTPUT, classes=classes
+            name, "WordCount", stage.cluster.kafka, stage.folder / f"{name}-state", lines_topic, counts_topic, guarantee,
+            classes=classes,
         )
         for name in ["first", "second"]
     ]
 
     def missing(lines: Sequence[str]) -> str | None:
-        counts = stage.cluster.latest(OUTPUT)
+        counts = stage.cluster.latest(counts_topic)
         for word, count in words(lines).items():
             if int(counts.get(word, 0)) < count:
                 return f"the word {word!r} was counted {counts.get(word, 0)} times instead of {count}"
         return None
 
-    producer = stage.start_producer(INPUT)
+    producer = stage.start_producer(lines_topic)
     stage.feed(
         stage.lines,
         producer.send,
         missing,
         [
-            lambda: stage.cluster.kill_leader(INPUT),
+            lambda: stage.cluster.kill_leader(lines_topic),
             stage.cluster.start_killed_node,
-            lambda: stage.cluster.compact(".*-changelog"),
+            lambda: stage.cluster.compact(f".*{guarantee}.*-changelog"),
             instances[0].kill,
             instances[0].start,
         ],
     )
     producer.finish()
     expected = words(stage.lines)
-    repeated = sum(map(int, stage.cluster.latest(OUTPUT).values())) - expected.total()
+    if exactly_once:
+        counts = stage.cluster.latest(counts_topic)
+        require_once(list(expected.elements()), [word for word, count in counts.items() for _ in range(int(count))])
+    repeated = sum(map(int, stage.cluster.latest(counts_topic).values())) - expected.total()
     return f"{expected.total()} words were counted, {repeated} again after a fault"
 
 

@@ -6,14 +6,13 @@ from pathlib import Path
 
 from ecosystems import go
 from runner.cluster import BOOTSTRAP, Cluster
-from runner.suite import NEEDS_TRANSACTIONS, Stage, Suite
+from runner.suite import Stage, Suite
 from tool_runs.program import installed
 
 MODULE, VERSION = "github.com/twmb/franz-go", "1.22.3"
 FAILURES = {
     r"^Test(ConsumeRegex|ConsumeRegexShareSkipsInternal|848RegexBrokerResolves)$": "expects the topic `__consumer_offsets`",
 }
-LEFT_OUT = {r"^TestTxnEtl$": f"{NEEDS_TRANSACTIONS}, and does not end without them"}
 FILES = ["client", "consumer", "group", "produce_request", "share", "txn"]
 USER, PASSWORD = "tester", "password-of-tester"
 ENVIRONMENT = {
@@ -34,4 +33,4 @@ def stages(folder: Path) -> list[Stage]:
     return [Stage(Cluster({}, [9092, 9093, 9094]), jobs, jobs_at_once=3, prepare=lambda nodes: nodes.create_user(USER, PASSWORD))]
 
 
-SUITE = Suite("franz-go", VERSION, install, stages, FAILURES, LEFT_OUT)
+SUITE = Suite("franz-go", VERSION, install, stages, FAILURES)

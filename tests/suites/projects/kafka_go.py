@@ -8,12 +8,11 @@ from pathlib import Path
 from ecosystems import go
 from runner.cluster import Cluster
 from runner.job import Job
-from runner.suite import KAFKA_VERSION, NEEDS_TRANSACTIONS, Stage, Suite
+from runner.suite import KAFKA_VERSION, Stage, Suite
 from tool_runs.program import installed
 
 VERSION = "0.4.51"
 FAILURES = {
-    r"^TestClientFindCoordinator$": NEEDS_TRANSACTIONS,
     r"^TestConn/test_delete_topics": "expects no partitions in the response to a request that creates the topic automatically",
     r"/verify_offset_committed|/consumer_group_commits_on_close$": "a bug in the test: it calls a function that is nil",
     r"/consumer_group_rebalance$": "a bug in the test: it expects two readers to get equal shares of three partitions",

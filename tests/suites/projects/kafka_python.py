@@ -8,14 +8,13 @@ from pathlib import Path
 
 from runner.cluster import BOOTSTRAP, Cluster
 from runner.job import Job, Results, Verdict
-from runner.suite import NEEDS_TRANSACTIONS, Commands, Stage, Suite
+from runner.suite import Commands, Stage, Suite
 from tool_runs.program import install as output_of
 from tool_runs.program import installed
 
 VERSION = "3.0.12"
 # The latest version that this client knows. One test compares it with what the client infers from the API versions.
 KAFKA_VERSION = "4.3.0"
-FAILURES = {r"::test_transactional_producer_": NEEDS_TRANSACTIONS}
 LEFT_OUT = {r"^(sasl|ssl)::": "starts Apache Kafka itself"}
 REQUIREMENTS = Path(__file__).with_name("kafka-python-requirements.txt")
 # The distribution lacks this module, which controls the broker's process. Tests of a running broker never use its classes.
@@ -55,4 +54,4 @@ def parse(output: str) -> Results:
     return [(short_name(test), Verdict[word]) for test, word in lines]
 
 
-SUITE = Suite("kafka-python", VERSION, install, stages, FAILURES, LEFT_OUT)
+SUITE = Suite("kafka-python", VERSION, install, stages, {}, LEFT_OUT)

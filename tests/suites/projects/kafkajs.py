@@ -15,14 +15,13 @@ from ecosystems import npm
 from ecosystems.scripts import add_kafka_tools, write_script
 from runner.cluster import BINARY, BOOTSTRAP, Cluster, Settings, address
 from runner.job import Job, Results, Verdict
-from runner.suite import FAILS_ON_KAFKA, KAFKA_VERSION, NEEDS_TRANSACTIONS, Commands, Stage, Suite
+from runner.suite import FAILS_ON_KAFKA, KAFKA_VERSION, Commands, Stage, Suite
 from tool_runs.program import install as output_of
 from tool_runs.program import installed
 
 VERSION, COMMIT = "2.2.4", "c08472878724ce5fc62a9a9aa865255d7e7682a6"
 REPOSITORY = os.environ.get("KAFKAJS_REPOSITORY", "https://github.com/tulios/kafkajs")
 FAILURES = {
-    r"[Tt]ransaction(?!s accepts messages from an idempotent)|Txn|control batches": NEEDS_TRANSACTIONS,
     r"max timestamp difference|^broker/describeConfigs: |ListOffsets v0": FAILS_ON_KAFKA,
     r"#connect PLAINTEXT rejects the Promise": "needs a DNS server, and the suites run without a network",
     r"createAcls (checks topic access|can produce to allowed topic)":

@@ -10,11 +10,10 @@ from ecosystems import c_library
 from ecosystems.scripts import add_kafka_tools
 from runner.cluster import BOOTSTRAP, Cluster
 from runner.job import Job, Results, Verdict
-from runner.suite import KAFKA_VERSION, NEEDS_TRANSACTIONS, Stage, Suite
+from runner.suite import KAFKA_VERSION, Stage, Suite
 from tool_runs.program import installed
 
 FAILURES = {
-    r"^(0055|0061|0098|0103|0129|0137)_": NEEDS_TRANSACTIONS,
     r"^0091_": "a gap in Highwater, in some runs: the balancer moves the group's coordinator, and a session of 6 seconds expires",
 }
 SETTINGS = {

@@ -11,13 +11,12 @@ from pathlib import Path
 from ecosystems import c_library, npm
 from runner.cluster import BOOTSTRAP, Cluster
 from runner.job import Job, Results, Verdict
-from runner.suite import FAILS_ON_KAFKA, NEEDS_TRANSACTIONS, Commands, Stage, Suite
+from runner.suite import FAILS_ON_KAFKA, Commands, Stage, Suite
 from tool_runs.program import install as output_of
 from tool_runs.program import installed
 
 VERSION = "3.6.1"
 FAILURES = {
-    r"^producer-transaction": NEEDS_TRANSACTIONS,
     # MessageWorker::WorkMessage goes on with the next record after disconnect() has deleted its callback.
     r"^groups: ": "a bug in the client: it crashes if a handler disconnects while more records wait",
     r'"after each" hook .*consumeLoop': "a bug in the client: it can hang when it disconnects from a consume loop",

@@ -10,12 +10,11 @@ from ecosystems import c_library
 from ecosystems.crates import copy_crate
 from runner.cluster import BOOTSTRAP, Cluster
 from runner.job import Job, Results, Verdict
-from runner.suite import KAFKA_VERSION, NEEDS_TRANSACTIONS, Commands, Stage, Suite
+from runner.suite import KAFKA_VERSION, Commands, Stage, Suite
 from tool_runs.program import installed
 
 VERSION = "0.39.0"
 FAILURES = {
-    r"^transactions::": NEEDS_TRANSACTIONS,
     r"::test_base_producer_timeout$": "expects that a new topic takes longer than 100 ms; here it is usually ready sooner",
 }
 

@@ -8,12 +8,11 @@ from pathlib import Path
 
 from ecosystems import go
 from runner.cluster import Cluster, Settings
-from runner.suite import KAFKA_VERSION, NEEDS_TRANSACTIONS, Commands, Stage, Suite
+from runner.suite import KAFKA_VERSION, Commands, Stage, Suite
 from tool_runs.program import installed
 
 VERSION = "1.62.0"
 FAILURES = {
-    r"Txn|Transactions|InitProducerId": NEEDS_TRANSACTIONS,
     r"^TestFuncAdminQuotas$": "sets a quota for a user with a client id",
     r"^TestFuncAdminUpdateFeatures": "changes Kafka's feature levels",
 }

@@ -13,7 +13,6 @@ from .job import Job
 # The suites choose their tests by the broker's version.
 KAFKA_VERSION = "4.2.0"
 
-NEEDS_TRANSACTIONS = "needs transactions"
 FAILS_ON_KAFKA = "fails on Apache Kafka 4 too"
 
 # The commands of an installation. Each has ended before the generator continues.
