@@ -13,6 +13,10 @@ from tool_runs.program import Failure
 from .servers import Cluster, Servers, joined
 from .tools import load_generator, run
 
+SIZES = {100: "100 B", 1024: "1 KiB"}
+# A new Kafka broker gets faster for about a minute, while the JVM compiles its code.
+KAFKA_WARM_UP = "60s"
+
 
 class Turns:
     """The results of a program of benches/load. `cpu_us` is the servers' CPU time for each record."""

@@ -8,16 +8,14 @@ import time
 from collections.abc import Callable, Iterator
 
 from .compaction import compaction
-from .measurement import Comparison, Turns, cluster_options, heading, kafka_load, rounded, row
+from .measurement import KAFKA_WARM_UP, SIZES, Comparison, Turns, cluster_options, heading, kafka_load, rounded, row
 from .servers import Cluster, Servers
 from .tools import kafka_tools, load_generator, run
+from .transactions import transactions
 
-SIZES = {100: "100 B", 1024: "1 KiB"}
 RUST, JAVA = "Highwater, fsync", "Highwater, fsync, Kafka's client"
 KAFKA, FLUSHING_KAFKA = "Kafka, acks=all", "Kafka, acks=all, flush.messages=1"
 CLIENTS = {JAVA: "Java", RUST: "Rust"}
-# A new Kafka broker gets faster for about a minute, while the JVM compiles its code.
-KAFKA_WARM_UP = "60s"
 IDLE_QUEUES, SETTLE_SECONDS, IDLE_SECONDS = 5000, 20, 20
 
 
@@ -133,4 +131,5 @@ def latency(load: str, other: str, turns: Turns) -> Iterator[str]:
 
 TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
     "kafka": kafka, "nats": nats, "queues": queues, "idle-queues": idle_queues, "tls": tls, "compaction": compaction,
+    "transactions": transactions,
 }

@@ -5,6 +5,7 @@
 //	kafka-load -brokers … -partitions 100 -create    creates the topic, and waits until each partition accepts a record
 //	kafka-load -brokers … [-size 1024] [-rate 1000]  loads it
 //	kafka-load -brokers … -fill 10000 [-keys 1000]   only writes this many records, and measures their acknowledgements
+//	kafka-load -brokers … -transactors 16            only commits transactions that span -partitions partitions
 //	kafka-load -brokers … -set name=value            changes a setting of the topic
 //	kafka-load -brokers … -delete                    deletes it
 package main
@@ -38,18 +39,19 @@ const (
 )
 
 var (
-	brokers    = flag.String("brokers", "127.0.0.1:9092", "addresses of the brokers, separated by commas")
-	topic      = flag.String("topic", "load", "name of the topic")
-	create     = flag.Bool("create", false, "only create the topic")
-	remove     = flag.Bool("delete", false, "only delete the topic")
-	partitions = flag.Int("partitions", 100, "partitions of a new topic")
-	replicas   = flag.Int("replicas", 3, "replicas of a new topic")
-	size       = flag.Int("size", 1024, "size of a value, in bytes")
-	rate       = flag.Int("rate", 0, "records per second; 0 means as many as possible")
-	fill       = flag.Int("fill", 0, "only write this many records")
-	keys       = flag.Int("keys", 0, "with -fill: choose each key at random among this many; 0 means that all differ")
-	setting    = flag.String("set", "", "only change this setting of the topic")
-	duration   = flag.Duration("for", 5*time.Second, "how long to produce")
+	brokers     = flag.String("brokers", "127.0.0.1:9092", "addresses of the brokers, separated by commas")
+	topic       = flag.String("topic", "load", "name of the topic")
+	create      = flag.Bool("create", false, "only create the topic")
+	remove      = flag.Bool("delete", false, "only delete the topic")
+	partitions  = flag.Int("partitions", 100, "partitions of the topic")
+	replicas    = flag.Int("replicas", 3, "replicas of a new topic")
+	size        = flag.Int("size", 1024, "size of a value, in bytes")
+	rate        = flag.Int("rate", 0, "records per second; 0 means as many as possible")
+	fill        = flag.Int("fill", 0, "only write this many records")
+	keys        = flag.Int("keys", 0, "with -fill: choose each key at random among this many; 0 means that all differ")
+	transactors = flag.Int("transactors", 0, "only commit transactions, with this many producers")
+	setting     = flag.String("set", "", "only change this setting of the topic")
+	duration    = flag.Duration("for", 5*time.Second, "how long to produce")
 )
 
 func main() {
@@ -70,6 +72,8 @@ func main() {
 		changeSetting(ctx)
 	case *fill > 0:
 		fillTopic()
+	case *transactors > 0:
+		measureTransactions(ctx)
 	default:
 		measure(ctx)
 	}
