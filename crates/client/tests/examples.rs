@@ -1,5 +1,8 @@
 //! Runs all examples against an embedded node, to ensure that code copied from them works.
 
+#[path = "../examples/accounts.rs"]
+#[allow(dead_code, reason = "an example has a main function")]
+mod accounts;
 #[path = "../examples/embedded.rs"]
 #[allow(dead_code, reason = "an example has a main function")]
 mod embedded;
@@ -28,6 +31,17 @@ async fn node() -> (EmbeddedNode, Client) {
     let node = soon(EmbeddedNode::in_memory()).await.expect("the node starts");
     let client = Client::in_process(node.dial()).expect("a client");
     (node, client)
+}
+
+#[tokio::test]
+async fn the_accounts_example_keeps_its_sum_and_ends_with_each_account_once() {
+    let (_node, client) = node().await;
+    for _run in 0..2 {
+        soon(accounts::transfer(&client, |commits| commits == 15)).await.expect("transferred");
+    }
+    let records = soon(accounts::compact_and_read(&client)).await.expect("read");
+    assert!(records.iter().map(|(owner, _)| owner).eq(accounts::OWNERS), "{records:?}");
+    assert_eq!(records.iter().map(|(_, balance)| balance).sum::<i64>(), 7000);
 }
 
 #[tokio::test]
