@@ -6,7 +6,6 @@ use highwater_types::limits::PRODUCER_EXPIRY_MS;
 use highwater_types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use tokio::time::Instant;
 
-use crate::error::PartitionError;
 use crate::partition::Partition;
 use crate::replica::Replica;
 
@@ -27,18 +26,14 @@ pub struct ActiveProducer {
 
 impl<R: Replica> Partition<R> {
     /// Returns the idempotent producers that the partition tracks to detect duplicate batches, ordered by id.
-    ///
-    /// # Errors
-    /// Returns an error if this replica is not a serving leader. Other replicas might not know the latest
-    /// batches.
-    pub fn active_producers(&self) -> Result<Vec<ActiveProducer>, PartitionError> {
-        self.inner.serving_status()?;
+    /// A follower answers too, because `kafka-transactions.sh find-hanging` asks one node about all its replicas.
+    pub fn active_producers(&self) -> Vec<ActiveProducer> {
         let mut producers = self.inner.applied.producers.lock().active();
         let transactions = self.inner.applied.transactions.lock();
         for producer in &mut producers {
             producer.transaction_start = transactions.open_of(producer.id).map(|open| open.first_offset);
         }
-        Ok(producers)
+        producers
     }
 
     /// Returns whether this replica knows the producer's last committed sequence.

@@ -11,13 +11,12 @@ impl Partitions {
     /// Returns the idempotent producers that a partition keeps state for, ordered by id.
     ///
     /// # Errors
-    /// Returns an error if this node does not lead the partition.
+    /// Returns an error if this node has no replica of the partition.
     pub fn active_producers(
         &self,
         topic: &TopicRef,
         index: PartitionIndex,
     ) -> Result<Vec<ActiveProducer>, BrokerError> {
-        let route = self.route(topic, index)?;
-        route.partition.active_producers().map_err(|error| self.explain(&error, &route))
+        Ok(self.route(topic, index)?.partition.active_producers())
     }
 }

@@ -97,14 +97,14 @@ async fn a_batch_with_any_damaged_byte_behind_the_stamp_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn transactional_and_log_time_batches_are_refused_from_outside() {
+async fn a_batch_of_an_unknown_transaction_or_with_the_logs_time_is_refused() {
     let scenario = Scenario::new(&[]);
     let mut builder =
         BatchBuilder::new().producer(ProducerId(1), ProducerEpoch(0), Sequence(0)).transactional(true);
     builder.append(None, None, &[], START).unwrap();
     let error = scenario.append(builder.build().unwrap()).await.unwrap_err();
     assert_eq!(error, PartitionError::NotAdmitted);
-    assert_eq!(error.code(), ErrorCode::Unsupported);
+    assert_eq!(error.code(), ErrorCode::ConcurrentTransactions);
 
     let claims_log_time = batch_of(1).with_log_append_time(START);
     let error = scenario.append(claims_log_time).await.unwrap_err();

@@ -51,7 +51,7 @@ async fn a_leader_that_has_not_compacted_up_to_the_mark_serves_only_later_offset
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_leader_lists_each_producer_with_its_last_batch() {
+async fn any_replica_lists_each_producer_with_its_last_batch() {
     let scenario = Scenario::new(&[]);
     for batch in [sequenced(7, 0, 0, 2), sequenced(5, 1, 0, 1), sequenced(7, 0, 2, 3)] {
         scenario.append(batch).await.unwrap();
@@ -64,5 +64,6 @@ async fn the_leader_lists_each_producer_with_its_last_batch() {
         last_timestamp: START,
         transaction_start: None,
     };
-    assert_eq!(scenario.partition.active_producers(), Ok(vec![expected(5, 1, 0), expected(7, 0, 4)]));
+    scenario.replica.set_supported(false);
+    assert_eq!(scenario.partition.active_producers(), [expected(5, 1, 0), expected(7, 0, 4)]);
 }

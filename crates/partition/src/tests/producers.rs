@@ -151,7 +151,7 @@ async fn a_producer_is_forgotten_after_a_day_without_batches() {
     let scenario = Scenario::new(&[]);
     let known = || {
         scenario.partition.forget_idle_producers();
-        scenario.partition.active_producers().unwrap().iter().map(|producer| producer.id.0).collect::<Vec<_>>()
+        scenario.partition.active_producers().iter().map(|producer| producer.id.0).collect::<Vec<_>>()
     };
     scenario.append(sequenced(1, 0, 0, 1)).await.unwrap();
     assert_eq!(known(), [1]);
