@@ -177,7 +177,7 @@ async fn the_features_are_listed_as_kafkas_tool_expects_them() {
     };
     let versions: ApiVersionsResponse = client.call_version(Api::ApiVersions, 4, &request).await;
     let finalized: Vec<_> = versions.finalized_features.iter().map(|feature| feature.name.as_str()).collect();
-    assert_eq!(finalized, ["group.version", "metadata.version", "share.version"]);
+    assert_eq!(finalized, ["group.version", "metadata.version", "share.version", "transaction.version"]);
     assert!(
         versions.supported_features.iter().any(|feature| feature.name == "transaction.version"),
         "{versions:?}"

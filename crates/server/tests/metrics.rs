@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use highwater_client::{Client, NewQueue};
+use highwater_client::{Client, NewQueue, ProducerRecord, TransactionConfig};
 use highwater_kafka::Api;
 use highwater_kafka::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use highwater_proto::v1;
@@ -249,11 +249,37 @@ fn drawn(value: &serde_json::Value, found: &mut Vec<String>) {
     }
 }
 
+/// Returns the metrics of a node once they name an open transaction.
+async fn page_with_old_transaction() -> Page {
+    let node = TestNode::start().await;
+    node.create("orders", 1, &[]).await;
+    let client = Client::connect([node.node.grpc_address().to_string()]).expect("an address");
+    let mut producer =
+        client.transactional_producer(TransactionConfig::new("stuck")).await.expect("a producer");
+    let mut open = producer.begin().await.expect("begun");
+    open.send("orders", ProducerRecord::value("")).await.expect("sent").await.expect("stored");
+    soon("a metric names the transaction", async {
+        loop {
+            let page = Page::of(&node).await;
+            if page
+                .series
+                .iter()
+                .any(|(_, labels, _)| labels.get("transactional_id").is_some_and(|id| id == "stuck"))
+            {
+                return page;
+            }
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+    })
+    .await
+}
+
 #[tokio::test]
 async fn the_dashboard_and_the_alerts_use_only_existing_metrics() {
     let mut page = Page::of(&busy_node().await).await;
     // A node with certificates exposes one more metric.
     page.series.extend(Page::of(&SecureNode::start(&[]).await.node).await.series);
+    page.series.extend(page_with_old_transaction().await.series);
     let mut labels: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (name, of, _) in &page.series {
         labels.entry(name).or_default().extend(of.keys().map(String::as_str));

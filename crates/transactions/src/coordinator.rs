@@ -4,6 +4,8 @@
 
 mod decide;
 mod offsets;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

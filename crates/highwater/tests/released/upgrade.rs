@@ -175,14 +175,14 @@ fn read_transactions(released: &Path, machines: &Machines) {
             Ok::<_, ClientError>(())
         })
         .expect("all nodes have transactions");
-    for how in [["--from", "earliest"], ["--group", "auditors"]] {
-        let read = program(released)
-            .args(["consume", "atomic", "--until-end", "--server", &machines.servers()])
-            .args(how)
-            .output()
-            .expect("the binary runs");
-        assert_eq!(read.stdout, b"1\n3\n", "{how:?}: {}", stderr(&read));
-    }
+    let read = program(released)
+        .args(["consume", "atomic", "--from", "earliest", "--until-end", "--server", &machines.servers()])
+        .output();
+    assert_eq!(read.expect("the binary runs").stdout, b"1\n3\n");
+    let mut member =
+        Consuming::start(released, &["consume", "atomic", "--group", "auditors"], &machines.servers());
+    member.wait_for(&BTreeSet::from([3]));
+    assert_eq!(member.stop(), BTreeSet::from([1, 3]));
 }
 
 /// Addresses and data directories of the nodes, regardless of which build runs them.

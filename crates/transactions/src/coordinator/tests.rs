@@ -1,0 +1,99 @@
+//! Tests what happens too rarely for the model check and the simulation: the last epoch, and the limits.
+
+use highwater_types::limits::{TRANSACTION_PARTITIONS_MAX, TRANSACTIONAL_IDS_PER_SHARD_MAX};
+use highwater_types::{PartitionId, PartitionIndex, SystemRandom, TopicId};
+
+use super::*;
+use crate::{Action, Answer, Call, End, Enlist, Init, Producer, TransactionError};
+
+const TIMEOUT_MS: u32 = 3_600_000;
+
+#[derive(Clone, Default)]
+struct Scene {
+    coordinator: Coordinator,
+    time_ms: u32,
+}
+
+impl Scene {
+    fn now(&self) -> Now {
+        Now { uptime: Duration::from_millis(self.time_ms.into()), wall: TimestampMs(self.time_ms.into()) }
+    }
+
+    fn call(&mut self, id: &str, action: Action) -> Result<Answer, TransactionError> {
+        self.time_ms += 1;
+        self.coordinator.decide(self.now(), &Call { shard: 0, id: id.to_owned(), action: Some(action) }, None)
+    }
+
+    fn init(&mut self, id: &str) -> Result<Producer, TransactionError> {
+        Ok(self.call(id, Action::Init(Init { timeout_ms: TIMEOUT_MS, current: None }))?.producer)
+    }
+
+    fn enlist(&mut self, id: &str, producer: Producer, count: usize) -> Result<(), TransactionError> {
+        let topic = TopicId::draw(&SystemRandom);
+        let participants =
+            (0..).take(count).map(|index| PartitionId { topic, index: PartitionIndex(index) }.into()).collect();
+        self.call(id, Action::Enlist(Enlist { producer, participants, only_verifies: false })).map(drop)
+    }
+
+    fn commit(&mut self, id: &str, producer: Producer) -> Result<Producer, TransactionError> {
+        Ok(self
+            .call(id, Action::End(End { producer, is_commit: true, ends_epoch: true, awaits_markers: false }))?
+            .producer)
+    }
+
+    fn confirm_markers(&mut self) -> Markers {
+        let markers = self.coordinator.take_output(self.now()).1.remove(0);
+        self.coordinator.complete(self.now(), &markers);
+        markers
+    }
+}
+
+#[test]
+fn a_transaction_in_the_last_epoch_ends_under_its_old_producer_id() {
+    let mut scene = Scene::default();
+    let last = (0..i16::MAX).map(|_| scene.init("a").unwrap()).max_by_key(|producer| producer.epoch()).unwrap();
+    scene.enlist("a", last, 1).unwrap();
+    let mut timed_out = Scene { time_ms: scene.time_ms + TIMEOUT_MS, ..scene.clone() };
+
+    let next = scene.commit("a", last).unwrap();
+    assert!(next.id() != last.id() && next.epoch().0 == 0);
+    assert_eq!(scene.confirm_markers().producer.id(), last.id());
+    assert_eq!(scene.commit("a", last), Ok(next), "Flink repeats a commit when it restores a checkpoint");
+    scene.enlist("a", next, 1).unwrap();
+
+    timed_out.coordinator.tick(timed_out.now());
+    let markers = timed_out.confirm_markers();
+    assert_eq!((markers.producer.id(), markers.is_commit), (last.id(), false));
+    assert_eq!(timed_out.commit("a", last), Err(TransactionError::Aborted { timeout_ms: TIMEOUT_MS }));
+}
+
+#[test]
+fn at_the_limit_a_new_id_replaces_the_longest_idle_one_but_never_an_open_transaction() {
+    let (mut scene, mut producers) = (Scene::default(), Vec::new());
+    for number in 0..TRANSACTIONAL_IDS_PER_SHARD_MAX {
+        producers.push(scene.init(&number.to_string()).unwrap());
+        scene.enlist(&number.to_string(), producers[number], 1).unwrap();
+    }
+    assert_eq!(scene.init("new"), Err(TransactionError::TooManyTransactions));
+    for number in [2, 1] {
+        scene.commit(&number.to_string(), producers[number]).unwrap();
+        scene.confirm_markers();
+    }
+    scene.init("new").unwrap();
+    assert_eq!(["0", "1", "2"].map(|id| scene.call(id, Action::Describe(())).is_ok()), [true, true, false]);
+}
+
+#[test]
+fn the_largest_transaction_outlives_a_snapshot() {
+    let mut scene = Scene::default();
+    let producer = scene.init("a").unwrap();
+    scene.enlist("a", producer, TRANSACTION_PARTITIONS_MAX).unwrap();
+    assert_eq!(scene.enlist("a", producer, 1), Err(TransactionError::TooLarge));
+    scene.commit("a", producer).unwrap();
+
+    let mut restored = TransactionsState::default();
+    restored.apply_encoded(&scene.coordinator.state.snapshot()).unwrap();
+    scene.coordinator = Coordinator::take_over(restored, scene.now());
+
+    assert_eq!(scene.confirm_markers().participants.len(), TRANSACTION_PARTITIONS_MAX);
+}
