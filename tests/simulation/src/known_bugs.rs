@@ -140,7 +140,8 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         | Mutant::UnfinishedDeleted => vec![FaultKind::Kill],
         // A seed has too few messages for stragglers. The server's test `queue_stragglers` finds this bug.
         Mutant::CopiesUnlogged => Vec::new(),
-        Mutant::LateBatchAdmitted | Mutant::LateMarkerWritten | Mutant::MarkersNotAwaited => {
+        Mutant::LateBatchAdmitted => vec![FaultKind::SlowLink],
+        Mutant::LateMarkerWritten | Mutant::MarkersNotAwaited => {
             vec![FaultKind::SlowLink, FaultKind::Hold]
         }
         Mutant::MarkersNotResent

@@ -1,10 +1,10 @@
 //! A transactional producer before version 2 of KIP-890. All its transactions have the same epoch, so only their numbers keep
 //! them apart. Its aborts race with its batches, and copies of its `EndTxn` arrive during the next transaction (KAFKA-17754).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{join, join_all};
 use highwater_kafka::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
@@ -55,6 +55,7 @@ struct Producer<'a> {
 /// The presumed leader of a partition, and the next sequence number there.
 #[derive(Default)]
 struct Route {
+    index: i32,
     leader: Option<KafkaConnection>,
     sequence: i32,
 }
@@ -72,12 +73,18 @@ impl Producer<'_> {
         let assigned: InitProducerIdResponse = call(&mut coordinator, Api::InitProducerId, &request).await?;
         self.identity =
             (assigned.error_code == 0).then_some((assigned.producer_id, assigned.producer_epoch))?;
-        let (mut routes, mut late) = (BTreeMap::<i32, Route>::new(), None);
+        let mut routes: Vec<_> =
+            (0..PARTITIONS as i32).map(|index| Route { index, ..Route::default() }).collect();
+        let (mut late, mut commits) = (None, false);
         loop {
-            let (number, mut partition) = (self.ledger.begin(), 0);
-            for _ in 0..self.chance.within(1..4) {
-                partition = self.add_partition(&mut coordinator).await?;
-                self.produce(routes.entry(partition).or_default(), partition, number).await?.then_some(())?;
+            // Whatever outlives an abort becomes visible with the next commit.
+            commits = !commits || self.chance.one_in(4);
+            let number = self.ledger.begin();
+            for _ in 0..self.chance.below(2) + u64::from(commits) {
+                self.add_partitions(&mut coordinator).await?;
+                self.produce(&mut routes[self.chance.below(PARTITIONS.into()) as usize], number)
+                    .await?
+                    .then_some(())?;
                 if let Some((mut connection, commits)) = late.take().filter(|_| self.chance.one_in(3)) {
                     self.end(&mut connection, commits).await;
                 }
@@ -88,31 +95,31 @@ impl Producer<'_> {
                 })
                 .await;
             }
-            let (mut connection, commits) = (self.connect(node).await?, self.chance.one_in(2));
+            self.add_partitions(&mut coordinator).await?;
+            let mut connection = self.connect(node).await?;
             if commits {
                 self.ledger.set_outcome(number, TransactionOutcome::Unknown);
                 self.end(&mut connection, true).await?;
                 self.ledger.set_outcome(number, TransactionOutcome::Committed);
             } else {
-                if !self.chance.one_in(4) {
-                    partition = self.add_partition(&mut coordinator).await?;
-                }
                 let abort = async {
-                    sleep(Duration::from_millis(1 << self.chance.below(8))).await;
+                    sleep(Duration::from_millis(self.chance.below(80))).await;
                     self.end(&mut connection, false).await
                 };
                 let (produced, aborted) =
-                    tokio::join!(self.produce(routes.entry(partition).or_default(), partition, number), abort);
-                produced.and(aborted)?;
+                    join(join_all(routes.iter_mut().map(|route| self.produce(route, number))), abort).await;
+                aborted.filter(|()| produced.iter().all(Option::is_some))?;
             }
             late = Some((connection, commits));
         }
     }
 
-    async fn add_partition(&self, coordinator: &mut KafkaConnection) -> Option<i32> {
-        let (partition, (producer_id, producer_epoch)) =
-            (self.chance.below(PARTITIONS.into()).try_into().ok()?, self.identity);
-        let topics = vec![AddPartitionsToTxnTopic { name: TOPIC.to_owned(), partitions: vec![partition] }];
+    async fn add_partitions(&self, coordinator: &mut KafkaConnection) -> Option<()> {
+        let (producer_id, producer_epoch) = self.identity;
+        let topics = vec![AddPartitionsToTxnTopic {
+            name: TOPIC.to_owned(),
+            partitions: (0..PARTITIONS as i32).collect(),
+        }];
         let request = AddPartitionsToTxnRequest {
             transactional_id: self.id.clone(),
             producer_id,
@@ -120,12 +127,12 @@ impl Producer<'_> {
             topics,
         };
         let added: AddPartitionsToTxnResponse = call(coordinator, Api::AddPartitionsToTxn, &request).await?;
-        (added.results_by_topic[0].results_by_partition[0].partition_error_code == 0).then_some(partition)
+        (added.results_by_topic[0].results_by_partition[0].partition_error_code == 0).then_some(())
     }
 
     /// Returns `false` if the transaction has ended before the record arrived.
-    async fn produce(&self, route: &mut Route, index: i32, number: usize) -> Option<bool> {
-        let (id, epoch) = self.identity;
+    async fn produce(&self, route: &mut Route, number: usize) -> Option<bool> {
+        let ((id, epoch), index) = (self.identity, route.index);
         let mut batch = BatchBuilder::new().transactional(true).producer(
             ProducerId(id),
             ProducerEpoch(epoch),
@@ -138,7 +145,8 @@ impl Producer<'_> {
             vec![TopicProduceData { name: TOPIC.to_owned(), partition_data, ..Default::default() }];
         let request =
             ProduceRequest { transactional_id: Some(self.id.clone()), acks: -1, timeout_ms: 1000, topic_data };
-        for node in 1..=self.nodes {
+        // 0 stands for the known leader. After a retry, a refusal does not prove that the record is missing.
+        for node in u64::from(route.leader.is_none())..=self.nodes {
             let mut leader = match route.leader.take() {
                 Some(leader) => leader,
                 None => self.connect(node).await?,
@@ -146,8 +154,8 @@ impl Producer<'_> {
             let produced: ProduceResponse = call(&mut leader, Api::Produce, &request).await?;
             let code = produced.responses[0].partition_responses[0].error_code;
             if code != ErrorCode::NotLeaderOrFollower.code() {
-                *route = Route { leader: Some(leader), sequence: route.sequence + i32::from(code == 0) };
-                return (code == 0 || (code == ErrorCode::InvalidTxnState.code() && node == 1))
+                *route = Route { index, leader: Some(leader), sequence: route.sequence + i32::from(code == 0) };
+                return (code == 0 || (code == ErrorCode::InvalidTxnState.code() && node == 0))
                     .then_some(code == 0);
             }
         }
