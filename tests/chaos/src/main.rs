@@ -49,6 +49,9 @@ struct Arguments {
     /// How many messages are put into the queue per second.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     messages: u32,
+    /// Leave out the load of transactions.
+    #[arg(long)]
+    no_transactions: bool,
 }
 
 #[allow(clippy::print_stderr, reason = "a program for the terminal")]
@@ -115,6 +118,7 @@ impl Arguments {
         Plan {
             seed,
             has_tls,
+            has_transactions: !self.no_transactions,
             kinds: self.kinds(has_tls),
             bounds: if self.short { Bounds::short() } else { Bounds::long() },
             minutes: self.minutes,

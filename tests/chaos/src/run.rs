@@ -39,7 +39,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(180);
 const READ_ALL_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time under load before the first fault.
 const WARM_UP: Duration = Duration::from_secs(2);
-const TRANSACTION_PAUSE_MAX: Duration = Duration::from_millis(400);
+const TRANSACTION_PAUSE_MAX: Duration = Duration::from_millis(150);
 /// Base size of each disk, enough for an idle node.
 const DISK_MIB: u64 = 640;
 /// Additional disk size per minute of load.
@@ -64,6 +64,8 @@ pub struct Plan {
     pub message_interval: Duration,
     /// Whether the nodes have certificates and serve only clients that log in.
     pub has_tls: bool,
+    /// Whether the load includes transactions.
+    pub has_transactions: bool,
 }
 
 /// Executes the plan and calls `log` with one line per fault. The summary includes any broken promises.
@@ -112,9 +114,17 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
     };
     let recreated = RecreatedTopic::start(clients.of_all()?, &state, group.state())?;
     let compacted = CompactedTopic::start(clients.of_all()?, &state, faketime.is_none());
-    highwater_transaction_load::create_topics(&clients.of_all()?).await;
-    let transactions =
-        TransactionLoad::start(clients.of_all()?, Arc::default(), plan.seed, TRANSACTION_PAUSE_MAX, false);
+    let mut transactions = None;
+    if plan.has_transactions {
+        highwater_transaction_load::create_topics(&clients.of_all()?).await;
+        transactions = Some(TransactionLoad::start(
+            clients.of_all()?,
+            Arc::default(),
+            plan.seed,
+            TRANSACTION_PAUSE_MAX,
+            false,
+        ));
+    }
     let effects = BTreeMap::new();
     let limits = TimeLimits::for_start_time(Duration::ZERO);
     let started = Instant::now();
@@ -143,7 +153,10 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
     queue::wait_until_empty(&client, &state, limits.heal).await;
     let group = group.finish(&client, &state, limits.heal).await?;
     let queue = queue::check_end(&client, &queue, &state, limits.heal).await;
-    let transactions = transactions.finish(2 * limits.heal).await;
+    let transactions = match transactions {
+        Some(load) => load.finish(2 * limits.heal).await,
+        None => Ok(0),
+    };
     let transactions = transactions.map_err(|(violation, what)| state.add(violation, what)).unwrap_or(0);
     let dropped_tombstones = compacted.finish(limits.heal).await;
     let compared = stop_and_compare(&mut cluster, &state).await?;
