@@ -22,7 +22,8 @@ from tool_runs.program import installed
 VERSION, COMMIT = "2.2.4", "c08472878724ce5fc62a9a9aa865255d7e7682a6"
 REPOSITORY = os.environ.get("KAFKAJS_REPOSITORY", "https://github.com/tulios/kafkajs")
 FAILURES = {
-    r"max timestamp difference|^broker/describeConfigs: |ListOffsets v0": FAILS_ON_KAFKA,
+    r"max timestamp difference|^broker/describeConfigs: |ListOffsets v0|ignores invalid transaction fields": FAILS_ON_KAFKA,
+    r"emits request timeout events": "expects a response to take more than 1 ms, which is not so in every run",
     r"#connect PLAINTEXT rejects the Promise": "needs a DNS server, and the suites run without a network",
     r"createAcls (checks topic access|can produce to allowed topic)":
         "expects that ACLs for a user apply on a node that also serves clients without a login",
