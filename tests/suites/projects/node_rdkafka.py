@@ -19,12 +19,12 @@ VERSION = "3.6.1"
 FAILURES = {
     # MessageWorker::WorkMessage goes on with the next record after disconnect() has deleted its callback.
     r"^groups: ": "a bug in the client: it crashes if a handler disconnects while more records wait",
-    r'"after each" hook .*consumeLoop': "a bug in the client: it can hang when it disconnects from a consume loop",
+    r'"after each" hook .*(consumeLoop|null key)': "a bug in the client: it can hang when it disconnects from a consume loop",
     r"empty (buffer )?key and empty value|empty payload and empty key": FAILS_ON_KAFKA,
 }
 PACKAGE = "node_modules/node-rdkafka"
 MOCHA = ["node_modules/.bin/mocha", "--exit", "--timeout=30s", "--reporter=json-stream"]
-CONSUME_LOOP = "consumeLoop"
+CONSUME_LOOP = "consumeLoop|key and (empty|null) value"
 TOPICS = ["test", "test2", "test3", "test4", "test5", "test6"]
 
 
@@ -51,8 +51,8 @@ def stages(folder: Path) -> list[Stage]:
         name = file.name.removesuffix(".spec.js")
         planned = titles("pass", output_of(["env", *variables, *MOCHA, "--dry-run", file], folder))
         # A consume loop can hang its process at the end, so each such test gets its own.
-        loops = Counter({title: count for title, count in planned.items() if CONSUME_LOOP in title})
-        others = [*MOCHA, "--invert", "--fgrep", CONSUME_LOOP, file]
+        loops = Counter({title: count for title, count in planned.items() if re.search(CONSUME_LOOP, title)})
+        others = [*MOCHA, "--invert", "--grep", CONSUME_LOOP, file]
         jobs.append(Job(name, others, folder, environment, partial(parse, name, planned - loops)))
         for title, count in loops.items():
             command = [*MOCHA, "--grep", f"^{re.escape(title)}$", file]
