@@ -35,7 +35,6 @@ use crate::topics::Topics;
 use crate::transactions::Transactions;
 
 pub use admin::{GroupDescription, GroupSummary};
-pub(crate) use coordinator::explain;
 pub use membership::Heartbeat;
 pub use offsets::{CommitOffsets, FetchedOffset, NewOffset, OffsetReader};
 pub use share_admin::{QueueMetrics, ShareGroupDescription, ShareProgress};

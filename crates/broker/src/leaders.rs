@@ -11,13 +11,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
-use highwater_controller::MetadataImage;
 use highwater_types::{NodeId, PartitionId, Term};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use crate::cluster::leader_hint;
-use crate::error::LeaderHint;
 use crate::remote::{LeadersUpdate, Leadership};
 use crate::replicas::LocalReplicas;
 
@@ -60,12 +57,7 @@ impl Leaders {
     }
 
     /// Returns the leader of a partition if it is known and is another node.
-    pub(crate) fn elsewhere(
-        &self,
-        replicas: &LocalReplicas,
-        image: &MetadataImage,
-        id: PartitionId,
-    ) -> Option<LeaderHint> {
+    pub(crate) fn elsewhere(&self, replicas: &LocalReplicas, id: PartitionId) -> Option<NodeId> {
         let own = replicas.node();
         let status = replicas.group(id).map(|group| group.status());
         if status.as_ref().is_some_and(|status| status.is_leader) {
@@ -73,8 +65,7 @@ impl Leaders {
         }
         // A quarantined replica no longer participates in its Raft group, so it does not know the leader.
         let known = status.filter(|status| status.quarantined.is_none()).and_then(|status| status.leader);
-        let leader = known.or_else(|| self.leader(id)).filter(|leader| *leader != own)?;
-        leader_hint(image, leader)
+        known.or_else(|| self.leader(id)).filter(|leader| *leader != own)
     }
 
     /// Like [`Leaders::leader`], but also returns the leader's term.

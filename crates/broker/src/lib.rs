@@ -6,14 +6,15 @@
 //!
 //! ```text
 //!                      ┌─▶ queues ─┐
-//!                      ├─▶ groups ─┴▶ topics ─▶ partitions ┐
-//! listener ─▶ broker ──┼─▶ admin ──────────────────────────┼─▶ leaders ─▶ replicas
-//!                      └─▶ upkeep ─────────────────────────┴─▶ cluster
+//!                      ├─▶ groups ─┴▶ topics ─▶ partitions ─▶ transactions ┐
+//! listener ─▶ broker ──┼─▶ admin ──────────────────────────────────────────┼─▶ leaders ─▶ replicas
+//!                      └─▶ upkeep ─────────────────────────────────────────┴─▶ cluster
 //! ```
 //!
 //! - [`Partitions`]: produce, fetch, subscribe, offset lookup, record deletion.
 //! - [`Topics`]: topic creation, changes, descriptions and deletion.
 //! - [`ConsumerGroups`]: coordinator lookup, membership and committed offsets.
+//! - [`Transactions`]: the calls to their coordinators, and their markers.
 //! - [`Queues`]: exchanges, queues and bindings, and the routing of messages to queues.
 //! - [`Admin`]: cluster status, node modes, reassignments, leader transfers, metrics, and the balancer.
 //! - `upkeep`: background tasks, such as starting replicas, balancing leaders, retention and repair.
@@ -30,6 +31,7 @@
 mod admin;
 mod broker;
 mod cluster;
+mod coordinator_error;
 mod error;
 #[cfg(test)]
 mod fixtures;
@@ -79,13 +81,14 @@ pub use remote::{LeadersUpdate, Leadership, NoRemote, Remote, RemoteProposed};
 pub use replicas::{DamageMetrics, DamagedPartition};
 pub use request::{
     ClusterDescription, ClusterRecovery, DeleteRecords, Fetch, FetchOutcome, FetchPartition, FoundOffset,
-    ListedOffsets, OffsetLookup, PartitionRef, ProduceData, Produced, ProducerIdentity, TopicRef,
+    InTransaction, ListedOffsets, OffsetLookup, PartitionRef, ProduceData, Produced, ProducerIdentity,
+    TopicRef,
 };
 pub use topics::{
     AddPartitions, AddedPartitions, AlterTopic, CreateTopic, CreatedTopic, ListTopics, ListedTopics,
     PartitionDescription, PartitionOffsets, RestorableTopic, TopicDescription, TopicSummary, Topics,
 };
-pub use transactions::{InTransaction, TransactionList, Transactions};
+pub use transactions::{TransactionList, Transactions};
 
 /// Newest feature level supported by this build.
 pub const FEATURE_LEVEL_NEWEST: u32 = highwater_controller::FeatureLevel::NEWEST.0;

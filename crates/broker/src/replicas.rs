@@ -31,8 +31,9 @@ use highwater_consumer_groups::GroupsConfig;
 use highwater_controller::TopicRecord;
 use highwater_group_coordinator::{Shard, Topics};
 use highwater_partition::{Partition, Traffic, TrafficCounts};
+use highwater_transactions::Markers;
 use highwater_types::{
-    Clock, ErrorCode, Gather as _, NodeId, Offset, PartitionId, PartitionIndex, RaftGroupId, TopicConfig,
+    Clock, ErrorCode, Gather as _, NodeId, Offset, PartitionId, PartitionIndex, RaftGroupId, Term, TopicConfig,
     TopicId, limits,
 };
 use parking_lot::RwLock;
@@ -40,12 +41,14 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::BrokerError;
-use crate::transactions::Decided;
 pub(crate) use damage::damaged_segments;
 pub use damage::{DamageMetrics, DamagedPartition};
 use log_options::partition_log_options;
 use running::Running;
 use slot::Slot;
+
+/// A durable decision, with the shard and the term of the coordinator that waits for its markers.
+pub(crate) type Decided = (PartitionId, Term, Markers);
 
 /// All replicas on this node.
 pub(crate) struct LocalReplicas {

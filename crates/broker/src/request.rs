@@ -10,7 +10,6 @@ use highwater_types::{
 };
 
 use crate::error::BrokerError;
-use crate::transactions::InTransaction;
 
 /// A reference to a topic by name and, optionally, id.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -182,4 +181,13 @@ pub struct ClusterRecovery {
     pub node: NodeId,
     /// Time of the recovery, according to the surviving node's clock.
     pub at: TimestampMs,
+}
+
+/// The transaction that a batch or an offset belongs to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InTransaction {
+    /// The transactional id.
+    pub id: String,
+    /// Whether the client has told the coordinator of the partition or group itself, as in version 1 of KIP-890.
+    pub is_announced: bool,
 }

@@ -22,13 +22,12 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use crate::cluster::{Cluster, find_partition};
-use crate::groups::explain;
+use crate::coordinator_error::explain;
 use crate::leaders::Leaders;
 use crate::replicas::LocalReplicas;
-use crate::{BrokerError, LeaderHint, PartitionRef, Remote};
+use crate::{BrokerError, InTransaction, LeaderHint, PartitionRef, Remote};
 
 pub use list::TransactionList;
-pub(crate) use send_markers::Decided;
 
 /// How long a call waits for the markers of the previous transaction. They take milliseconds, and a client that gets an error
 /// instead backs off for up to a second.
@@ -43,15 +42,6 @@ pub struct Transactions {
     replicas: Arc<LocalReplicas>,
     remote: Arc<dyn Remote>,
     completions: Vec<Arc<Notify>>,
-}
-
-/// The transaction that a batch or an offset belongs to.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InTransaction {
-    /// The transactional id.
-    pub id: String,
-    /// Whether the client has told the coordinator of the partition or group itself, as in version 1 of KIP-890.
-    pub is_announced: bool,
 }
 
 impl Transactions {
@@ -246,7 +236,7 @@ impl Transactions {
     }
 
     fn leader_elsewhere(&self, partition: PartitionId) -> Option<LeaderHint> {
-        self.leaders.elsewhere(&self.replicas, &self.cluster.image(), partition)
+        self.cluster.hint(self.leaders.elsewhere(&self.replicas, partition)?)
     }
 
     fn completion(&self, id: &str) -> &Arc<Notify> {

@@ -4,16 +4,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Components of the broker, each with its allowed dependencies.
-const PARTS: [(&str, &[&str]); 9] = [
+const PARTS: [(&str, &[&str]); 10] = [
     ("cluster", &[]),
     ("replicas", &[]),
     ("leaders", &["replicas"]),
     ("upkeep", &["cluster", "replicas", "leaders"]),
     ("admin", &["cluster", "replicas", "leaders"]),
-    ("partitions", &["cluster", "replicas", "leaders"]),
-    ("topics", &["cluster", "replicas", "leaders", "partitions"]),
-    ("groups", &["cluster", "replicas", "leaders", "partitions", "topics"]),
-    ("queues", &["cluster", "replicas", "leaders", "partitions", "topics"]),
+    ("transactions", &["cluster", "replicas", "leaders"]),
+    ("partitions", &["cluster", "replicas", "leaders", "transactions"]),
+    ("topics", &["cluster", "replicas", "leaders", "transactions", "partitions"]),
+    ("groups", &["cluster", "replicas", "leaders", "transactions", "partitions", "topics"]),
+    ("queues", &["cluster", "replicas", "leaders", "transactions", "partitions", "topics"]),
 ];
 
 /// Returns the source files of a component: `part.rs` and the files in `part/`.

@@ -14,7 +14,8 @@ use tokio::time::timeout;
 
 use super::ConsumerGroups;
 use super::shard_of_group::{shard_of, shards_of};
-use crate::cluster::Cluster;
+use crate::cluster::leader_hint;
+use crate::coordinator_error::explain;
 use crate::error::{BrokerError, LeaderHint};
 use crate::topics::CreateTopic;
 
@@ -92,7 +93,7 @@ impl ConsumerGroups {
 
     /// Returns the leader of a shard if it is known and is another node.
     fn leader_of_shard(&self, image: &MetadataImage, id: PartitionId) -> Option<LeaderHint> {
-        self.leaders.elsewhere(&self.replicas, image, id)
+        leader_hint(image, self.leaders.elsewhere(&self.replicas, id)?)
     }
 
     /// Returns the shard that stores a group's offsets.
@@ -193,23 +194,6 @@ impl ConsumerGroups {
     /// Converts a coordinator error to an error for the client.
     pub(super) fn explain(&self, error: CoordinatorError) -> BrokerError {
         explain(&self.cluster, error)
-    }
-}
-
-pub(crate) fn explain(cluster: &Cluster, error: CoordinatorError) -> BrokerError {
-    let text = error.to_string();
-    match error {
-        CoordinatorError::NotLeader { leader } => {
-            let leader = leader.and_then(|leader| cluster.hint(leader));
-            let code = if leader.is_some() { ErrorCode::NotLeader } else { ErrorCode::LeaderNotAvailable };
-            let mut error = BrokerError::new(code, text);
-            error.leader = leader;
-            error
-        }
-        CoordinatorError::OutcomeUnknown { .. } => BrokerError::new(ErrorCode::Timeout, text),
-        CoordinatorError::Overloaded => BrokerError::new(ErrorCode::Throttled, text),
-        CoordinatorError::Refused(refusal) => refused(&refusal),
-        CoordinatorError::Transaction(refusal) => BrokerError::new(refusal.code(), text),
     }
 }
 

@@ -16,8 +16,7 @@ use super::ConsumerGroups;
 use super::coordinator::{no_coordinator, refused};
 use crate::cluster::{find_partition, find_topic};
 use crate::error::BrokerError;
-use crate::request::PartitionRef;
-use crate::transactions::InTransaction;
+use crate::request::{InTransaction, PartitionRef};
 
 /// An offset to commit for one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -16,8 +16,7 @@ use tokio::time::Instant;
 use super::request_metrics::Operation;
 use super::{Location, Partitions, Route};
 use crate::error::BrokerError;
-use crate::request::{ProduceData, Produced};
-use crate::transactions::InTransaction;
+use crate::request::{InTransaction, ProduceData, Produced};
 
 /// A batch that is queued for append. Resolves once the batch is committed: it is then readable, and durable on
 /// a majority of the replicas, as defined by the topic's `durability`. Dropping the future does not cancel the

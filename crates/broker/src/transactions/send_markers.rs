@@ -10,20 +10,18 @@ use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::FuturesUnordered;
 use highwater_partition::PartitionError;
 use highwater_transactions::{Markers, Message as _, Participant};
-use highwater_types::{Marker, PartitionId, Term, TransactionNumber};
+use highwater_types::{Marker, PartitionId, TransactionNumber};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::{Transactions, decode};
+use crate::replicas::Decided;
 use crate::{BrokerError, LeaderHint};
 
 /// Shorter than the timeout of a call to another node, so that one stuck partition does not hide the confirmations of others.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const RETRY_INTERVAL_MAX: Duration = Duration::from_millis(500);
-
-/// A durable decision, with the shard and the term of the coordinator that waits for its markers.
-pub(crate) type Decided = (PartitionId, Term, Markers);
 
 impl Transactions {
     /// The queue is bounded by the number of ids, because each waits for its markers.
