@@ -20,7 +20,7 @@ fn faults_under_load_break_no_promise() {
     // clients and nodes are debug builds and share the machine with other tests.
     run("--rate 50 --messages 10 --no-transactions");
     // That load already keeps two cores busy, so most transactions beside it would time out.
-    run("--rate 5 --messages 2 --tls false --faults kill,isolate,power");
+    run("--rate 5 --messages 2 --tls false --faults kill,isolate,pause");
 }
 
 fn run(options: &str) {
