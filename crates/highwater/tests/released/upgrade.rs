@@ -55,22 +55,8 @@ fn upgrade(released: &Path) {
 
     let is_first_release = machines.status()["feature_level"] == FIRST_RELEASE_LEVEL;
 
-    let fill_table = || {
-        let lines = machines.folder.path().join("table.txt");
-        std::fs::write(&lines, "x:1\na:2\nx:3\nb:4\nx:5\n").expect("the folder exists");
-        machines.stdout(&[
-            "topic",
-            "create",
-            "table",
-            "--partitions",
-            "1",
-            "--config",
-            "cleanup.policy=compact",
-        ]);
-        machines.stdout(&["produce", "table", "-K", ":", &lines.display().to_string()]);
-    };
     if !is_first_release {
-        fill_table();
+        fill_table(&machines);
     }
 
     let producer = Producing::start(released, PRODUCE, &machines.servers());
@@ -90,29 +76,7 @@ fn upgrade(released: &Path) {
         nodes.insert(node, machines.start(Path::new(BINARY), node));
         machines.wait_until_healthy();
         if node < NODES - 1 {
-            let status = machines.status();
-            let versions =
-                status["nodes"].as_array().expect("nodes").iter().map(|node| node["server_version"].as_str());
-            assert_eq!(versions.collect::<BTreeSet<_>>().len(), 2, "the status tells the builds apart");
-            let refused = machines.run(&["produce", "orders", "--atomic"], &machines.grpc(node));
-            assert!(stderr(&refused).contains("finish the upgrade"), "{}", stderr(&refused));
-            // Old nodes do not know every call that a new one makes for a new queue.
-            if !is_first_release {
-                let create = machines.run(&["queue", "create", &format!("new-{node}")], &machines.grpc(node));
-                assert!(create.status.success(), "{}", String::from_utf8_lossy(&create.stderr));
-            }
-        }
-        if node < NODES - 1 && is_first_release {
-            // The new node must reject classic groups, because nodes running the released version could not
-            // decode the log entries of such groups.
-            wait_for("the new node coordinates groups", || match classic_groups::join(&machines.kafka(node)) {
-                None => false,
-                Some(joined) => {
-                    assert_eq!(joined, Joined::Unsupported);
-                    true
-                }
-            });
-            machines.wait_until_healthy();
+            check_mixed_cluster(&machines, node, is_first_release);
         }
     }
     let produced = producer.finish();
@@ -143,8 +107,47 @@ fn upgrade(released: &Path) {
     });
 
     if is_first_release {
-        fill_table();
+        fill_table(&machines);
     }
+    read_compacted_table(released, &machines);
+    read_transactions(released, &machines);
+}
+
+/// `node` has just been upgraded, and the nodes after it have not.
+fn check_mixed_cluster(machines: &Machines, node: usize, is_first_release: bool) {
+    let status = machines.status();
+    let versions =
+        status["nodes"].as_array().expect("nodes").iter().map(|node| node["server_version"].as_str());
+    assert_eq!(versions.collect::<BTreeSet<_>>().len(), 2, "the status tells the builds apart");
+    let refused = machines.run(&["produce", "orders", "--atomic"], &machines.grpc(node));
+    assert!(stderr(&refused).contains("finish the upgrade"), "{}", stderr(&refused));
+    // Old nodes do not know every call that a new one makes for a new queue.
+    if !is_first_release {
+        let create = machines.run(&["queue", "create", &format!("new-{node}")], &machines.grpc(node));
+        assert!(create.status.success(), "{}", String::from_utf8_lossy(&create.stderr));
+    }
+    if is_first_release {
+        // The new node must reject classic groups, because nodes running the released version could not
+        // decode the log entries of such groups.
+        wait_for("the new node coordinates groups", || match classic_groups::join(&machines.kafka(node)) {
+            None => false,
+            Some(joined) => {
+                assert_eq!(joined, Joined::Unsupported);
+                true
+            }
+        });
+        machines.wait_until_healthy();
+    }
+}
+
+fn fill_table(machines: &Machines) {
+    let lines = machines.folder.path().join("table.txt");
+    std::fs::write(&lines, "x:1\na:2\nx:3\nb:4\nx:5\n").expect("the folder exists");
+    machines.stdout(&["topic", "create", "table", "--partitions", "1", "--config", "cleanup.policy=compact"]);
+    machines.stdout(&["produce", "table", "-K", ":", &lines.display().to_string()]);
+}
+
+fn read_compacted_table(released: &Path, machines: &Machines) {
     wait_for("every node knows the feature level", || {
         machines.run(&["topic", "compact", "table"], &machines.servers()).status.success()
     });
@@ -156,7 +159,6 @@ fn upgrade(released: &Path) {
         b"2\n4\n5\n",
         "a released client reads a batch with gaps"
     );
-    read_transactions(released, &machines);
 }
 
 /// A released client knows nothing of transactions, so the nodes must hide aborted records and markers.
