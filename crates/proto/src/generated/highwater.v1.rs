@@ -4944,10 +4944,10 @@ pub struct RecordList {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RecordData {
     /// Used with RECORD_FORMAT_BATCHES. Each element contains one or more complete batches in Kafka's RecordBatch
-    /// v2 format. The batches are in offset order, without gaps between elements. Batches are never split, so the
-    /// first batch can start before the requested offset. The client must skip the records before that offset. The
-    /// node sets baseOffset and partitionLeaderEpoch. Attributes, CRC and compression are as the producer sent
-    /// them.
+    /// v2 format. The batches are in offset order. Only compaction and transactions leave gaps. Batches are never
+    /// split, so the first batch can start before the requested offset. The client must skip the records before
+    /// that offset. The node sets baseOffset and partitionLeaderEpoch. Unless compaction has rewritten a batch, its
+    /// attributes, CRC and compression are as the producer sent them.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub batches: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     /// Used with RECORD_FORMAT_RECORDS. Starts with the record at the requested offset, or with the next existing
@@ -5711,8 +5711,8 @@ pub mod log_service_client {
         ///
         /// The client's first message is "start", and all later ones are "credit". For each partition, the node first
         /// sends a push without records, with the start offset as its next_offset. Pushes with records follow in
-        /// offset order, without gaps or duplicates within a partition. To resume after the stream breaks, the client
-        /// starts at the next_offset of the last push that it processed.
+        /// offset order, without duplicates. Only compaction and transactions leave gaps. To resume after the stream
+        /// breaks, the client starts at the next_offset of the last push that it processed.
         ///
         /// Order is guaranteed only within a partition: records from one partition can arrive before the first push
         /// for another. The node serves the partitions in turn. At any time, it can send a push without records to
@@ -5877,8 +5877,8 @@ pub mod log_service_server {
         ///
         /// The client's first message is "start", and all later ones are "credit". For each partition, the node first
         /// sends a push without records, with the start offset as its next_offset. Pushes with records follow in
-        /// offset order, without gaps or duplicates within a partition. To resume after the stream breaks, the client
-        /// starts at the next_offset of the last push that it processed.
+        /// offset order, without duplicates. Only compaction and transactions leave gaps. To resume after the stream
+        /// breaks, the client starts at the next_offset of the last push that it processed.
         ///
         /// Order is guaranteed only within a partition: records from one partition can arrive before the first push
         /// for another. The node serves the partitions in turn. At any time, it can send a push without records to
