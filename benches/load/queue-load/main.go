@@ -2,6 +2,7 @@
 //
 //	queue-load -url … [-size 100] [-messages 100000]    publishes with confirms, then takes and acknowledges each message
 //	queue-load -url … -rate 2000 -seconds 10            publishes at a constant rate; the time until a consumer has each message
+//	queue-load -url … -fanout 200 -seconds 5            publishes to this many queues, and waits for each confirm
 //	queue-load -url … -declare 5000                     only declares queues, to measure what idle ones cost
 package main
 
@@ -32,8 +33,9 @@ func main() {
 	size := flag.Int("size", 100, "size of a message, in bytes")
 	messages := flag.Int("messages", 100_000, "number of messages")
 	rate := flag.Int("rate", 0, "messages per second; 0 means as many as possible")
-	seconds := flag.Int("seconds", 10, "duration of a measurement at a constant rate")
+	seconds := flag.Int("seconds", 10, "duration of a measurement at a constant rate, or of a fanout")
 	declare := flag.Int("declare", 0, "number of queues to declare, without sending any message")
+	fanout := flag.Int("fanout", 0, "number of queues that get each message")
 	flag.Parse()
 
 	if *declare > 0 {
@@ -41,6 +43,10 @@ func main() {
 		return
 	}
 	channel := open(*url)
+	if *fanout > 0 {
+		measureFanout(channel, *fanout, *size, time.Duration(*seconds)*time.Second)
+		return
+	}
 	queue := fmt.Sprintf("load-%d", time.Now().UnixNano())
 	declareQueue(channel, queue)
 	if *rate > 0 {
@@ -68,6 +74,25 @@ func declareIdle(url string, queues int) {
 	report(map[string]float64{"rate": float64(queues) / time.Since(began).Seconds()})
 }
 
+// measureFanout leaves its queues for the next run, which then spends no time on creating them.
+func measureFanout(channel *amqp.Channel, queues, size int, duration time.Duration) {
+	exchange := fmt.Sprintf("fanout-%d", queues)
+	check(channel.ExchangeDeclare(exchange, amqp.ExchangeFanout, true, false, false, false, nil))
+	for number := range queues {
+		queue := fmt.Sprintf("%s-%d", exchange, number)
+		declareQueue(channel, queue)
+		check(channel.QueueBind(queue, "", exchange, false, nil))
+	}
+	check(channel.Confirm(false))
+	began, messages := time.Now(), 0.0
+	for ; time.Since(began) < duration; messages++ {
+		if !publish(channel, exchange, "", make([]byte, size)).Wait() {
+			log.Fatal("the broker rejected a message")
+		}
+	}
+	report(map[string]float64{"records": messages, "rate": messages / time.Since(began).Seconds()})
+}
+
 // measureRate publishes all messages, and then consumes them.
 func measureRate(url string, channel *amqp.Channel, queue string, size, messages int) {
 	confirms := make(chan *amqp.DeferredConfirmation, unconfirmedMax)
@@ -83,7 +108,7 @@ func measureRate(url string, channel *amqp.Channel, queue string, size, messages
 	check(channel.Confirm(false))
 	began := time.Now()
 	for range messages {
-		confirms <- publish(channel, queue, make([]byte, size))
+		confirms <- publish(channel, "", queue, make([]byte, size))
 	}
 	close(confirms)
 	<-allConfirmed
@@ -111,7 +136,7 @@ func measureLatency(url string, channel *amqp.Channel, queue string, size, rate,
 			time.Sleep(time.Until(began.Add(due)))
 			body := make([]byte, size)
 			binary.LittleEndian.PutUint64(body, uint64(due))
-			publish(channel, queue, body)
+			publish(channel, "", queue, body)
 		}
 	}()
 	latencies := make([]time.Duration, 0, messages)
@@ -144,9 +169,9 @@ func declareQueue(channel *amqp.Channel, name string) {
 	check(err)
 }
 
-func publish(channel *amqp.Channel, queue string, body []byte) *amqp.DeferredConfirmation {
+func publish(channel *amqp.Channel, exchange, key string, body []byte) *amqp.DeferredConfirmation {
 	message := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body}
-	confirm, err := channel.PublishWithDeferredConfirmWithContext(context.Background(), "", queue, false, false, message)
+	confirm, err := channel.PublishWithDeferredConfirmWithContext(context.Background(), exchange, key, false, false, message)
 	check(err)
 	return confirm
 }
