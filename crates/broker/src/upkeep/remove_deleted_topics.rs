@@ -1,6 +1,7 @@
 //! Removes the data of deleted topics from this node, once their grace period is over. The period ends early
 //! if the disk runs short.
 
+use futures_util::{StreamExt as _, stream};
 use highwater_controller::{DeletedTopic, MetadataCommand};
 use highwater_types::TimestampMs;
 use highwater_types::dynamic_settings::DISK_NEARLY_FULL;
@@ -11,6 +12,8 @@ use crate::replicas::LocalReplicas;
 
 /// On a disk that is only nearly full, deleted topics may keep this fraction. Erasing less would not relieve it.
 const NEGLIGIBLE_DIVISOR: u64 = 100;
+/// Each removal waits for the journal and for the metadata. Concurrent ones share these syncs.
+const CONCURRENT_REMOVALS: usize = 32;
 
 /// Removes the data of deleted topics after their grace period, and reports the removal to the metadata
 /// group (R10).
@@ -21,18 +24,21 @@ pub(super) async fn remove_deleted_topics(cluster: &Cluster, replicas: &LocalRep
     let due = image.deleted_topics().filter(|tombstone| {
         tombstone.restorable.is_none() && tombstone.data_kept_until <= now && tombstone.holders.contains(&node)
     });
-    for tombstone in due {
-        let (topic, name) = (tombstone.topic, &tombstone.name);
-        if let Err(error) = replicas.remove_data(topic, tombstone.partition_count).await {
-            tracing::warn!(%topic, %name, %error, "a deleted topic's data could not be removed and will be tried again");
-            continue;
-        }
-        let forget = MetadataCommand::ForgetTopic { topic, node, at: now };
-        match cluster.propose(&forget).await {
-            Ok(_) => tracing::info!(%topic, %name, "removed a deleted topic's data"),
-            Err(error) => {
-                tracing::warn!(%topic, %name, %error, "the removal of a deleted topic's data could not be recorded and will be tried again")
-            }
+    let removals: Vec<_> = due.map(|tombstone| remove(cluster, replicas, tombstone, now)).collect();
+    stream::iter(removals).buffer_unordered(CONCURRENT_REMOVALS).collect::<()>().await;
+}
+
+async fn remove(cluster: &Cluster, replicas: &LocalReplicas, tombstone: &DeletedTopic, now: TimestampMs) {
+    let (topic, name) = (tombstone.topic, &tombstone.name);
+    if let Err(error) = replicas.remove_data(topic, tombstone.partition_count).await {
+        tracing::warn!(%topic, %name, %error, "a deleted topic's data could not be removed and will be tried again");
+        return;
+    }
+    let forget = MetadataCommand::ForgetTopic { topic, node: cluster.node(), at: now };
+    match cluster.propose(&forget).await {
+        Ok(_) => tracing::info!(%topic, %name, "removed a deleted topic's data"),
+        Err(error) => {
+            tracing::warn!(%topic, %name, %error, "the removal of a deleted topic's data could not be recorded and will be tried again")
         }
     }
 }

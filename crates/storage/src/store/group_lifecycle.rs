@@ -173,14 +173,16 @@ pub(super) fn delete_group_data(disk: &dyn Disk, id: RaftGroupId) -> std::io::Re
     let Some(topic) = directory.parent().map(Path::to_path_buf) else {
         return Ok(());
     };
-    if disk.exists(&directory)? {
+    let existed = disk.exists(&directory)?;
+    if existed {
         disk.remove_dir_all(&directory)?;
-        disk.sync_dir(&topic)?;
     }
     let is_topic_directory = topic != Path::new(layout::TOPICS);
     if is_topic_directory && disk.exists(&topic)? && disk.list(&topic)?.is_empty() {
         disk.remove_dir_all(&topic)?;
         disk.sync_dir(Path::new(layout::TOPICS))?;
+    } else if existed {
+        disk.sync_dir(&topic)?;
     }
     Ok(())
 }
