@@ -9,6 +9,11 @@ use tokio::runtime::Builder;
 
 use crate::error::CliError;
 
+/// Number of tasks that a busy worker runs before it polls its sockets and resumes the tasks that have yielded. The
+/// journal and the connections to peers collect their writes for this long. Tokio's default of 61 covers only about
+/// twenty log entries.
+const EVENT_INTERVAL: u32 = 509;
+
 /// Boxed, because tokio's schedulers would otherwise be compiled again for each command.
 pub type Command<'a> = Pin<Box<dyn Future<Output = Result<(), CliError>> + 'a>>;
 
@@ -24,6 +29,7 @@ pub fn block_on(command: impl Future<Output = Result<(), CliError>>) -> Result<(
 /// workers. Such a move costs more than processing a small record.
 pub fn block_on_node(node: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
     let mut builder = Builder::new_multi_thread();
+    builder.event_interval(EVENT_INTERVAL);
     if env::var_os("TOKIO_WORKER_THREADS").is_none() {
         let cpus = thread::available_parallelism().map_or(1, NonZero::get);
         builder.worker_threads(cpus.saturating_sub(1).max(1));

@@ -18,8 +18,8 @@ pub(super) struct CheckpointTrigger {
     due: Notify,
     /// Value of `Writer::frames_written` when the number of frames last triggered a checkpoint.
     frames_at_checkpoint: AtomicU64,
-    /// Value of `Writer::bytes_written` when the size of the live files last triggered a checkpoint.
-    bytes_at_checkpoint: AtomicU64,
+    /// Generation of the current file when the size of the live files last triggered a checkpoint.
+    generation_at_checkpoint: AtomicU64,
 }
 
 impl CheckpointTrigger {
@@ -40,14 +40,13 @@ impl CheckpointTrigger {
             self.frames_at_checkpoint.store(frames, Relaxed);
             self.request();
         }
-        // A checkpoint cannot free journal files with uncommitted entries, so `live_bytes` may remain above the
-        // limit. Request the next checkpoint only after new writes, so that checkpoints do not run back to
-        // back.
-        let bytes = writer.bytes_written();
+        // A checkpoint syncs a segment of each busy partition, so there is one for each file at most. At the very
+        // start of a file, it could not free the previous one, whose last entries are not applied yet.
+        let generation = writer.progress().next.generation;
         if live_bytes >= options.checkpoint_bytes
-            && bytes >= self.bytes_at_checkpoint.load(Relaxed) + options.file_bytes / 4
+            && writer.room_in_file() <= writer.capacity() / 2
+            && self.generation_at_checkpoint.swap(generation, Relaxed) != generation
         {
-            self.bytes_at_checkpoint.store(bytes, Relaxed);
             self.request();
         }
     }

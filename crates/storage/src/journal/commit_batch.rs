@@ -37,7 +37,7 @@ impl CommitBatch {
         let Some(writer) = queued.writer.take() else { return Next::Busy };
         let mut submissions = Vec::new();
         let mut bytes = 0;
-        while let Some(next) = queued.submissions.front() {
+        while let Some(next) = queued.next_due() {
             bytes += next.len() as u64;
             if !submissions.is_empty() && bytes > bytes_max {
                 break;

@@ -4,12 +4,15 @@
 //! can write: the commit loop, or a thread that appends directly (see `direct_write.rs`).
 
 use std::collections::VecDeque;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use highwater_types::RaftGroupId;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
+use tokio::task::yield_now;
 
 use super::Journal;
 use super::error::JournalError;
@@ -53,20 +56,28 @@ impl Journal {
     /// are written. Completions of a Raft group run in submission order. If the journal has failed or is
     /// closed, the completion runs immediately with an error.
     pub fn submit(&self, submission: Submission) {
-        let refused = {
-            let mut queued = self.queue.lock();
-            match (&queued.failure, queued.is_closing) {
-                (None, false) => {
-                    queued.submissions.push_back(submission);
-                    None
-                }
-                (Some(failure), _) => Some((submission, failure.clone())),
-                (None, true) => Some((submission, JournalError::Closed)),
-            }
-        };
-        match refused {
-            None => self.queue.wake(),
-            Some((submission, error)) => (submission.done)(Err(error)),
+        if let Some(mut queued) = self.queue.push(submission) {
+            queued.is_plugged = false;
+            drop(queued);
+            self.queue.wake_commit_loop();
+        }
+    }
+
+    /// Like [`Journal::submit`], but first lets the runtime's other ready tasks add their submissions. One request
+    /// for many partitions then costs one sync. The caller must not block its thread until the completion runs.
+    pub(crate) fn submit_with_others(&self, submission: Submission) {
+        let Some(mut queued) = self.queue.push(submission) else { return };
+        // An earlier submission has already woken the commit loop, or has arranged for that.
+        if queued.submissions.len() > 1 {
+            return;
+        }
+        queued.is_plugged = true;
+        drop(queued);
+        // Tokio calls the waker of a yield when it runs out of ready tasks, or next polls its sockets. Outside a
+        // runtime, it does so at once.
+        let unplug = Waker::from(Arc::clone(&self.queue));
+        if pin!(yield_now()).poll(&mut Context::from_waker(&unplug)).is_ready() {
+            unplug.wake();
         }
     }
 }
@@ -83,6 +94,8 @@ pub(super) struct SubmissionQueue {
 pub(super) struct Queued {
     pub(super) submissions: VecDeque<Submission>,
     pub(super) is_closing: bool,
+    /// Whether the commit loop should wait for more submissions. See [`Journal::submit_with_others`].
+    is_plugged: bool,
     /// `None` while the writer is in use, and after a failure.
     pub(super) writer: Option<Box<Writer>>,
     failure: Option<JournalError>,
@@ -91,8 +104,26 @@ pub(super) struct Queued {
 impl SubmissionQueue {
     pub(super) fn new(writer: Writer, wake_task: Arc<Notify>) -> Self {
         let writer = Some(Box::new(writer));
-        let queued = Queued { submissions: VecDeque::new(), is_closing: false, writer, failure: None };
+        let queued = Queued {
+            submissions: VecDeque::new(),
+            is_closing: false,
+            is_plugged: false,
+            writer,
+            failure: None,
+        };
         Self { queued: Mutex::new(queued), filled: Condvar::new(), wake_task }
+    }
+
+    /// Returns the locked queue, or `None` if the submission has failed.
+    fn push(&self, submission: Submission) -> Option<MutexGuard<'_, Queued>> {
+        let mut queued = self.queued.lock();
+        if let Some(error) = queued.failure.clone().or(queued.is_closing.then_some(JournalError::Closed)) {
+            drop(queued);
+            (submission.done)(Err(error));
+            return None;
+        }
+        queued.submissions.push_back(submission);
+        Some(queued)
     }
 
     /// Takes the writer if `submission` can be written directly: it needs no sync, nothing is queued before
@@ -114,11 +145,11 @@ impl SubmissionQueue {
         let is_ready = queued.is_ready();
         drop(queued);
         if is_ready {
-            self.wake();
+            self.wake_commit_loop();
         }
     }
 
-    fn wake(&self) {
+    fn wake_commit_loop(&self) {
         self.filled.notify_one();
         self.wake_task.notify_one();
     }
@@ -154,21 +185,33 @@ impl SubmissionQueue {
         queued.writer = None;
         let submissions = std::mem::take(&mut queued.submissions);
         drop(queued);
-        self.wake();
+        self.wake_commit_loop();
         submissions
     }
 
     /// Stops accepting submissions. The commit loop still writes the queued ones.
     pub(super) fn close(&self) {
         self.queued.lock().is_closing = true;
-        self.wake();
+        self.wake_commit_loop();
+    }
+}
+
+impl Wake for SubmissionQueue {
+    fn wake(self: Arc<Self>) {
+        self.queued.lock().is_plugged = false;
+        self.wake_commit_loop();
     }
 }
 
 impl Queued {
+    /// Returns the oldest submission, unless it waits for others.
+    pub(super) fn next_due(&self) -> Option<&Submission> {
+        self.submissions.front().filter(|_| !self.is_plugged || self.is_closing)
+    }
+
     /// Returns whether the commit loop has something to do: write submissions or exit.
     fn is_ready(&self) -> bool {
-        self.has_failed() || self.writer.is_some() && (self.is_closing || !self.submissions.is_empty())
+        self.has_failed() || self.writer.is_some() && (self.is_closing || self.next_due().is_some())
     }
 
     pub(super) fn has_failed(&self) -> bool {

@@ -79,7 +79,7 @@ impl RaftLog {
                 drop(state);
                 write.complete();
             }
-            Err(submission) => journal.submit(submission),
+            Err(submission) => journal.submit_with_others(submission),
         }
         Ok(())
     }

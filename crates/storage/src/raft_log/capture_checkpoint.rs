@@ -26,6 +26,20 @@ pub(crate) struct CapturedLog {
     pub(crate) replay_from: Position,
 }
 
+impl CapturedLog {
+    /// See [`CheckpointWork::skip_sync_of_growing_index`].
+    pub(crate) fn skip_sync_of_growing_index(&mut self) {
+        if let Some(work) = &mut self.work.segments {
+            work.skip_sync_of_growing_index();
+            self.section.segments = Some(work.manifest.clone());
+        }
+    }
+
+    pub(crate) fn has_dirty_segments(&self) -> bool {
+        self.work.segments.as_ref().is_some_and(|work| !work.is_clean())
+    }
+}
+
 /// Syncs that must succeed before the section is valid.
 pub(crate) struct SyncWork {
     segments: Option<CheckpointWork>,

@@ -114,6 +114,11 @@ impl Reservation {
         self.log.release(journal_surplus, segment_surplus);
     }
 
+    /// Releases the space in the journal, once the batch has been written there.
+    pub fn journaled(&mut self) {
+        self.log.release(std::mem::take(&mut self.journal_bytes), 0);
+    }
+
     /// Ends the reservation of a batch that has been applied. The batch now occupies the reserved space in its
     /// segment, so the size of the reservation must match it exactly (see [`Reservation::trim`]).
     pub fn consumed(mut self) {

@@ -16,6 +16,10 @@ use crate::disk::{Disk, blocking_in_place, is_no_space};
 /// Minimum number of bytes to allocate for a new file, and minimum mapping length of the active segment.
 pub(crate) const FIRST_BYTES: u64 = SEGMENT_FIRST_ALLOCATION_BYTES;
 
+/// An allocation up to this size takes about as long as a write. Moving the worker's tasks to another thread would cost
+/// more, and a thousand growing partitions would start hundreds of threads.
+const QUICK_BYTES_MAX: u64 = 16 << 20;
+
 /// Part of the free disk space that an allocation is allowed to use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FreeSpace {
@@ -103,7 +107,10 @@ impl SegmentedLog {
                 }
                 result => result?,
             }
-            match blocking_in_place(&*self.disk, || file.allocate(length)) {
+            let allocate = || file.allocate(length);
+            let outcome =
+                if more <= QUICK_BYTES_MAX { allocate() } else { blocking_in_place(&*self.disk, allocate) };
+            match outcome {
                 Ok(()) => return Ok(length),
                 Err(error) if is_no_space(&error) => refusal = Some(no_space(&*self.disk, more, usable)),
                 Err(source) => {

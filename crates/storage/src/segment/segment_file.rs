@@ -77,6 +77,8 @@ pub(crate) struct Segment {
     last_used: AtomicU64,
     /// Number of index entries. Available even while the index is not in memory.
     index_entries: AtomicU32,
+    /// Whether the index files may contain entries that are not durable.
+    is_index_unsynced: AtomicBool,
     /// Incremented at the start and at the end of each write to the log file.
     changes: AtomicU64,
     /// Value of `changes` when the last successful sync began. All writes completed by then are durable. A
@@ -124,6 +126,7 @@ impl Segment {
             resident: Mutex::new(Resident::default()),
             last_used: AtomicU64::new(0),
             index_entries: AtomicU32::new(durable.index_entries),
+            is_index_unsynced: AtomicBool::new(false),
             changes: AtomicU64::new(0),
             synced_changes: AtomicU64::new(0),
             sync_failed: AtomicBool::new(false),
@@ -132,6 +135,10 @@ impl Segment {
             was_evicted: AtomicBool::new(false),
             damage: DamageMark::default(),
         })
+    }
+
+    pub(crate) fn base(&self) -> Offset {
+        self.base
     }
 
     /// Returns the segment's corruption mark.
@@ -274,11 +281,18 @@ impl Segment {
             Some(index) => index.as_ref().is_none_or(SparseIndex::is_persisted),
             None => false,
         };
-        !self.log_is_synced() || !index_is_clean()
+        !self.log_is_synced() || !index_is_clean() || self.is_index_unsynced.load(Ordering::Acquire)
     }
 
     /// Makes all previous writes and the index durable. Returns whether this call created any files.
     pub(crate) fn sync(self: &Arc<Self>) -> Result<bool, SegmentError> {
+        let created = self.sync_log()?;
+        self.sync_index()?;
+        Ok(created)
+    }
+
+    /// Like [`Segment::sync`], but only writes the index. The segment stays dirty.
+    pub(crate) fn sync_log(self: &Arc<Self>) -> Result<bool, SegmentError> {
         if self.sync_failed.load(Ordering::Acquire) {
             return Err(SegmentError::Poisoned { directory: self.dir.clone() });
         }
@@ -287,11 +301,7 @@ impl Segment {
             self.file()?.sync_data().map_err(|source| SegmentError::io("sync", self.path(LOG), source))?;
             self.synced_changes.fetch_max(changes, Ordering::AcqRel);
         }
-        let (files, created) = self.write_index()?;
-        for (path, file) in files {
-            file.sync_data().map_err(|source| SegmentError::io("sync", path, source))?;
-        }
-        Ok(created)
+        self.write_index()
     }
 
     /// Closes the file and drops the index and the mapping. Readers' slices keep their mappings.
@@ -323,7 +333,7 @@ impl Segment {
         Ok(file)
     }
 
-    fn log_is_synced(&self) -> bool {
+    pub(crate) fn log_is_synced(&self) -> bool {
         let synced = self.synced_changes.load(Ordering::Acquire);
         synced >= self.changes.load(Ordering::Acquire)
     }

@@ -27,6 +27,8 @@ pub struct CheckpointWork {
     pub manifest: SegmentManifest,
     mark: CheckpointMark,
     dirty: Vec<Arc<Segment>>,
+    /// The active segment, if its index is written but not synced.
+    unsynced_index: Option<Arc<Segment>>,
     names: u64,
     durability: Arc<Durability>,
     budget: Arc<MapBudget>,
@@ -56,6 +58,7 @@ impl SegmentedLog {
         CheckpointWork {
             manifest,
             mark: CheckpointMark(published.checkpoints),
+            unsynced_index: None,
             dirty: segments.filter(|segment| segment.is_dirty()).map(Arc::clone).collect(),
             names: self.durability.names_created(),
             durability: Arc::clone(&self.durability),
@@ -69,6 +72,20 @@ impl CheckpointWork {
     #[must_use]
     pub fn mark(&self) -> CheckpointMark {
         self.mark
+    }
+
+    /// Leaves the index of a growing segment to the kernel's writeback, which saves two of its three syncs. The manifest
+    /// then promises no entries of that index. A later checkpoint syncs it, once the segment is sealed or idle.
+    pub fn skip_sync_of_growing_index(&mut self) {
+        let Some(active) = self.manifest.segments.last_mut() else { return };
+        let extent = active.to_extent();
+        let is_growing = |segment: &&Arc<Segment>| {
+            !extent.sealed && segment.base() == extent.base && !segment.log_is_synced()
+        };
+        self.unsynced_index = self.dirty.last().filter(is_growing).cloned();
+        if self.unsynced_index.is_some() {
+            active.index_entries = 0;
+        }
     }
 
     /// Returns whether [`sync`](Self::sync) has nothing to do.
@@ -96,7 +113,8 @@ impl CheckpointWork {
 
     fn sync_files(&self) -> Result<(), SegmentError> {
         for segment in &self.dirty {
-            let synced = segment.sync();
+            let skips_index = self.unsynced_index.as_ref().is_some_and(|active| Arc::ptr_eq(active, segment));
+            let synced = if skips_index { segment.sync_log() } else { segment.sync() };
             // If there was no space for one of the index files, the other one may still have been created.
             if !matches!(synced, Ok(false)) {
                 self.durability.name_created();

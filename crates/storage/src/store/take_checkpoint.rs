@@ -25,6 +25,8 @@ use crate::raft_log::{CapturedLog, RaftLog, SyncWork};
 /// Maximum number of journal files that an uncommitted tail can keep from being recycled. If it blocks more,
 /// the next checkpoint rewrites the tail.
 const FILES_HELD_BACK_MAX: u64 = 2;
+/// With more busy partitions than this, the number of syncs decides how long a checkpoint takes.
+const SYNCED_INDEXES_MAX: usize = 16;
 
 /// State kept between checkpoints.
 #[derive(Default)]
@@ -82,7 +84,10 @@ impl Store {
         let began = Instant::now();
         let progress = journal.progress();
         let groups: Vec<Arc<RaftLog>> = self.groups.read().values().cloned().collect();
-        let captured: Vec<CapturedLog> = groups.iter().map(|log| log.capture(&progress)).collect();
+        let mut captured: Vec<CapturedLog> = groups.iter().map(|log| log.capture(&progress)).collect();
+        if captured.iter().filter(|log| log.has_dirty_segments()).count() > SYNCED_INDEXES_MAX {
+            captured.iter_mut().for_each(CapturedLog::skip_sync_of_growing_index);
+        }
         let marks: Vec<_> = captured
             .iter()
             .map(|log| {

@@ -5,14 +5,13 @@
 //! files.
 
 use std::io::{self, IoSlice};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use highwater_types::TimestampMs;
 
 use super::{INDEX, LOG, Segment, TIME_INDEX};
-use crate::disk::{DiskFile, is_no_space};
+use crate::disk::is_no_space;
 use crate::segment::batch_scanner::{BatchLocation, BatchScanner};
 use crate::segment::byte_source::FileSource;
 use crate::segment::disk_space::{FreeSpace, no_space};
@@ -69,6 +68,8 @@ impl Segment {
         let offset = self.read_index_file(INDEX, entries_max * OFFSET_ENTRY_BYTES as u64)?;
         let time = self.read_index_file(TIME_INDEX, entries_max * TIME_ENTRY_BYTES as u64)?;
         let mut index = SparseIndex::from_files(extent, runs, &offset, &time);
+        // An earlier process may have written more entries than it has synced.
+        self.is_index_unsynced.fetch_or(index.len() > self.index_entries(), Ordering::AcqRel);
         let missing = match self.scan_into(&mut index, extent, runs) {
             Ok(added) => added,
             Err(SegmentError::Corrupt { .. }) if index.last().0 != BatchLocation::start(self.base) => {
@@ -135,17 +136,15 @@ impl Segment {
         }
     }
 
-    /// Writes the entries that are not in the files yet. Returns the files to sync, and whether any of them had
-    /// to be created.
-    #[expect(clippy::type_complexity, reason = "two files with their paths, used once")]
-    pub(super) fn write_index(&self) -> Result<(Vec<(PathBuf, Arc<dyn DiskFile>)>, bool), SegmentError> {
+    /// Writes the entries that are not in the files yet. Returns whether a file had to be created.
+    pub(super) fn write_index(&self) -> Result<bool, SegmentError> {
         let mut guard = self.index.lock();
         let Some(index) = guard.as_mut().filter(|index| !index.is_persisted()) else {
-            return Ok((Vec::new(), false));
+            return Ok(false);
         };
         let pending = index.pending();
         let mut created = false;
-        let mut files = Vec::new();
+        self.is_index_unsynced.store(true, Ordering::Release);
         for (extension, bytes, entry) in
             [(INDEX, &pending.offset, OFFSET_ENTRY_BYTES), (TIME_INDEX, &pending.time, TIME_ENTRY_BYTES)]
         {
@@ -155,7 +154,7 @@ impl Segment {
                 let (file, new) = match self.disk.open(&path) {
                     Ok(file) => (file, false),
                     Err(error) if error.kind() == io::ErrorKind::NotFound && bytes.is_empty() => {
-                        return Ok(None);
+                        return Ok(false);
                     }
                     Err(error) if error.kind() == io::ErrorKind::NotFound => (self.disk.create(&path)?, true),
                     Err(error) => return Err(error),
@@ -164,19 +163,33 @@ impl Segment {
                     file.set_len(after)?;
                 }
                 file.write_all_at(&mut [IoSlice::new(bytes)], after)?;
-                Ok(Some((file, new)))
+                Ok(new)
             };
             let written = write().map_err(|source| match is_no_space(&source) {
                 // Nothing is lost: the next sync tries to write the missing entries again.
                 true => no_space(&*self.disk, bytes.len() as u64, FreeSpace::All),
                 false => SegmentError::io("write", &path, source),
             });
-            if let Some((file, new)) = written? {
-                created |= new;
-                files.push((path, file));
-            }
+            created |= written?;
         }
         index.mark_persisted(&pending);
-        Ok((files, created))
+        Ok(created)
+    }
+
+    /// Makes what [`Segment::write_index`] has written durable. Must not run concurrently with it.
+    pub(super) fn sync_index(&self) -> Result<(), SegmentError> {
+        if !self.is_index_unsynced.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        for path in [INDEX, TIME_INDEX].map(|extension| self.path(extension)) {
+            match self.disk.open(&path) {
+                Ok(file) => file.sync_data().map_err(|source| SegmentError::io("sync", path, source))?,
+                // An index without entries has no files.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(source) => return Err(SegmentError::io("open", path, source)),
+            }
+        }
+        self.is_index_unsynced.store(false, Ordering::Release);
+        Ok(())
     }
 }
