@@ -102,7 +102,11 @@ impl WriteQueue {
             let batch = match self.take() {
                 Some(batch) => batch,
                 None => match tokio::time::timeout(keepalive, self.ready.notified()).await {
-                    Ok(()) => continue,
+                    Ok(()) => {
+                        // The first frame wakes this task at once. The frames of other Raft groups should share its write.
+                        tokio::task::yield_now().await;
+                        continue;
+                    }
                     Err(_) => {
                         self.push(QueuedFrame::plain(Frame::keep_alive()));
                         continue;

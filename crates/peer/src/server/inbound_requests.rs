@@ -13,6 +13,7 @@ use highwater_types::{Incarnation, RaftGroupId};
 use tokio::io::AsyncRead;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
+use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
 
 use super::append_queues::{AppendQueues, Pushed};
@@ -124,11 +125,14 @@ impl InboundRequests {
         &self,
         header: &FrameHeader,
     ) -> Result<(OwnedSemaphorePermit, OwnedSemaphorePermit), PeerError> {
-        let slot = Arc::clone(&self.slots).acquire_owned().await.map_err(|_| PeerError::Ended)?;
         let bytes = (header.meta_len + header.payload_len).min(self.memory_bytes);
         let count = u32::try_from(bytes).unwrap_or(u32::MAX);
-        let memory = Arc::clone(&self.memory).acquire_many_owned(count).await.map_err(|_| PeerError::Ended)?;
-        Ok((slot, memory))
+        let permits = async {
+            let slot = Arc::clone(&self.slots).acquire_owned().await.ok()?;
+            Some((slot, Arc::clone(&self.memory).acquire_many_owned(count).await.ok()?))
+        };
+        // Tokio would otherwise interrupt a burst of requests, which should share a sync. Reads still count.
+        unconstrained(permits).await.ok_or(PeerError::Ended)
     }
 
     fn request(&mut self, frame: &Arrived, slot: OwnedSemaphorePermit, memory: OwnedSemaphorePermit) {
