@@ -11,6 +11,8 @@
 //!             follower: its leader's process is alive
 //! ```
 //!
+//! Small batches do not wake a group until they pause (`write_activity.rs`).
+//!
 //! Invariant: when a leader gains or loses majority support, [`RaftHost::changes`] reports it within one round.
 //! This holds because every event that can change the support wakes the group: a lost, reconnected or restarted
 //! node, a vote, and a leadership transfer.
@@ -18,6 +20,7 @@
 mod campaign_limit;
 mod election;
 mod heartbeat;
+mod write_activity;
 
 use std::collections::BTreeMap;
 use std::sync::Weak;
@@ -35,6 +38,8 @@ use crate::raft_group::{RaftGroup, RaftGroupStatus};
 use crate::raft_host::RaftHost;
 use crate::rejoin_as_new_member::REJOIN_INTERVAL;
 
+pub(crate) use write_activity::{WriteActivity, wake_quiet_groups};
+
 /// Interval between the driver's visits to active groups.
 const ROUND: Duration = Duration::from_millis(25);
 /// After this long without a leader, a replica sends its rejoin requests to all nodes, not only to the known
@@ -46,6 +51,7 @@ const REJOIN_ASK_ALL_AFTER: Duration = Duration::from_secs(10);
 pub(crate) struct Driver {
     active: Mutex<BTreeMap<RaftGroupId, ActiveGroup>>,
     woken: Notify,
+    busy: write_activity::BusyGroups,
 }
 
 /// The driver's state for an active group.
@@ -54,6 +60,8 @@ struct ActiveGroup {
     /// Whether the group has been woken since the last round started.
     is_woken: bool,
     heartbeat_at: Option<Instant>,
+    /// The leader's last entry at the first visit after the group was last woken.
+    last_when_woken: Option<LogId>,
     /// A commit index that at least one live follower has not acknowledged, and when the driver first noticed.
     unknown_commit: Option<(Option<LogId>, Instant)>,
     leaderless_since: Option<Instant>,

@@ -4,8 +4,8 @@
 //! cannot reserve the space rejects the request, and the leader retries later. Without a reservation, the
 //! append itself could run out of space, which would stop the group's Raft core and then the node.
 //!
-//! Invariant: space is reserved before an entry is appended. It stays reserved until the entry is applied or
-//! replaced.
+//! Invariant: space is reserved before an entry is appended. Its space in the segment stays reserved until the
+//! entry is applied or replaced.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,6 +38,11 @@ impl FollowerReservations {
             held.insert(entry.id.index, (entry.id.term, reservation));
         }
         Ok(())
+    }
+
+    /// Releases the journal space of stored entries. It would otherwise count twice until they are applied.
+    pub(crate) fn journaled(&self, first: RaftIndex, last: RaftIndex) {
+        self.held.lock().range_mut(first..=last).for_each(|(_, (_, reservation))| reservation.journaled());
     }
 
     /// Ends the reservation of an applied entry. The entry now occupies that space in its segment.

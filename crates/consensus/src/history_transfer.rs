@@ -11,7 +11,7 @@ use highwater_types::{Incarnation, NodeId, Offset};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
-use crate::raft_group::run_to_end;
+use crate::run_to_end::run_to_end;
 use crate::{
     ConsensusError, Member, PeerReply, PeerRequest, RaftGroup, RaftHost, RefusedRequest, RepairError,
     RepairedSegment, SnapshotTransfer, Throttle,
@@ -56,7 +56,7 @@ impl RaftHost {
         let sources = [leader].into_iter().chain(others).collect();
         // A broken connection drops this future. The copy, which may be the work of hours, must outlive it.
         run_to_end(stage(group.clone(), Arc::clone(&self.catch_up), sources, snapshot.next_offset))
-            .await?
+            .await
             .map(Some)
     }
 

@@ -34,7 +34,8 @@ use crate::error::ConsensusError;
 use crate::membership::MemberInfo;
 use crate::message::{Member, PeerReply, PeerRequest, TransferLeader, VoteReply, VoteRequest};
 use crate::openraft_adapter::convert;
-use crate::raft_group::{RaftGroup, run_to_end};
+use crate::raft_group::RaftGroup;
+use crate::run_to_end::run_to_end;
 use crate::transport::TransportError;
 
 /// Timeout for the successor to catch up while proposals continue.
@@ -92,7 +93,7 @@ impl RaftGroup {
             let _held = (pause, members);
             group.ask_to_take_over(to, vote, last).await
         })
-        .await?
+        .await
     }
 
     /// Step 3: instructs the successor to start an election and waits until the successor is elected.

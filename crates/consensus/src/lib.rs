@@ -42,6 +42,7 @@ mod raft_host;
 mod rejoin_as_new_member;
 mod replica_identity;
 mod replica_lag;
+mod run_to_end;
 mod segment_repair;
 mod status_publisher;
 mod throttle;

@@ -34,7 +34,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_types::{NodeId, ProcessEpoch};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -98,7 +98,7 @@ struct Peer {
 pub(crate) struct Liveness {
     epoch: ProcessEpoch,
     started_at: Instant,
-    peers: Mutex<BTreeMap<NodeId, Peer>>,
+    peers: RwLock<BTreeMap<NodeId, Peer>>,
     /// Until this time, pings get no promise.
     withheld_until: Mutex<Option<Instant>>,
     /// Notified when another node starts to support this node, or renews a promise that this node already
@@ -112,7 +112,7 @@ impl Liveness {
         Self {
             epoch,
             started_at: Instant::now(),
-            peers: Mutex::default(),
+            peers: RwLock::default(),
             withheld_until: Mutex::default(),
             gained: watch::Sender::new(()),
         }
@@ -126,7 +126,7 @@ impl Liveness {
     /// Creates the next ping for node `to`.
     pub(crate) fn ping(&self, to: NodeId) -> Ping {
         let sent_at_us = u64::try_from(self.started_at.elapsed().as_micros()).unwrap_or(u64::MAX);
-        let heard_at = self.peers.lock().get(&to).and_then(|peer| peer.heard_at);
+        let heard_at = self.peers.read().get(&to).and_then(|peer| peer.heard_at);
         let is_heard = heard_at.is_some_and(|heard_at| heard_at.elapsed() < SUPPORT);
         Ping { epoch: self.epoch, sent_at_us, is_heard }
     }
@@ -135,7 +135,7 @@ impl Liveness {
     /// still supports a newer process on the sender's node.
     pub(crate) fn receive_ping(&self, from: NodeId, ping: Ping) -> Option<Pong> {
         let now = Instant::now();
-        let mut peers = self.peers.lock();
+        let mut peers = self.peers.write();
         let given = &mut peers.entry(from).or_default().given;
         if given.as_ref().is_some_and(|given| given.epoch > ping.epoch && given.until >= now) {
             return None;
@@ -158,7 +158,7 @@ impl Liveness {
     pub(crate) fn receive_pong(&self, by: NodeId, pong: Pong) -> bool {
         let until = self.started_at + Duration::from_micros(pong.sent_at_us) + SUPPORT - DRIFT;
         let now = Instant::now();
-        let mut peers = self.peers.lock();
+        let mut peers = self.peers.write();
         let peer = peers.entry(by).or_default();
         peer.heard_at = Some(now);
         let Some(run) = pong.run.map(|run| (pong.epoch, run)) else { return false };
@@ -202,21 +202,21 @@ impl Liveness {
     /// Returns the current period of support from `by`. Returns `None` if `by` does not support this node, or
     /// if its promise could expire within `remaining`.
     pub(crate) fn support_from(&self, by: NodeId, remaining: Duration) -> Option<SupportRun> {
-        let peers = self.peers.lock();
+        let peers = self.peers.read();
         let received = peers.get(&by)?.received.as_ref()?;
         (received.until > Instant::now() + remaining).then_some(received.run)
     }
 
     /// If this node currently supports a process on `node`, returns the epoch of that process.
     pub(crate) fn support_for(&self, node: NodeId) -> Option<ProcessEpoch> {
-        let peers = self.peers.lock();
+        let peers = self.peers.read();
         let given = peers.get(&node)?.given.as_ref()?;
         (given.until > Instant::now()).then_some(given.epoch)
     }
 
     /// Returns the time since the node last responded to a ping, or `None` if it never has.
     pub(crate) fn last_heard(&self, node: NodeId) -> Option<Duration> {
-        let heard_at = self.peers.lock().get(&node)?.heard_at?;
+        let heard_at = self.peers.read().get(&node)?.heard_at?;
         Some(heard_at.elapsed())
     }
 

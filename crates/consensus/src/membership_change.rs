@@ -104,7 +104,7 @@ impl RaftGroup {
                 Ok(ReconcileOutcome::CatchingUp(lag))
             }
             Step::Change(changes, retain) => {
-                self.unpark(raft).await?;
+                self.unpark(raft, None).await?;
                 let _turn = self.shared.membership_lock.lock().await;
                 for change in changes {
                     let base = Precondition::LastMembershipLogId { last_membership_log_id: based_on };

@@ -3,6 +3,7 @@
 
 pub(crate) mod append_request_size;
 pub(crate) mod boxed_channel;
+mod commit_steps;
 pub(crate) mod config;
 pub(crate) mod convert;
 pub(crate) mod log_store;

@@ -44,6 +44,15 @@ pub enum Proposal<R = Reservation> {
     InOrder(Bytes),
 }
 
+impl Proposal {
+    fn batch_bytes(&self) -> Option<usize> {
+        match self {
+            Self::Batch { batch, .. } => Some(batch.size_in_bytes()),
+            Self::Control(_) | Self::InOrder(_) => None,
+        }
+    }
+}
+
 /// Result of a proposal that was committed and applied.
 #[derive(Debug, Clone)]
 pub struct Proposed {
@@ -84,7 +93,9 @@ impl RaftGroup {
                 let reason = self.status().quarantined.unwrap_or_default();
                 Err(ConsensusError::Quarantined { reason })
             }
-            Some(raft) => self.unpark(raft).await.map(|()| raft),
+            Some(raft) => {
+                self.unpark(raft, proposals.iter().map(Proposal::batch_bytes).sum()).await.map(|()| raft)
+            }
         };
         let mut handles = Vec::with_capacity(proposals.len());
         for proposal in proposals {
@@ -135,11 +146,16 @@ impl RaftGroup {
     }
 
     /// Ensures that a majority acknowledged this leader less than half a lease ago. The core accepts proposals
-    /// only while the leader has a lease, and the leader of a parked group has none (R13).
+    /// only while the leader has a lease, and the leader of a parked group has none (R13). `batch_bytes` is the size
+    /// of the write that follows, if it consists of batches.
     ///
     /// # Errors
     /// Returns an error if no majority responds within a second, or if the core has shut down.
-    pub(crate) async fn unpark(&self, raft: &Raft<Types, StateMachine>) -> Result<(), ConsensusError> {
+    pub(crate) async fn unpark(
+        &self,
+        raft: &Raft<Types, StateMachine>,
+        batch_bytes: Option<usize>,
+    ) -> Result<(), ConsensusError> {
         {
             let status = self.shared.status.borrow();
             // The core itself rejects proposals to a non-leader, and a sole voter needs no acknowledgements.
@@ -147,12 +163,20 @@ impl RaftGroup {
                 return Ok(());
             }
         }
-        self.until_transfer_ends().await;
-        self.shared.driver.wake(self.id());
-        let lease = lease(self.id());
-        if self.has_lease(lease / 2) {
-            return Ok(());
+        if *self.shared.is_transferring.borrow() {
+            Box::pin(self.until_transfer_ends()).await;
         }
+        self.shared.driver.note_write(self.id(), &self.shared.activity, batch_bytes);
+        let lease = lease(self.id());
+        if self.has_lease(lease / 2) { Ok(()) } else { Box::pin(self.renew_lease(raft, lease)).await }
+    }
+
+    async fn renew_lease(
+        &self,
+        raft: &Raft<Types, StateMachine>,
+        lease: Duration,
+    ) -> Result<(), ConsensusError> {
+        let _renewal = self.shared.activity.renew_lease();
         let mut metrics = raft.data_metrics();
         let acknowledged = async {
             loop {

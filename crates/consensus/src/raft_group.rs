@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::apply_retry::ApplyRetry;
-use crate::driver::Driver;
+use crate::driver::{Driver, WriteActivity};
 use crate::error::ConsensusError;
 use crate::follower_acks::FollowerAcks;
 use crate::follower_reservations::FollowerReservations;
@@ -87,6 +87,7 @@ pub(crate) struct Shared {
     pub(crate) node: NodeId,
     pub(crate) liveness: Arc<Liveness>,
     pub(crate) driver: Arc<Driver>,
+    pub(crate) activity: Arc<WriteActivity>,
     /// The leader that most recently contacted this replica.
     pub(crate) heard_leader: Mutex<Option<HeardLeader>>,
     /// Serializes requests from leaders. openraft must not receive entries and a snapshot concurrently
@@ -136,6 +137,11 @@ impl RaftGroup {
     /// Otherwise, the first leader would hand over a moment later, which interrupts the first clients.
     pub fn set_first_candidate(&self, node: NodeId) {
         self.shared.first_candidate.get_or_init(|| node);
+    }
+
+    /// Makes this leader tell its followers of each commit within a tenth of a second, because consumers read there.
+    pub fn expect_follower_readers(&self) {
+        self.shared.activity.expect_follower_readers();
     }
 
     /// Returns the group's id.
@@ -252,19 +258,5 @@ impl RaftGroup {
 
     pub(crate) fn raft(&self) -> Option<&Raft<Types, StateMachine>> {
         self.shared.raft.as_ref()
-    }
-}
-
-/// Runs `work` to completion, even if the caller's future is dropped.
-///
-/// # Errors
-/// Returns [`ConsensusError::Stopped`] if the runtime shuts down first.
-pub(crate) async fn run_to_end<T: Send + 'static>(
-    work: impl Future<Output = T> + Send + 'static,
-) -> Result<T, ConsensusError> {
-    match tokio::spawn(work).await {
-        Ok(done) => Ok(done),
-        Err(ended) if ended.is_panic() => std::panic::resume_unwind(ended.into_panic()),
-        Err(_) => Err(ConsensusError::Stopped),
     }
 }

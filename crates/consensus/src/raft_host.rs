@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use highwater_storage::Store;
 use highwater_types::{Clock, Gather as _, NodeId, ProcessEpoch, RaftGroupId, Random};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 pub use start_group::InitialState;
 use tokio::sync::{Notify, watch};
 
@@ -49,7 +49,7 @@ pub struct RaftHost {
     liveness: Arc<Liveness>,
     driver: Arc<Driver>,
     peers: Mutex<BTreeSet<NodeId>>,
-    groups: Mutex<BTreeMap<RaftGroupId, RaftGroup>>,
+    groups: RwLock<BTreeMap<RaftGroupId, RaftGroup>>,
     failure: watch::Sender<Option<String>>,
     changes: watch::Sender<u64>,
     pub(crate) catch_up: Arc<Throttle>,
@@ -67,7 +67,7 @@ impl RaftHost {
             peers: Mutex::default(),
             incarnations: Arc::new(IncarnationGenerator::new(parts.epoch)),
             parts,
-            groups: Mutex::default(),
+            groups: RwLock::default(),
             failure: watch::Sender::new(None),
             changes: watch::Sender::new(0),
             catch_up: Arc::new(Throttle::new(0)),
@@ -75,6 +75,7 @@ impl RaftHost {
             cleaner_wanted: Notify::new(),
         });
         tokio::spawn(driver::drive(Arc::downgrade(&host)));
+        tokio::spawn(driver::wake_quiet_groups(Arc::downgrade(&host)));
         host
     }
 
@@ -153,7 +154,7 @@ impl RaftHost {
 
     /// Wakes all groups that `node` is a member of.
     pub(crate) fn wake_groups_with(&self, node: NodeId) {
-        let groups: Vec<RaftGroup> = self.groups.lock().values().cloned().collect();
+        let groups: Vec<RaftGroup> = self.groups.read().values().cloned().collect();
         for group in groups {
             let status = group.shared.status.borrow();
             let is_member =
@@ -198,12 +199,12 @@ impl RaftHost {
 
     /// Returns the group, or `None` if it is not running on this node.
     pub fn group(&self, id: RaftGroupId) -> Option<RaftGroup> {
-        self.groups.lock().get(&id).cloned()
+        self.groups.read().get(&id).cloned()
     }
 
     /// Stops a group but keeps its data. In-flight proposals may or may not take effect.
     pub async fn stop_group(&self, id: RaftGroupId) {
-        let group = self.groups.lock().remove(&id);
+        let group = self.groups.write().remove(&id);
         if let Some(group) = group {
             stop(&group).await;
         }
@@ -226,7 +227,7 @@ impl RaftHost {
     /// later.
     pub async fn checkpoint(&self) -> Result<(), ConsensusError> {
         self.parts.store.checkpoint().await?;
-        let groups: Vec<RaftGroup> = self.groups.lock().values().cloned().collect();
+        let groups: Vec<RaftGroup> = self.groups.read().values().cloned().collect();
         for group in groups {
             group.drop_needless_copy();
             if let Err(error) = group.purge().await {
@@ -241,7 +242,7 @@ impl RaftHost {
     /// # Errors
     /// Returns an error if the checkpoint fails. The next start then replays the journal.
     pub async fn shutdown(&self) -> Result<(), ConsensusError> {
-        let ids: BTreeSet<RaftGroupId> = self.groups.lock().keys().copied().gather();
+        let ids: BTreeSet<RaftGroupId> = self.groups.read().keys().copied().gather();
         for id in ids {
             self.stop_group(id).await;
         }

@@ -37,13 +37,17 @@ pub(super) async fn lead(
             metrics.cluster_committed.as_ref().map(convert::log_id),
         )
     };
-    if last == committed && is_known(group, status, last) && !group.log().may_lack_acked_entries() {
+    let last_when_woken = if state.is_woken { last } else { state.last_when_woken };
+    // A busy group is woken again when its writes pause.
+    let is_left_to_writes = group.shared.activity.is_busy() && group.status().is_serving;
+    let awaited = if is_left_to_writes { last_when_woken } else { last };
+    if awaited <= committed && is_known(group, status, awaited) && !group.log().may_lack_acked_entries() {
         return None;
     }
     let unknown = state.unknown_commit.filter(|(committed, _)| !is_known(group, status, *committed));
     let unknown_commit =
         unknown.or_else(|| (!is_known(group, status, committed)).then(|| (committed, Instant::now())));
-    let state = ActiveGroup { unknown_commit, ..state };
+    let state = ActiveGroup { last_when_woken, unknown_commit, ..state };
     // A heartbeat that only carries the commit index can wait, because requests with new entries carry it too.
     // A leader that is not serving needs acknowledgements immediately.
     let is_wanted = !group.status().is_serving

@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use crate::apply_retry::ApplyRetry;
+use crate::driver::WriteActivity;
 use crate::openraft_adapter::append_request_size::{PROBE_BYTES_MAX, READ_BYTES_MAX};
 use crate::openraft_adapter::convert;
 use crate::openraft_adapter::type_config::Types;
@@ -29,6 +30,7 @@ const REPAIR_POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) struct LogStore {
     log: Arc<RaftLog>,
     proposal_order: Arc<ProposalOrder>,
+    activity: Arc<WriteActivity>,
     /// The first corruption found by a read.
     damage: Arc<OnceLock<String>>,
     /// Used to check whether the group has stopped.
@@ -41,9 +43,10 @@ impl LogStore {
     pub(crate) fn new(
         log: Arc<RaftLog>,
         proposal_order: Arc<ProposalOrder>,
+        activity: Arc<WriteActivity>,
         apply_retry: Arc<ApplyRetry>,
     ) -> Self {
-        Self { log, proposal_order, damage: Arc::default(), apply_retry, read_to: RaftIndex::ZERO }
+        Self { log, proposal_order, activity, damage: Arc::default(), apply_retry, read_to: RaftIndex::ZERO }
     }
 
     /// Returns the first corruption found by a read, which explains why the group did not start.
@@ -223,7 +226,9 @@ impl RaftLogStorage<Types> for LogStore {
         let entries = entries.into_iter().map(|entry| convert::new_entry(entry, &self.proposal_order));
         self.log
             .append(entries, move |result| callback.io_completed(result.map_err(io::Error::other)))
-            .map_err(convert::io_error)
+            .map_err(convert::io_error)?;
+        self.activity.note_appended();
+        Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> Result<(), io::Error> {
@@ -306,7 +311,7 @@ pub(crate) mod tests {
     #[tokio::test]
     async fn reads_that_continue_are_large_and_reads_that_jump_are_small() {
         let (_store, log) = entries(10, 2000);
-        let mut reader = LogStore::new(log, Arc::default(), Arc::new(ApplyRetry::new()));
+        let mut reader = LogStore::new(log, Arc::default(), Arc::default(), Arc::new(ApplyRetry::new()));
         assert_eq!(read(&mut reader, 5).await, [5, 6]);
         assert_eq!(read(&mut reader, 8).await, [8, 9]);
         assert_eq!(read(&mut reader, 2).await, [2, 3]);
@@ -320,12 +325,12 @@ pub(crate) mod tests {
     async fn a_read_of_large_entries_is_limited_in_bytes() {
         // Two of these entries (3 MiB in total) fit in one read, but three do not.
         let (_store, log) = entries(3, 3 << 19);
-        let mut reader = LogStore::new(log, Arc::default(), Arc::new(ApplyRetry::new()));
+        let mut reader = LogStore::new(log, Arc::default(), Arc::default(), Arc::new(ApplyRetry::new()));
         assert_eq!(read(&mut reader, 0).await, [0, 1]);
         assert_eq!(read(&mut reader, 2).await, [2]);
         // An entry above the limit is read on its own.
         let (_store, log) = entries(2, 5 << 20);
-        let mut reader = LogStore::new(log, Arc::default(), Arc::new(ApplyRetry::new()));
+        let mut reader = LogStore::new(log, Arc::default(), Arc::default(), Arc::new(ApplyRetry::new()));
         assert_eq!(read(&mut reader, 0).await, [0]);
         assert_eq!(read(&mut reader, 1).await, [1]);
     }
@@ -334,7 +339,7 @@ pub(crate) mod tests {
     async fn a_read_of_purged_entries_returns_no_later_ones() {
         let (_store, log) = entries(10, 2000);
         log.purge(id(5)).unwrap();
-        let mut reader = LogStore::new(log, Arc::default(), Arc::new(ApplyRetry::new()));
+        let mut reader = LogStore::new(log, Arc::default(), Arc::default(), Arc::new(ApplyRetry::new()));
         assert_eq!(read(&mut reader, 3).await, [0; 0]);
         assert_eq!(read(&mut reader, 6).await, [6, 7]);
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
-use highwater_storage::RaftLog;
+use highwater_storage::{LogId, RaftLog};
 use highwater_types::{NodeId, RaftGroupId, Term, mutant};
 use openraft::alias::{LogIdOf, SnapshotOf, VoteOf};
 use openraft::base::{BoxFuture, BoxStream};
@@ -21,12 +21,13 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::catch_up_throttle::{CatchUpThrottle, LateStatus};
-use crate::driver::Driver;
+use crate::driver::{Driver, WriteActivity};
 use crate::follower_acks::{Ack, FollowerAcks};
 use crate::leader_lease::LEASE;
 use crate::liveness::Liveness;
 use crate::membership::MemberInfo;
 use crate::message::{AppendReply, Member, PeerReply, PeerRequest, TransferLeader, VoteRequest};
+use crate::openraft_adapter::commit_steps::CommitSteps;
 use crate::openraft_adapter::convert;
 use crate::openraft_adapter::type_config::Types;
 use crate::rejoin_as_new_member::RejoinRequests;
@@ -61,6 +62,7 @@ pub(crate) struct GroupNetwork {
     pub(crate) rejoin_requests: Arc<RejoinRequests>,
     /// Sends the commit index in a heartbeat if no request with entries carries it.
     pub(crate) driver: Arc<Driver>,
+    pub(crate) activity: Arc<WriteActivity>,
 }
 
 impl RaftNetworkFactory<Types> for GroupNetwork {
@@ -82,6 +84,7 @@ impl GroupNetwork {
             target: Member { node: NodeId(target), incarnation: info.incarnation() },
             is_for_heartbeats,
             throttle: CatchUpThrottle::default(),
+            commit_steps: CommitSteps::default(),
         }
     }
 }
@@ -106,6 +109,7 @@ pub(crate) struct Peer {
     /// unreachable.
     is_for_heartbeats: bool,
     throttle: CatchUpThrottle,
+    commit_steps: CommitSteps,
 }
 
 impl Peer {
@@ -135,6 +139,14 @@ impl Peer {
         })
     }
 
+    /// In a busy group, waits for an entry after the follower's last one. openraft's stream would also wake this task
+    /// for each commit, only to have its request skipped.
+    async fn until_log_passes(&self, stored: Option<LogId>) {
+        if stored.is_some() && !self.is_for_heartbeats {
+            self.network.activity.until_quiet_or(|| self.network.log.bounds().1 != stored).await;
+        }
+    }
+
     /// Waits until the node is reachable, for at most 5 s.
     ///
     /// # Errors
@@ -142,7 +154,8 @@ impl Peer {
     /// node. Otherwise, an unreachable node would block the purge, because openraft does not purge entries that
     /// a stream might still send.
     async fn until_reachable(&mut self) -> Result<(), RPCError<Types>> {
-        if self.network.group == RaftGroupId::Metadata || self.is_for_heartbeats {
+        let is_reachable = || self.network.liveness.support_from(self.target.node, Duration::ZERO).is_some();
+        if self.network.group == RaftGroupId::Metadata || self.is_for_heartbeats || is_reachable() {
             return Ok(());
         }
         // Ignore earlier purges.
@@ -210,7 +223,9 @@ impl Peer {
         loop {
             match input.next().await {
                 Some(request) if self.only_carries_commit(&request) => {
-                    self.network.driver.wake(self.network.group);
+                    if !self.network.activity.is_busy() {
+                        self.network.driver.wake(self.network.group);
+                    }
                     skipped = Some(Next::Skipped(request.prev_log_id));
                 }
                 Some(request) => return Some(Next::Request(request)),
@@ -264,17 +279,23 @@ impl RaftNetworkV2<Types> for Peer {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let request = convert::append(request)
+        let mut request = convert::append(request)
             .map_err(|error| RPCError::Unreachable(Unreachable::new(&AnyError::new(&error))))?;
         self.check_still_leads(request.vote.term)?;
         let is_heartbeat = request.entries.is_empty();
+        if let Some(committed) = request.committed.as_mut().filter(|_| !is_heartbeat) {
+            let bytes = request.entries.iter().map(|entry| entry.payload.size_bytes()).sum();
+            *committed = self.commit_steps.next(*committed, bytes, self.network.activity.is_busy());
+        }
         // Look up the current period of support before sending the request. The acknowledgement counts only if
         // the follower's node has supported this node without interruption since this point.
         let run = self.network.liveness.support_from(self.target.node, Duration::ZERO);
         let last = request.entries.last().map(|entry| entry.id);
         let mut ack =
             Ack { vote: request.vote, stored: last.or(request.previous), committed: request.committed, run };
-        if is_heartbeat && self.is_acknowledged(ack) {
+        let wanted =
+            || Ack { committed: ack.committed.filter(|_| !self.network.activity.is_renewing_lease()), ..ack };
+        if is_heartbeat && self.is_acknowledged(wanted()) {
             return Ok(AppendEntriesResponse::Success);
         }
         let _in_flight =
@@ -311,10 +332,11 @@ impl RaftNetworkV2<Types> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let requests = stream::unfold(Some((self, input)), move |state| {
+        let requests = stream::unfold(Some((self, input, None)), move |state| {
             let option = option.clone();
             async move {
-                let (peer, mut input) = state?;
+                let (peer, mut input, stored) = state?;
+                peer.until_log_passes(stored).await;
                 if let Err(error) = peer.until_reachable().await {
                     return Some((Err(error), None));
                 }
@@ -335,7 +357,10 @@ impl RaftNetworkV2<Types> for Peer {
                         let is_whole = matches!(reply, AppendEntriesResponse::Success);
                         peer.throttle.answered(previous.as_ref(), last.filter(|_| is_whole).as_ref());
                         let result = reply.into_stream_result(previous, last);
-                        Some((Ok(result), is_whole.then_some((peer, input))))
+                        Some((
+                            Ok(result),
+                            is_whole.then_some((peer, input, last.as_ref().map(convert::log_id))),
+                        ))
                     }
                     Err(error) => Some((Err(error), None)),
                 }

@@ -13,9 +13,10 @@ use crate::history_transfer::read_chunk;
 use crate::message::{AppendEntries, AppendReply, NodeProcess, PeerReply, PeerRequest, SnapshotTransfer};
 use crate::openraft_adapter::convert::{self, fatal_error};
 use crate::openraft_adapter::type_config::Types;
-use crate::raft_group::{HeardLeader, RaftGroup, run_to_end};
+use crate::raft_group::{HeardLeader, RaftGroup};
 use crate::raft_host::RaftHost;
 use crate::raft_host::grant_vote::answer_without_log;
+use crate::run_to_end::run_to_end;
 use crate::segment_repair::read_batches;
 
 impl RaftHost {
@@ -50,6 +51,7 @@ impl RaftHost {
         if let Some(reply) = answer_without_log(&group, &request) {
             return Ok(reply);
         }
+        // Rare requests have boxed futures, so that each append does not have to move their memory.
         match request {
             PeerRequest::AppendEntries(append) => {
                 let handle =
@@ -58,11 +60,11 @@ impl RaftHost {
             }
             PeerRequest::Vote(vote_request) => {
                 sent_by(from, vote_request.vote.node)?;
-                self.vote(&group, raft, from, vote_request).await
+                Box::pin(self.vote(&group, raft, from, vote_request)).await
             }
             PeerRequest::PreVote(vote_request) => {
                 sent_by(from, vote_request.vote.node)?;
-                self.pre_vote(&group, raft, from, vote_request).await
+                Box::pin(self.pre_vote(&group, raft, from, vote_request)).await
             }
             PeerRequest::Snapshot(transfer) => {
                 // Heartbeats must not wait for the copy, so it comes before the turn.
@@ -79,7 +81,9 @@ impl RaftHost {
                     return Ok(PeerReply::TransferLeader(false));
                 }
                 let request = convert::raft_transfer_leader(&message);
-                let answer = raft.handle_transfer_leader(request).await.map_err(|fatal| fatal_error(&fatal))?;
+                let answer = Box::pin(raft.handle_transfer_leader(request))
+                    .await
+                    .map_err(|fatal| fatal_error(&fatal))?;
                 Ok(PeerReply::TransferLeader(answer.is_ok()))
             }
             PeerRequest::Rejoin(rejoin) => {
@@ -132,11 +136,11 @@ fn check_addressee(group: &RaftGroup, to: Incarnation, request: &PeerRequest) ->
 /// request is for any other incarnation, `handle` is not called, and the response contains the replica's
 /// current identity. `handle` runs to completion even if the connection breaks, because the core must finish
 /// one request before the next one starts.
-async fn in_turn<F>(
+fn in_turn<F>(
     group: RaftGroup,
     to: Incarnation,
     handle: impl FnOnce(RaftGroup) -> F + Send + 'static,
-) -> Result<PeerReply, RefusedRequest>
+) -> impl Future<Output = Result<PeerReply, RefusedRequest>>
 where
     F: Future<Output = Result<PeerReply, RefusedRequest>> + Send + 'static,
 {
@@ -150,7 +154,7 @@ where
             Err(refused) => Err(refused),
         }
     };
-    run_to_end(work).await?
+    run_to_end(work)
 }
 
 async fn receive_append(
@@ -167,13 +171,16 @@ async fn receive_append(
     check_entries(group, &append)?;
     group.shared.reservations.reserve(group.log(), &append.entries)?;
     let term = append.vote.term;
-    let last = append.entries.last().map(|entry| entry.id);
+    let [first, last] = [append.entries.first(), append.entries.last()].map(|entry| Some(entry?.id));
     let request = convert::raft_append(append).map_err(|error| malformed(error.to_string()))?;
     let raft = group.raft().ok_or(ConsensusError::Stopped)?;
     let reply = raft.append_entries(request).await.map_err(raft_error)?;
     // The append has truncated any conflicting entries from an earlier leader, so release their reservations.
     group.shared.reservations.release_after(group.log().bounds().1.max(last));
     let reply = convert::append_reply(reply);
+    if let (AppendReply::Stored, Some(first), Some(last)) = (&reply, first, last) {
+        group.shared.reservations.journaled(first.index, last.index);
+    }
     if !matches!(reply, AppendReply::HigherVote(_)) {
         *group.shared.heard_leader.lock() = Some(HeardLeader { term, epoch, at: Instant::now() });
     }

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use super::{RaftHost, stop};
 use crate::apply_retry::ApplyRetry;
 use crate::catch_up_throttle::LateStatus;
+use crate::driver::WriteActivity;
 use crate::error::ConsensusError;
 use crate::follower_acks::FollowerAcks;
 use crate::follower_reservations::FollowerReservations;
@@ -57,6 +58,7 @@ struct GroupParts {
     apply_retry: Arc<ApplyRetry>,
     reservations: Arc<FollowerReservations>,
     acks: Arc<FollowerAcks>,
+    activity: Arc<WriteActivity>,
     lag: Arc<ReplicaLag>,
     status: LateStatus,
     proposal_order: Arc<ProposalOrder>,
@@ -124,7 +126,7 @@ impl RaftHost {
                 }
             },
         };
-        self.groups.lock().insert(id, group.clone());
+        self.groups.write().insert(id, group.clone());
         // Wake the group after the insert, because the driver drops groups that it cannot find.
         self.driver.wake(id);
         Ok(group)
@@ -145,7 +147,12 @@ impl RaftHost {
             let (term_sender, applied_term) = watch::channel(applied_term);
             let clock = self.parts.clock.clone();
             let machine = StateMachine::new(log.clone(), clock, term_sender, apply_retry.clone(), reservations);
-            let log_store = LogStore::new(log.clone(), parts.proposal_order.clone(), apply_retry.clone());
+            let log_store = LogStore::new(
+                log.clone(),
+                parts.proposal_order.clone(),
+                parts.activity.clone(),
+                apply_retry.clone(),
+            );
             // `Raft::new` completes once the core has applied all entries known to be committed.
             let raft = Raft::new(
                 self.node().0,
@@ -198,6 +205,7 @@ impl RaftHost {
             apply_retry: Arc::new(ApplyRetry::new()),
             reservations: Arc::default(),
             acks: Arc::default(),
+            activity: Arc::default(),
             lag: Arc::default(),
             status: Arc::default(),
             proposal_order: Arc::default(),
@@ -212,6 +220,7 @@ impl RaftHost {
             group: log.id(),
             transport: self.parts.transport.clone(),
             acks: parts.acks.clone(),
+            activity: parts.activity.clone(),
             lag: parts.lag.clone(),
             status: parts.status.clone(),
             liveness: self.liveness.clone(),
@@ -241,6 +250,7 @@ impl RaftHost {
             proposal_order,
             node: self.node(),
             liveness: self.liveness.clone(),
+            activity: parts.activity,
             driver: self.driver.clone(),
             heard_leader: Mutex::new(None),
             inbound: tokio::sync::Mutex::new(()),
