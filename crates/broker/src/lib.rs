@@ -73,8 +73,8 @@ pub use highwater_storage::StoreMetrics;
 pub use node_report::{NodeReport, ReplicaRole, ReplicaState, TlsReport};
 pub use options::{BrokerOptions, ExternalAddresses};
 pub use partitions::{
-    ByteBudget, BytesPermit, Location, Partitions, PendingProduce, RequestMetrics, StartAt, Submission,
-    Subscribe, Subscription, SubscriptionRead,
+    ByteBudget, BytesPermit, EndWatch, EndWatcher, Location, Partitions, PendingProduce, RequestMetrics,
+    StartAt, Submission, Subscribe, Subscription, SubscriptionRead,
 };
 pub use queues::{QueueError, QueueOnTopic, Queues, REPLY_ADDRESS_PREFIX, ReplyMailbox, Routes};
 pub use remote::{LeadersUpdate, Leadership, NoRemote, Remote, RemoteProposed};

@@ -6,6 +6,7 @@
 mod active_producers;
 mod byte_budget;
 mod compaction;
+mod end_watch;
 mod fetch;
 mod in_flight_limit;
 mod leader_epoch;
@@ -29,6 +30,7 @@ use crate::replicas::LocalReplicas;
 use crate::transactions::Transactions;
 
 pub use byte_budget::{ByteBudget, BytesPermit};
+pub use end_watch::{EndWatch, EndWatcher};
 pub use produce::{PendingProduce, Submission};
 pub(crate) use request_metrics::LATENCY_FIRST_BOUND_US;
 use request_metrics::RequestCounters;

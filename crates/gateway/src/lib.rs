@@ -35,12 +35,12 @@ pub use grant::{Addition, Grant};
 pub use highwater_broker::{
     AccessRecords, ActiveProducer, AddPartitions, AddedPartitions, AlterTopic, BrokerError, ByteBudget,
     BytesPermit, ChangedDefaults, ClientConnection, ClusterStatus, CommitOffsets, CreateTopic, CreatedTopic,
-    DeleteRecords, Fetch, FetchPartition, FetchedOffset, FirstSequence, FoundOffset, GroupDescription,
-    GroupSummary, Heartbeat, InTransaction, Isolation, KafkaBroker, KafkaListener, LeaderHint, ListTopics,
-    MetadataQuorum, MetadataReplica, MovingPartition, NewOffset, NodeDescription, NodeMode, NodeStatus,
-    OffsetLookup, OffsetQuery, OffsetReader, PartitionDescription, PartitionProblem, PartitionRef,
-    PendingProduce, PlannedMove, PlannedReassignment, PreferredElection, ProduceData, Produced, QueueError,
-    ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize,
+    DeleteRecords, EndWatch, EndWatcher, Fetch, FetchPartition, FetchedOffset, FirstSequence, FoundOffset,
+    GroupDescription, GroupSummary, Heartbeat, InTransaction, Isolation, KafkaBroker, KafkaListener,
+    LeaderHint, ListTopics, MetadataQuorum, MetadataReplica, MovingPartition, NewOffset, NodeDescription,
+    NodeMode, NodeStatus, OffsetLookup, OffsetQuery, OffsetReader, PartitionDescription, PartitionProblem,
+    PartitionRef, PendingProduce, PlannedMove, PlannedReassignment, PreferredElection, ProduceData, Produced,
+    QueueError, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize,
     ReplyMailbox, SettingChanges, SettingsRecords, SettingsScope, ShareProgress, StartAt, StopCheck,
     StuckPartition, Submission, TopicDescription, TopicRef, TopicSummary,
 };

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
 use highwater_broker::{
-    BrokerError, Fetch, FetchOutcome, Fetched, FirstSequence, InTransaction, Location, Partitions, ProduceData,
-    Submission, TopicRef,
+    BrokerError, EndWatcher, Fetch, FetchOutcome, Fetched, FirstSequence, InTransaction, Location, Partitions,
+    ProduceData, Submission, TopicRef,
 };
 use highwater_types::{NodeId, Offset, PartitionIndex};
 use tokio::time::Instant;
@@ -73,6 +73,11 @@ impl Session {
         }
         FetchTurn { session: self, client_id }
     }
+
+    /// Returns a watcher for partitions that the client has fetched. It reveals nothing: only a fetch returns data.
+    pub fn end_watcher(&self) -> EndWatcher {
+        EndWatcher::new(Arc::clone(self.broker.partitions()))
+    }
 }
 
 impl TopicWriter<'_> {
@@ -97,14 +102,14 @@ impl PartitionWriter<'_> {
         &self.location
     }
 
-    /// See [`Partitions::submit`].
+    /// See [`Partitions::submit_held`].
     pub fn submit(
         self,
         batch: Bytes,
         first: FirstSequence,
         deadline: Instant,
     ) -> Result<Submission, BrokerError> {
-        self.partitions.submit(self.location, ProduceData::Batch(batch, first, self.transaction), deadline)
+        self.partitions.submit_held(self.location, ProduceData::Batch(batch, first, self.transaction), deadline)
     }
 }
 

@@ -3,15 +3,17 @@
 //!
 //! The response contains slices of the mapped segments. They are written to the socket without being copied.
 
+mod changed_partitions;
+
 use std::time::Duration;
 
-use highwater_gateway::{BrokerError, Fetch, FetchPartition, FetchTurn, Isolation, PartitionRead};
+use highwater_gateway::{BrokerError, Fetch, FetchPartition, Isolation, PartitionRead};
 use highwater_kafka::Records;
 use highwater_kafka::messages::fetch::{
     AbortedTransaction, FetchRequest, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint,
     PartitionData,
 };
-use highwater_types::limits::{FETCH_BYTES_MAX, FETCH_WAIT_MS_MAX, PARTITIONS_PER_REQUEST_MAX};
+use highwater_types::limits::{FETCH_BYTES_MAX, FETCH_WAIT_MS_MAX};
 use highwater_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex};
 
 use crate::errors;
@@ -22,17 +24,28 @@ use crate::throttle::throttle_time_ms;
 /// `isolation_level` of consumers that read only committed transactions.
 pub(crate) const READ_COMMITTED: i8 = 1;
 
+/// Partitions with one outcome for each.
+struct Reads {
+    partitions: Vec<SessionPartition>,
+    outcomes: Vec<PartitionRead>,
+    /// Time for which the client must pause, because of its quota.
+    pause: Duration,
+}
+
 impl Handler {
     pub(crate) async fn fetch(&self, call: &Call, mut request: FetchRequest) -> FetchResponse {
-        let turn = call.session.fetch_turn(&call.caller.client_id).await;
         let mut session = call.fetch_session.lock().await;
         let new_id = self.new_session_id();
         let session = match FetchSession::update(&mut session, &self.sessions, new_id, &mut request) {
             Ok(session) => session,
             Err(error) => return FetchResponse { error_code: error.code(), ..Default::default() },
         };
-        let partitions = session.partitions(PARTITIONS_PER_REQUEST_MAX);
-        let (outcomes, pause) = self.read(turn, &request, &partitions).await;
+        let max_wait =
+            Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0).min(FETCH_WAIT_MS_MAX));
+        let Reads { partitions, outcomes, pause } = match changed_partitions::applies(&request) {
+            true => self.read_changed(call, &request, session, max_wait).await,
+            false => self.read(call, &request, session.partitions(|_| true), max_wait).await,
+        };
         let mut response = FetchResponse { session_id: session.id(), ..Default::default() };
         for (partition, outcome) in partitions.iter().zip(outcomes) {
             let data = self.partition_data(&request, partition, outcome, &mut response.node_endpoints);
@@ -44,18 +57,17 @@ impl Handler {
         response
     }
 
-    /// Reads the partitions. Returns one result for each, in order, and how long the client must pause.
     async fn read(
         &self,
-        turn: FetchTurn<'_>,
+        call: &Call,
         request: &FetchRequest,
-        partitions: &[SessionPartition],
-    ) -> (Vec<PartitionRead>, Duration) {
-        let max_wait =
-            Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0).min(FETCH_WAIT_MS_MAX));
+        partitions: Vec<SessionPartition>,
+        max_wait: Duration,
+    ) -> Reads {
+        let turn = call.session.fetch_turn(&call.caller.client_id).await;
         let mut results: Vec<Option<PartitionRead>> = Vec::with_capacity(partitions.len());
         let mut wanted = Vec::with_capacity(partitions.len());
-        for partition in partitions {
+        for partition in &partitions {
             match self.broker_partition(partition) {
                 Ok(partition) => {
                     wanted.push(partition);
@@ -76,17 +88,14 @@ impl Handler {
                 false => Duration::ZERO,
             },
             partitions: wanted,
-            isolation: if request.isolation_level == READ_COMMITTED {
-                Isolation::Committed
-            } else {
-                Isolation::Uncommitted
-            },
+            isolation: isolation_of(request),
             min_bytes: usize::try_from(request.min_bytes).unwrap_or(0),
             max_bytes: usize::try_from(request.max_bytes).unwrap_or(0).min(FETCH_BYTES_MAX),
         };
         let (fetched, pause) = turn.fetch(fetch, self.nodes_in_rack(&request.rack_id)).await;
         let mut fetched = fetched.into_iter();
-        (results.into_iter().filter_map(|result| result.or_else(|| fetched.next())).collect(), pause)
+        let outcomes = results.into_iter().filter_map(|result| result.or_else(|| fetched.next())).collect();
+        Reads { partitions, outcomes, pause }
     }
 
     fn nodes_in_rack(&self, rack: &str) -> Vec<NodeId> {
@@ -168,6 +177,10 @@ impl Handler {
         }
         Some(LeaderIdAndEpoch { leader_id: node_id, leader_epoch: leader.epoch.0 })
     }
+}
+
+fn isolation_of(request: &FetchRequest) -> Isolation {
+    if request.isolation_level == READ_COMMITTED { Isolation::Committed } else { Isolation::Uncommitted }
 }
 
 /// Converts a leader epoch from a request. Clients send -1 if they do not know it.

@@ -6,11 +6,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use highwater_gateway::{EndWatch, EndWatcher};
 use highwater_kafka::ErrorCode as Kafka;
 use highwater_kafka::messages::fetch::{FetchPartition, FetchRequest, ForgottenTopic, PartitionData};
 use highwater_types::Gather as _;
-use highwater_types::limits::KAFKA_SESSION_PARTITIONS_MAX;
+use highwater_types::Offset;
+use highwater_types::limits::{KAFKA_SESSION_PARTITIONS_MAX, PARTITIONS_PER_REQUEST_MAX};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 /// Epoch of a request without a session.
@@ -36,6 +39,8 @@ pub(crate) struct SessionPartition {
     /// the order of the request, which clients without a session rotate. In a session, a partition that has returned
     /// records moves to the end, so that none starves.
     turn: usize,
+    /// Set if the last read has reached the end of the partition.
+    watch: Option<Arc<EndWatch>>,
 }
 
 /// Limits the total number of partitions in the fetch sessions of a node.
@@ -49,7 +54,6 @@ impl SessionBudget {
 }
 
 /// The session of one connection, or the partitions in a request without a session.
-#[derive(Debug)]
 pub(crate) struct FetchSession {
     /// Id of the session, or 0 if there is no session.
     id: i32,
@@ -60,6 +64,9 @@ pub(crate) struct FetchSession {
     next_turn: usize,
     /// The session's share of the budget: one permit per partition. `None` if there is no session.
     reserved: Option<OwnedSemaphorePermit>,
+    pub(crate) watcher: Option<Arc<EndWatcher>>,
+    /// When all partitions were last read, whether they had changed or not.
+    pub(crate) all_read_at: Instant,
 }
 
 impl FetchSession {
@@ -88,7 +95,15 @@ impl FetchSession {
             // If the budget has no room, do not create a session. The client still gets its records, but must
             // list all of its partitions in every request.
             let id = if reserved.is_some() { new_id } else { 0 };
-            let started = Self { id, epoch: 1, partitions, next_turn, reserved };
+            let started = Self {
+                id,
+                epoch: 1,
+                partitions,
+                next_turn,
+                reserved,
+                watcher: None,
+                all_read_at: Instant::now(),
+            };
             return Ok(session.insert(started));
         }
         let found = session.as_mut().filter(|session| session.id != 0 && session.id == request.session_id);
@@ -117,6 +132,7 @@ impl FetchSession {
     ) -> Result<(), Kafka> {
         let (key, partition) = SessionPartition::new(topic, wanted, self.next_turn);
         if let Some(known) = self.partitions.get_mut(&key) {
+            known.watch.take_if(|_| known.wanted.current_leader_epoch != partition.wanted.current_leader_epoch);
             known.wanted = partition.wanted;
             return Ok(());
         }
@@ -143,11 +159,17 @@ impl FetchSession {
         }
     }
 
-    /// Returns up to `max` partitions. They are in the order in which they are read.
-    pub(crate) fn partitions(&self, max: usize) -> Vec<SessionPartition> {
-        let mut partitions: Vec<&SessionPartition> = self.partitions.values().collect();
+    /// Returns as many of the selected partitions as a fetch may have, in the order in which they are read.
+    pub(crate) fn partitions(&self, select: fn(&SessionPartition) -> bool) -> Vec<SessionPartition> {
+        let mut partitions: Vec<_> = self.partitions.values().filter(|partition| select(partition)).collect();
         partitions.sort_unstable_by_key(|partition| partition.turn);
-        partitions.into_iter().take(max).cloned().collect()
+        partitions.into_iter().take(PARTITIONS_PER_REQUEST_MAX).cloned().collect()
+    }
+
+    pub(crate) fn set_watch(&mut self, partition: &SessionPartition, watch: Option<EndWatch>) {
+        if let Some(known) = self.partitions.get_mut(&(partition.topic.clone(), partition.wanted.partition)) {
+            known.watch = watch.map(Arc::new);
+        }
     }
 
     /// Remembers what the response reports about a partition, and returns whether the response must contain the
@@ -174,7 +196,12 @@ impl FetchSession {
 impl SessionPartition {
     fn new(topic: SessionTopic, wanted: FetchPartition, turn: usize) -> ((SessionTopic, i32), Self) {
         let key = (topic.clone(), wanted.partition);
-        (key, Self { topic, wanted, sent: None, turn })
+        (key, Self { topic, wanted, sent: None, turn, watch: None })
+    }
+
+    /// Returns whether a read might find something to tell the client.
+    pub(crate) fn may_have_news(&self) -> bool {
+        !self.watch.as_ref().is_some_and(|watch| watch.is_waiting_at(Offset(self.wanted.fetch_offset)))
     }
 }
 

@@ -32,6 +32,11 @@ use crate::rejected_producers::{ProducerBatch, UNKNOWN_TOPIC};
 const ACKS_ALL: i16 = -1;
 /// Time that such a batch has to reach the log, even if the request has a shorter timeout.
 const APPEND_TIMEOUT_MS_MIN: u64 = 1000;
+/// A request with this many batches waits in the partitions' queues until the connection's earlier requests are
+/// answered, as every request does in Kafka. The requests behind it then share its rounds of replication, so a node
+/// gets more efficient as it falls behind. Smaller requests gain more from overlapping.
+const HELD_BATCHES_MIN: usize = 8;
+
 /// First version that needs no `AddPartitionsToTxn` (KIP-890).
 const ENLISTS_SINCE: i16 = 12;
 /// Reason for rejecting a batch that is not allowed to be its producer's first one.
@@ -62,6 +67,12 @@ enum BatchState {
 }
 
 impl BatchState {
+    fn release(&mut self) {
+        if let Self::Queued(_, pending) = self {
+            pending.release();
+        }
+    }
+
     fn new(topic: TopicRef, queued: Result<PendingProduce, BrokerError>) -> Self {
         match queued {
             Ok(pending) => Self::Queued(topic, pending),
@@ -86,6 +97,8 @@ impl Handler {
             request.transactional_id.filter(|id| !id.is_empty()).map(|id| InTransaction { id, is_announced });
         let mut topics = Vec::with_capacity(request.topic_data.len());
         let mut enlisting = Vec::new();
+        let is_held = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum::<usize>()
+            >= HELD_BATCHES_MIN;
         for TopicProduceData { name, topic_id, partition_data } in request.topic_data {
             let writer = match self.topic_ref(&name, topic_id) {
                 Ok(topic) => call.session.writer(topic, transaction.clone(), counted).map_err(|error| {
@@ -100,7 +113,7 @@ impl Handler {
             for PartitionProduceData { index, records } in partition_data {
                 let batch = records.unwrap_or_default();
                 let producer = ProducerBatch::of(&batch);
-                let state = match (rejected, &writer) {
+                let mut state = match (rejected, &writer) {
                     (Some((code, reason)), _) => BatchState::Invalid(code, reason),
                     (None, Err((code, reason))) => BatchState::Invalid(*code, reason),
                     (None, Ok(writer)) => {
@@ -120,6 +133,9 @@ impl Handler {
                         }
                     }
                 };
+                if !is_held {
+                    state.release();
+                }
                 partitions.push(SubmittedBatch { index, producer, state });
             }
             topics.push(SubmittedTopic { name, id: topic_id, partitions });
@@ -158,14 +174,21 @@ impl Handler {
 
     /// Waits until every batch in a request is committed or has failed. Call this for one request at a time,
     /// in the order in which the requests were submitted.
-    pub(crate) async fn produce_response(&self, call: &Call, submitted: SubmittedProduce) -> ProduceResponse {
+    pub(crate) async fn produce_response(
+        &self,
+        call: &Call,
+        mut submitted: SubmittedProduce,
+    ) -> ProduceResponse {
+        submitted.0.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(|batch| batch.state.release());
         let mut response = ProduceResponse::default();
         for SubmittedTopic { name, id, partitions } in submitted.0 {
             let mut partition_responses = Vec::with_capacity(partitions.len());
-            for batch in partitions {
+            // The last batch usually commits last. Waiting for it first saves a wake-up for each of the others.
+            for batch in partitions.into_iter().rev() {
                 partition_responses
                     .push(self.batch_response(call, &name, batch, &mut response.node_endpoints).await);
             }
+            partition_responses.reverse();
             response.responses.push(TopicProduceResponse { name, topic_id: id, partition_responses });
         }
         response

@@ -24,6 +24,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 pub use new_append::NewAppend;
+pub use queue::AppendHold;
 pub(crate) use queue::AppendQueue;
 
 use crate::error::PartitionError;

@@ -36,7 +36,7 @@ mod validation;
 mod waiters;
 
 pub use active_producers::ActiveProducer;
-pub use append::{Appended, NewAppend, PendingAppend};
+pub use append::{AppendHold, Appended, NewAppend, PendingAppend};
 pub use applier::{AppliedState, PartitionApplier};
 pub use command::{CommandError, LogStartReason, PartitionCommand};
 pub use compaction::{CompactionDescription, CompactionGoals};

@@ -108,7 +108,7 @@ impl<R: Replica> Partition<R> {
         max_bytes: usize,
     ) -> Result<Fetched, PartitionError> {
         let replica = &self.inner.replica;
-        let leader_epoch = replica.status().term.into();
+        let leader_epoch = self.term().into();
         let dropped_below = self
             .inner
             .applied

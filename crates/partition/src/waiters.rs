@@ -17,14 +17,20 @@ use tokio::sync::Notify;
 pub struct DataWaiter {
     /// Number of bytes that the reader still needs. 0 once the reader has been woken.
     remaining_bytes: AtomicU64,
-    woken: Notify,
+    woken: Arc<Notify>,
 }
 
 impl DataWaiter {
     /// Creates a waiter for `min_bytes` new bytes. 0 is treated as 1.
     pub fn new(min_bytes: usize) -> Arc<Self> {
         let remaining = u64::try_from(min_bytes.max(1)).unwrap_or(u64::MAX);
-        Arc::new(Self { remaining_bytes: AtomicU64::new(remaining), woken: Notify::new() })
+        Arc::new(Self { remaining_bytes: AtomicU64::new(remaining), woken: Arc::default() })
+    }
+
+    /// Creates a waiter for any new record. A reader with one waiter for each partition lets them share `woken`, and
+    /// learns from [`DataWaiter::is_done`] which partitions to read.
+    pub fn sharing(woken: Arc<Notify>) -> Arc<Self> {
+        Arc::new(Self { remaining_bytes: AtomicU64::new(1), woken })
     }
 
     /// Waits until enough bytes are readable, or until the reader must fetch again for another reason.

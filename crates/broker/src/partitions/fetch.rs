@@ -7,6 +7,7 @@ use std::collections::HashSet;
 use highwater_partition::{DataWaiter, Fetched, Isolation, PartitionError, ReadFrom};
 use highwater_records::split_compacted_batches;
 use highwater_types::{NodeId, Offset, limits};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
 use super::request_metrics::Operation;
@@ -75,6 +76,10 @@ impl Partitions {
                 () = self.stopping.cancelled() => return Err(BrokerError::stopping()),
             };
             drop(registrations);
+            if woken && routes.len() > 1 {
+                // Other partitions of the same produce request are probably about to commit.
+                yield_now().await;
+            }
             if !woken {
                 let outcomes = self.read_all(&request, &routes, near).await.outcomes;
                 return Ok(self.count_outcomes(&request, &routes, outcomes));

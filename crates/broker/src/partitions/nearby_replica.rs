@@ -20,7 +20,9 @@ impl Partitions {
         }
         let lagging = self.leaders.out_of_sync(id(route));
         let is_fit = |node: &NodeId| near.contains(node) && !lagging.contains(node);
-        route.topic.partition(route.index)?.replicas.iter().copied().find(is_fit)
+        let follower = route.topic.partition(route.index)?.replicas.iter().copied().find(is_fit)?;
+        self.replicas.group(id(route))?.expect_follower_readers();
+        Some(follower)
     }
 
     /// Returns whether this node may serve a consumer as a follower.

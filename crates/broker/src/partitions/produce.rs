@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
-use highwater_partition::{Appended, NewAppend, PartitionError, PendingAppend};
+use highwater_partition::{AppendHold, Appended, NewAppend, PartitionError, PendingAppend};
 use highwater_records::{Batch, RecordsError};
 use highwater_transactions::Producer;
 use highwater_types::ErrorCode;
@@ -26,12 +26,21 @@ use crate::request::{InTransaction, ProduceData, Produced};
 /// or may still be written later.
 pub struct PendingProduce {
     outcome: Pin<Box<dyn Future<Output = Result<Produced, BrokerError>> + Send>>,
+    hold: Option<AppendHold>,
+}
+
+impl PendingProduce {
+    /// Lets a batch from [`Partitions::submit_held`] go on. Polling or dropping this future does so too.
+    pub fn release(&mut self) {
+        self.hold = None;
+    }
 }
 
 impl Future for PendingProduce {
     type Output = Result<Produced, BrokerError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        self.release();
         self.outcome.as_mut().poll(context)
     }
 }
@@ -70,11 +79,32 @@ impl Partitions {
         data: ProduceData,
         deadline: Instant,
     ) -> Result<Submission, BrokerError> {
+        let mut submission = self.submit_held(location, data, deadline)?;
+        if let Submission::Queued(pending) = &mut submission {
+            pending.release();
+        }
+        Ok(submission)
+    }
+
+    /// Like [`Partitions::submit`], but the batch may wait for [`PendingProduce::release`]. Batches that are queued behind
+    /// it by then share its round of replication.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Partitions::submit`].
+    pub fn submit_held(
+        self: &Arc<Self>,
+        location: Location,
+        data: ProduceData,
+        deadline: Instant,
+    ) -> Result<Submission, BrokerError> {
         let validated = self.validate(location, data, deadline);
         let (append, produce, unadmitted) =
             validated.inspect_err(|error| self.counters.failed(Operation::Produce, error))?;
         Ok(match append.try_admit().filter(|_| unadmitted.is_none()) {
-            Some(permit) => Submission::Queued(produce.pending(append.queue(permit))),
+            Some(permit) => {
+                let (pending, hold) = append.queue_held(permit);
+                Submission::Queued(PendingProduce { hold: Some(hold), ..produce.pending(pending) })
+            }
             None => Submission::Waiting(Box::pin(async move {
                 if let Some((within, producer)) = unadmitted {
                     produce.enlist(&within, producer).await?;
@@ -171,7 +201,7 @@ impl Produce {
                 Err(error) => Err(self.failed(&error)),
             }
         });
-        PendingProduce { outcome }
+        PendingProduce { outcome, hold: None }
     }
 
     /// Counts a failure, and returns it as an error for the client.

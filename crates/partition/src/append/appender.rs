@@ -99,12 +99,12 @@ impl<R: Replica> Appender<R> {
     /// Runs until no requests are queued or in flight.
     pub(crate) async fn run(mut self) {
         loop {
-            let has_new = self.partition.queue.drain_into(&mut self.waiting);
+            let has_new = self.partition.queue.drain_released_into(&mut self.waiting);
             if has_new && (self.expects_others || !self.outstanding.is_empty()) {
                 // Other producers probably have requests too. Let their tasks queue them, so that all these
                 // requests share one proposal and one write to the journal.
                 run_ready_tasks().await;
-                self.partition.queue.drain_into(&mut self.waiting);
+                self.partition.queue.drain_released_into(&mut self.waiting);
             }
             self.propose_waiting().await;
             if self.outstanding.is_empty() && self.waiting.is_empty() {
@@ -146,6 +146,7 @@ impl<R: Replica> Appender<R> {
     /// Proposes as many of the waiting requests as possible.
     async fn propose_waiting(&mut self) {
         self.waits_for_room = false;
+
         if self.waiting.is_empty() || !self.settle().await {
             return;
         }
@@ -203,7 +204,8 @@ impl<R: Replica> Appender<R> {
         }
         self.in_flight.clear();
         let outcome = match self.partition.serving_status() {
-            Ok(_) => self.pass_barrier().await,
+            // Boxed, because each write would otherwise allocate and move this future.
+            Ok(_) => Box::pin(self.pass_barrier()).await,
             Err(error) => Err(error),
         };
         match outcome {

@@ -9,6 +9,7 @@ use highwater_types::limits::PARTITION_IN_FLIGHT_BYTES_MAX;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
+use super::AppendHold;
 use super::{PendingAppend, Work};
 use crate::error::PartitionError;
 use crate::partition::Inner;
@@ -48,6 +49,8 @@ impl<R: Replica> NewAppend<R> {
     /// Returns an error if the append was not queued. In that case, nothing is written.
     pub async fn wait_and_queue(self) -> Result<PendingAppend, PartitionError> {
         self.wait_until_serving().await?;
+        // Held appends may be what exhausts the budget.
+        AppendHold::release_all(&self.partition);
         let acquire = Arc::clone(&self.partition.in_flight_bytes).acquire_many_owned(self.share());
         match timeout_at(self.deadline, acquire).await {
             Ok(Ok(permit)) => Ok(self.queue(permit)),
