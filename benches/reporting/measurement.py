@@ -1,11 +1,11 @@
-"""Loads two clusters in turns, and formats Highwater's figures and their ratios to the other system's."""
+"""Loads clusters in turns, and formats Highwater's figures and their ratios to the other system's."""
 
 from __future__ import annotations
 
 import json
 import os
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from statistics import median
 
 from tool_runs.program import Failure
@@ -25,10 +25,14 @@ class Turns:
         self._rounds = [[measure(cluster, load) for cluster in clusters] for _ in range(warm_ups + rounds)][warm_ups:]
 
     def ours(self, figure: str) -> str:
-        return rounded(median(ours[figure] for ours, _ in self._rounds))
+        return rounded(median(ours[figure] for ours, *_ in self._rounds))
 
-    def ratio(self, figure: str) -> str:
-        return spread([ours[figure] / theirs[figure] for ours, theirs in self._rounds])
+    def ratio(self, figure: str, other: int = 1) -> str:
+        return spread([turn[0][figure] / turn[other][figure] for turn in self._rounds])
+
+    def ratios(self, figure: str) -> list[str]:
+        """Returns the ratio to each of the other clusters."""
+        return [self.ratio(figure, other) for other in range(1, len(self._rounds[0]))]
 
 
 class Comparison:
@@ -78,6 +82,24 @@ def rounded(number: float) -> str:
 def kafka_load(topic: str, cluster: Cluster, *options: object) -> str:
     target = ["-brokers", cluster.addresses("kafka"), "-topic", topic, "-replicas", len(cluster.pids)]
     return run(load_generator("kafka-load"), *target, *options)
+
+
+def warmed_up(cluster: Cluster) -> Cluster:
+    for options in [["-create"], ["-size=100", "-rate=20000", f"-for={KAFKA_WARM_UP}"], ["-delete"]]:
+        kafka_load("warm-up", cluster, *options)
+    return cluster
+
+
+def queue_load(cluster: Cluster, *options: object) -> str:
+    return run(load_generator("queue-load"), f"-url=amqp://guest:guest@127.0.0.1:{cluster.ports['amqp'][0]}", *options)
+
+
+def latency(load: str, others: Sequence[str], turns: Turns) -> Iterator[str]:
+    yield ""
+    yield heading(load, "Highwater", *others)
+    figures = [("median latency", "p50_ms", "ms"), ("99th percentile", "p99_ms", "ms"), ("CPU time per record", "cpu_us", "µs")]
+    for name, figure, unit in figures:
+        yield row(name, f"{turns.ours(figure)} {unit}", *turns.ratios(figure))
 
 
 def heading(*names: str) -> str:

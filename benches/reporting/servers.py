@@ -39,6 +39,14 @@ class Cluster:
         stats = [Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in self.pids]
         return sum(int(stat[11]) + int(stat[12]) for stat in stats) / os.sysconf("SC_CLK_TCK")
 
+    def total(self, series: str) -> float:
+        """Adds up a metric of all Highwater nodes."""
+        def of_node(port: int) -> float:
+            with urlopen(f"http://127.0.0.1:{port}/metrics", timeout=10) as response:
+                return float(response.read().decode().split(f"\n{series} ")[1].split()[0])
+
+        return sum(map(of_node, self.ports["http"]))
+
     def private_mebibytes(self) -> float:
         statuses = "".join(Path(f"/proc/{pid}/status").read_text() for pid in self.pids)
         return sum(map(int, re.findall(r"RssAnon:\s+(\d+)", statuses))) / 1024
@@ -47,14 +55,16 @@ class Cluster:
 class Servers:
     """The servers of one table. Their logs are in `folder`."""
 
-    def __init__(self, programs: Path, folder: Path) -> None:
+    def __init__(self, programs: Path, folder: Path, baseline: Path | None = None) -> None:
+        self.baseline = baseline
         self.programs = programs
         self.folder = folder
         self._data = folder / "data"
         self._running: list[Program] = []
 
-    def highwater(self, nodes: int, tls: bool = False) -> Cluster:
-        binary, data = self.programs / "highwater", self._new_folder(f"highwater-{nodes}{'-tls' * tls}")
+    def highwater(self, nodes: int, tls: bool = False, binary: Path | None = None) -> Cluster:
+        name, binary = "baseline" if binary else "highwater", binary or self.programs / "highwater"
+        data = self._new_folder(f"{name}-{nodes}{'-tls' * tls}")
         command = [binary, "dev", "--data", data]
         if nodes == 1 and not tls:
             ports = {protocol: [port] for protocol, port in zip(PORT_OFFSETS, free_ports(len(PORT_OFFSETS)))}
@@ -70,9 +80,10 @@ class Servers:
                 {protocol: [port + offset for port in firsts] for protocol, offset in PORT_OFFSETS.items()},
                 data / "secrets/admin.toml" if tls else None,
             )
-        # The topics of earlier rows would otherwise stay on the disk.
+        # The topics of earlier rows would otherwise stay on the disk. An earlier version may lack the setting.
         access = f"--profile={cluster.profile}" if tls else f"--server={cluster.addresses('grpc')}"
-        run(binary, "cluster", "set", "topic.undelete.ms=0", access)
+        if name == "highwater":
+            run(binary, "cluster", "set", "topic.undelete.ms=0", access)
         return cluster
 
     def kafka(self, nodes: int) -> Cluster:

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import functools
 import json
 import time
 from collections.abc import Callable, Iterator
 
+from .busy_partitions import busy_partitions, fanout, overload
 from .compaction import compaction
-from .measurement import KAFKA_WARM_UP, SIZES, Comparison, Turns, cluster_options, heading, kafka_load, rounded, row
+from .measurement import SIZES, Comparison, Turns, cluster_options, heading, latency, queue_load, rounded, row, warmed_up
 from .servers import Cluster, Servers
-from .tools import kafka_tools, load_generator, run
+from .tools import kafka_tools, load_generator
 from .transactions import transactions
 
 RUST, JAVA = "Highwater, fsync", "Highwater, fsync, Kafka's client"
@@ -21,38 +21,12 @@ IDLE_QUEUES, SETTLE_SECONDS, IDLE_SECONDS = 5000, 20, 20
 
 def kafka(servers: Servers, rounds: int) -> Iterator[str]:
     clusters = [servers.highwater(3), warmed_up(servers.kafka(3))]
-    yield from busy_partitions(clusters, rounds)
-    yield ""
     yield heading("nodes", "workload", "client", "records/s", "to Kafka", "CPU time to Kafka", "to Kafka that syncs")
     yield from one_partition(servers, clusters, rounds, "batches")
     servers.stop()
     clusters = [servers.highwater(1), warmed_up(servers.kafka(1))]
     for workload in ["batches", "reading"]:
         yield from one_partition(servers, clusters, rounds, workload)
-
-
-def warmed_up(cluster: Cluster) -> Cluster:
-    for options in [["-create"], ["-size=100", "-rate=20000", f"-for={KAFKA_WARM_UP}"], ["-delete"]]:
-        kafka_load("warm-up", cluster, *options)
-    return cluster
-
-
-def busy_partitions(clusters: list[Cluster], rounds: int) -> Iterator[str]:
-    def measured(partitions: int, size: int, rate: int = 0) -> Turns:
-        load = functools.partial(kafka_load, f"busy-{partitions}-{size}-{rate}")
-        for cluster in clusters:
-            load(cluster, "-create", "-partitions", partitions)
-        turns = Turns(clusters, lambda cluster: load(cluster, "-size", size, "-rate", rate), rounds)
-        for cluster in clusters:
-            load(cluster, "-delete")
-        return turns
-
-    steady = measured(100, 1024, rate=1000)
-    yield heading("partitions", "values", "records/s", "to Kafka", "CPU time to Kafka")
-    for partitions, size in [(1, 1024), (100, 100), (100, 1024), (1000, 1024)]:
-        turns = measured(partitions, size)
-        yield row(f"{partitions:,}", SIZES[size], turns.ours("rate"), turns.ratio("rate"), turns.ratio("cpu_us"))
-    yield from latency("at 1,000 records/s over 100 partitions", "Kafka", steady)
 
 
 def one_partition(servers: Servers, clusters: list[Cluster], rounds: int, workload: str) -> Iterator[str]:
@@ -85,10 +59,6 @@ def nats(servers: Servers, rounds: int) -> Iterator[str]:
         servers.stop()
 
 
-def queue_load(cluster: Cluster, *options: object) -> str:
-    return run(load_generator("queue-load"), f"-url=amqp://guest:guest@127.0.0.1:{cluster.ports['amqp'][0]}", *options)
-
-
 def queues(servers: Servers, rounds: int) -> Iterator[str]:
     clusters = [servers.highwater(3), servers.rabbitmq(3)]
     yield heading("messages", "published/s", "to RabbitMQ", "consumed/s", "to RabbitMQ", "CPU time to RabbitMQ")
@@ -97,7 +67,7 @@ def queues(servers: Servers, rounds: int) -> Iterator[str]:
         rates = [cell for figure in ["publish_rate", "consume_rate"] for cell in [turns.ours(figure), turns.ratio(figure)]]
         yield row(name, *rates, turns.ratio("cpu_us"))
     steady = Turns(clusters, lambda cluster: queue_load(cluster, "-rate=2000", "-seconds=5"), rounds, warm_ups=0)
-    yield from latency("at 2,000 messages/s", "RabbitMQ", steady)
+    yield from latency("at 2,000 messages/s", ["to RabbitMQ"], steady)
 
 
 def idle_queues(servers: Servers, _rounds: int) -> Iterator[str]:
@@ -121,15 +91,8 @@ def tls(servers: Servers, rounds: int) -> Iterator[str]:
     yield row(result.rate(RUST), *(result.ratio(RUST, "baseline, fsync", figure) for figure in ["records/s", "CPU"]))
 
 
-def latency(load: str, other: str, turns: Turns) -> Iterator[str]:
-    yield ""
-    yield heading(load, "Highwater", f"to {other}")
-    figures = [("median latency", "p50_ms", "ms"), ("99th percentile", "p99_ms", "ms"), ("CPU time per record", "cpu_us", "µs")]
-    for name, figure, unit in figures:
-        yield row(name, f"{turns.ours(figure)} {unit}", turns.ratio(figure))
-
-
 TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
+    "busy-partitions": busy_partitions, "overload": overload, "fanout": fanout,
     "kafka": kafka, "nats": nats, "queues": queues, "idle-queues": idle_queues, "tls": tls, "compaction": compaction,
     "transactions": transactions,
 }

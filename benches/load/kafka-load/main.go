@@ -30,8 +30,6 @@ import (
 const (
 	// The default of Kafka's own producer.
 	linger = 5 * time.Millisecond
-	// Unacknowledged bytes. A deeper backlog would make the batches large again.
-	backlogBytesMax = 16 << 20
 	// Each value starts with the time at which it was due.
 	dueTimeBytes = 8
 	// A run fails if it takes this much longer than planned.
@@ -47,6 +45,7 @@ var (
 	replicas    = flag.Int("replicas", 3, "replicas of a new topic")
 	size        = flag.Int("size", 1024, "size of a value, in bytes")
 	rate        = flag.Int("rate", 0, "records per second; 0 means as many as possible")
+	backlog     = flag.Int("backlog", 16, "MiB that may be unacknowledged; a deeper backlog makes the batches larger")
 	fill        = flag.Int("fill", 0, "only write this many records")
 	keys        = flag.Int("keys", 0, "with -fill: choose each key at random among this many; 0 means that all differ")
 	transactors = flag.Int("transactors", 0, "only commit transactions, with this many producers")
@@ -204,7 +203,7 @@ func connect(options ...kgo.Opt) *kgo.Client {
 		kgo.DefaultProduceTopic(*topic),
 		kgo.ProducerLinger(linger),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
-		kgo.MaxBufferedRecords(max(backlogBytesMax / *size, 1)),
+		kgo.MaxBufferedRecords(max((*backlog<<20) / *size, 1)),
 	}, options...)...)
 	check(err)
 	return client
