@@ -167,6 +167,7 @@ async fn a_node_grants_no_vote_against_a_leader_that_it_supports() {
 async fn a_single_record_costs_one_request_per_follower() {
     const RECORDS: u64 = 40;
     let (cluster, leader, followers) = three(36).await;
+    cluster.group(leader).expect_follower_readers();
     sleep(Duration::from_secs(5)).await;
     let said = cluster.requests();
     for value in 1..=RECORDS {

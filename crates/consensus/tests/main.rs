@@ -3,6 +3,7 @@
 
 mod support;
 
+mod busy_groups;
 mod chaos;
 mod damaged_journal;
 mod damaged_segments;

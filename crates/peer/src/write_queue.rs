@@ -257,6 +257,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn the_frames_of_all_ready_tasks_share_one_write() {
+        let write_queue = Arc::new(WriteQueue::default());
+        let queue = Arc::clone(&write_queue);
+        let writer = tokio::spawn(async move { written(&queue, usize::MAX).await });
+        // The first frame makes the writer ready before the task with the second one.
+        tokio::spawn(async move {
+            write_queue.push(QueuedFrame::plain(frame(&[])));
+            tokio::spawn(async move { write_queue.push(QueuedFrame::plain(frame(&[]))) });
+        });
+        let io = writer.await.unwrap();
+        assert_eq!((io.writes, io.bytes), (1, bytes_of(&[frame(&[]), frame(&[])])));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn short_writes_lose_and_repeat_nothing() {
         let payload = [Bytes::from("a payload"), Bytes::from("and another")];
         let frames: Vec<Frame> = (0..5).map(|_| frame(&payload)).collect();

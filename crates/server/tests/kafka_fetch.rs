@@ -250,3 +250,38 @@ fn a_fetch_without_a_session_is_filled_in_the_order_of_the_request() {
         }
     });
 }
+
+#[test]
+fn a_busy_session_notices_records_a_seek_and_a_deletion_in_its_idle_partitions_at_once() {
+    live(async {
+        let mut topic = Orders::start().await;
+        let mut client = topic.simulated.kafka_client();
+        let all = orders((0..3).map(|index| partition(index, 1)).collect());
+        let session_id =
+            fetch(&mut client, &FetchRequest { session_epoch: 0, ..request(all) }).await.0.session_id;
+        let mut next = async |session_epoch, moved| {
+            let request = FetchRequest { session_id, session_epoch, ..request(orders(vec![moved])) };
+            let (response, took) = fetch(&mut client, &request).await;
+            assert!(took < Duration::from_millis(200), "{took:?}");
+            response
+        };
+        let soon = || sleep(Duration::from_millis(20));
+        for (epoch, moved, written) in [(1, partition(0, 1), 1), (2, partition(1, 2), 2)] {
+            let (response, ()) = tokio::join!(next(epoch, moved), async {
+                soon().await;
+                topic.append(written).await;
+            });
+            assert_eq!(sizes(&response), [(written.cast_signed(), batch_bytes())]);
+        }
+        // The client has not advanced in partition 2, and goes back in partition 0.
+        assert_eq!(sizes(&next(3, partition(0, 0)).await), [(0, batch_bytes()), (2, batch_bytes())]);
+        assert_eq!(sizes(&next(4, partition(0, 1)).await), [(2, batch_bytes())]);
+
+        let (response, _) = tokio::join!(next(5, partition(2, 2)), async {
+            soon().await;
+            let request = v1::DeleteTopicRequest { name: "orders".to_owned(), ..Default::default() };
+            AdminServiceClient::new(topic.simulated.channel()).delete_topic(request).await.expect("deleted")
+        });
+        assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::UnknownTopicOrPartition.code());
+    });
+}

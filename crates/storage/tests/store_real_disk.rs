@@ -232,3 +232,21 @@ fn note(acked: &mut [u64; 4], line: &str) -> u64 {
     acked[group] = acked[group].max(index + 1);
     1
 }
+
+#[tokio::test]
+async fn the_appends_of_all_ready_tasks_share_one_sync() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_real(directory.path());
+    let create =
+        |group| store.create_group(partition(group), group_options(Durability::Fsync, 64 << 10)).unwrap();
+    let logs: Vec<_> = (0..30).map(create).collect();
+    save_vote(&logs[0], 1).await.unwrap();
+    let before = store.metrics().sync_us.count();
+    let appends = logs.into_iter().map(|log| async move {
+        // The journal's thread would have time for a sync after each task.
+        std::thread::sleep(std::time::Duration::from_millis(2));
+        append(&log, vec![new_entry(1, 0, NewPayload::Proposed(batch(&Seeded::new(1), 30)))]).await.unwrap();
+    });
+    appends.collect::<tokio::task::JoinSet<()>>().join_all().await;
+    assert_eq!(store.metrics().sync_us.count() - before, 1);
+}

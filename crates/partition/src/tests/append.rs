@@ -433,3 +433,27 @@ async fn records_that_no_batch_can_hold_are_refused_alone() {
     assert_eq!(error.code(), ErrorCode::MessageTooLarge);
     append(vec![new_record(&"x".repeat(100))]).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn held_batches_wait_until_one_is_released_and_are_then_proposed_together() {
+    let scenario = Scenario::new(&[]);
+    let hold = || {
+        let append =
+            scenario.partition.new_append(batch_of(1), crate::FirstSequence::Zero, in_a_minute()).unwrap();
+        let permit = append.try_admit().unwrap();
+        append.queue_held(permit)
+    };
+    let [(_, first_hold), (second, second_hold)] = [hold(), hold()];
+    scenario.settle().await;
+    assert_eq!(scenario.replica.take_rounds(), [0; 0]);
+    drop(first_hold);
+    assert_eq!(second.outcome().await.unwrap().base_offset, Offset(1));
+
+    let (third, _third_hold) = hold();
+    drop(second_hold);
+    scenario.settle().await;
+    assert_eq!(scenario.replica.take_rounds(), [2], "a hold releases no later batch");
+    // Another producer does not wait for the hold, and does not overtake it.
+    assert_eq!(scenario.append(batch_of(1)).await.unwrap().base_offset, Offset(3));
+    assert_eq!(third.outcome().await.unwrap().base_offset, Offset(2));
+}

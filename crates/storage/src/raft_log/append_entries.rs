@@ -33,7 +33,8 @@ pub enum NewPayload {
 impl RaftLog {
     /// Appends entries, which must directly follow the last entry of the log. Proposed batches are stamped
     /// with their offset and epoch. `done` runs once the entries are as durable as the group's options
-    /// require. The callbacks of successive calls run in call order (R15).
+    /// require. The callbacks of successive calls run in call order (R15). A task must not block its thread while it
+    /// waits for `done`.
     ///
     /// # Errors
     /// Returns an error and appends nothing if an entry does not follow the previous one, or if the store is

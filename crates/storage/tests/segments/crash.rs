@@ -79,7 +79,10 @@ fn live(
     for _ in 0..60 {
         match rng.below(12) {
             0 => {
-                let work = log.checkpoint();
+                let mut work = log.checkpoint();
+                if rng.below(2) == 0 {
+                    work.skip_sync_of_growing_index();
+                }
                 let captured = model.clone();
                 // Appends continue during the sync.
                 append_next(log, rng, model, journal)?;

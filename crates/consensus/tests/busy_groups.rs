@@ -1,0 +1,68 @@
+//! Tests what a series of small batches costs, and that followers still store and apply all of it.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use highwater_types::{NodeId, Offset};
+use tokio::time::{Instant, sleep};
+
+use crate::support::cluster::Cluster;
+use crate::support::{NODES, expected, other_than};
+
+const fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+/// Returns a cluster and the leader of its parked group.
+async fn parked() -> (Cluster, NodeId) {
+    let cluster = Cluster::new(1);
+    cluster.start_all(&NODES).await;
+    let leader = cluster.leader().await;
+    sleep(Duration::from_secs(5)).await;
+    (cluster, leader)
+}
+
+async fn write(cluster: &Cluster, leader: NodeId, values: Range<u64>, pause: Duration) {
+    for value in values {
+        let began = Instant::now();
+        cluster.produce(leader, value).await.unwrap();
+        assert_eq!(began.elapsed(), Duration::ZERO, "no timer delays an acknowledgement");
+        sleep(pause).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_series_needs_one_heartbeat_at_its_end() {
+    // With the longer pause, each write has to renew the leader's lease.
+    for pause in [ms(100), ms(240)] {
+        let (cluster, leader) = parked().await;
+        let before = cluster.requests();
+        write(&cluster, leader, 0..30, pause).await;
+        sleep(ms(600)).await;
+        NODES.into_iter().for_each(|node| assert_eq!(cluster.values(node), expected(0..30)));
+        assert_eq!(cluster.requests() - before, 2 * (30 + 1));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_stores_each_entry_at_once_and_applies_them_once_a_second() {
+    let (cluster, leader) = parked().await;
+    let (follower, mut applied) = (other_than(leader), Vec::new());
+    for value in 0..100 {
+        write(&cluster, leader, value..value + 1, ms(50)).await;
+        assert_eq!(cluster.group(follower).log().watermarks().log_end(), Offset(value.cast_signed() + 1));
+        applied.push(cluster.values(follower).len());
+    }
+    applied.dedup();
+    assert_eq!(applied, [0, 20, 40, 60, 80]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_dies_before_its_followers_know_of_its_commits_loses_no_acked_record() {
+    let (cluster, leader) = parked().await;
+    write(&cluster, leader, 0..10, ms(10)).await;
+    assert!(cluster.values(other_than(leader)).is_empty());
+    cluster.kill(leader);
+    let next = cluster.leader_among(|node| node != leader).await;
+    assert_eq!(cluster.values(next), expected(0..10));
+}
