@@ -142,6 +142,7 @@ impl RaftGroup {
     /// Makes this leader tell its followers of each commit within a tenth of a second, because consumers read there.
     pub fn expect_follower_readers(&self) {
         self.shared.activity.expect_follower_readers();
+        self.shared.driver.wake(self.id());
     }
 
     /// Returns the group's id.

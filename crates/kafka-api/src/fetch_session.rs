@@ -65,7 +65,7 @@ pub(crate) struct FetchSession {
     /// The session's share of the budget: one permit per partition. `None` if there is no session.
     reserved: Option<OwnedSemaphorePermit>,
     pub(crate) watcher: Option<Arc<EndWatcher>>,
-    /// When all partitions were last read, whether they had changed or not.
+    /// When a response last covered all partitions, whether they had changed or not.
     pub(crate) all_read_at: Instant,
 }
 

@@ -32,12 +32,9 @@ impl Handler {
         let deadline = Instant::now() + max_wait;
         let watcher = Arc::clone(session.watcher.get_or_insert_with(|| Arc::new(call.session.end_watcher())));
         loop {
-            let partitions = if session.all_read_at.elapsed() < READ_ALL_INTERVAL {
-                session.partitions(SessionPartition::may_have_news)
-            } else {
-                session.all_read_at = Instant::now();
-                session.partitions(|_| true)
-            };
+            let reads_all = session.all_read_at.elapsed() >= READ_ALL_INTERVAL;
+            let partitions =
+                session.partitions(if reads_all { |_| true } else { SessionPartition::may_have_news });
             if !partitions.is_empty() {
                 let reads = self.read(call, request, partitions, Duration::ZERO).await;
                 for (partition, outcome) in reads.partitions.iter().zip(&reads.outcomes) {
@@ -48,6 +45,9 @@ impl Handler {
                     session.set_watch(partition, watch);
                 }
                 if reads.outcomes.iter().any(ends_the_wait) {
+                    if reads_all {
+                        session.all_read_at = Instant::now();
+                    }
                     return reads;
                 }
             }
@@ -62,5 +62,7 @@ impl Handler {
 }
 
 fn ends_the_wait(outcome: &PartitionRead) -> bool {
-    !outcome.as_ref().is_ok_and(|(fetched, _)| fetched.batches.is_empty())
+    !outcome.as_ref().is_ok_and(|(fetched, _)| {
+        fetched.batches.is_empty() && fetched.next_offset >= fetched.last_stable_offset
+    })
 }

@@ -41,10 +41,11 @@ impl CheckpointTrigger {
             self.request();
         }
         // A checkpoint syncs a segment of each busy partition, so there is one for each file at most. At the very
-        // start of a file, it could not free the previous one, whose last entries are not applied yet.
+        // start of a file, it could not free the previous one, whose last entries are not applied yet. From the
+        // middle on, it would be too late to save the journal from preparing another file.
         let generation = writer.progress().next.generation;
         if live_bytes >= options.checkpoint_bytes
-            && writer.room_in_file() <= writer.capacity() / 2
+            && writer.room_in_file() <= writer.capacity() / 4 * 3
             && self.generation_at_checkpoint.swap(generation, Relaxed) != generation
         {
             self.request();
