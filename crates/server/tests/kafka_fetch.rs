@@ -279,7 +279,7 @@ fn a_busy_session_notices_records_a_seek_and_a_deletion_in_its_idle_partitions_a
 
         let (response, _) = tokio::join!(next(5, partition(2, 2)), async {
             soon().await;
-            let request = v1::DeleteTopicRequest { name: "orders".to_owned(), ..Default::default() };
+            let request = v1::DeleteTopicRequest { topic: "orders".to_owned(), ..Default::default() };
             AdminServiceClient::new(topic.simulated.channel()).delete_topic(request).await.expect("deleted")
         });
         assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::UnknownTopicOrPartition.code());
