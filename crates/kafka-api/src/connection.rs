@@ -12,7 +12,8 @@
 //! frame.
 //!
 //! Produce requests are pipelined: each starts as soon as all batches of the previous one have been queued by
-//! their partitions. All other requests run one at a time, as in Kafka.
+//! their partitions. A request with many batches then waits in these queues (`produce.rs`). All other requests run
+//! one at a time, as in Kafka.
 //!
 //! A request that has arrived whole is executed, even if the client does not wait for the response. Programs
 //! commit their offsets or leave their group, and exit at once.

@@ -39,7 +39,7 @@ pub(crate) struct SessionPartition {
     /// the order of the request, which clients without a session rotate. In a session, a partition that has returned
     /// records moves to the end, so that none starves.
     turn: usize,
-    /// Set if the last read has reached the end of the partition.
+    /// Watches for records after the last successful read.
     watch: Option<Arc<EndWatch>>,
 }
 

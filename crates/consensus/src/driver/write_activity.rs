@@ -1,6 +1,6 @@
-//! Keeps the driver away from a leader while small batches keep arriving.
+//! Postpones the heartbeat that carries a commit index while small batches keep arriving.
 //!
-//! Each entry carries the commit index of the earlier ones, so only the last entry of a series needs a heartbeat. For
+//! Later entries carry the commit index (`commit_steps.rs`), so only the end of a series needs a heartbeat. For
 //! a small batch, that heartbeat costs almost as much as the entry. It therefore waits until the writes pause.
 //!
 //! ```text
@@ -30,7 +30,7 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(250);
 /// The more groups share the node, the longer each of them waits for its next batch.
 const CHECK_INTERVAL_PER_GROUP: Duration = Duration::from_millis(10);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
-/// Followers keep entries in memory until they learn of the commit. Beside more bytes, a heartbeat is cheap anyway.
+/// Followers keep entries in memory until they learn of the commit. A heartbeat adds little to a larger write.
 const SMALL_WRITE_BYTES_MAX: usize = 128 << 10;
 
 const QUIET: u8 = 0;
@@ -97,7 +97,7 @@ impl WriteActivity {
 }
 
 impl Driver {
-    /// Sees to it that the followers learn of the commit of a write. `batch_bytes` is `None` if it contains a command.
+    /// Wakes the group now, or when its small writes pause. `batch_bytes` is `None` for a write with a command.
     pub(crate) fn note_write(
         &self,
         group: RaftGroupId,

@@ -12,7 +12,7 @@ use super::{Reads, isolation_of};
 use crate::fetch_session::{FetchSession, SessionPartition};
 use crate::handler::{Call, Handler};
 
-/// Some news do not wake a reader, such as a lost right to an idle topic. A busy consumer gets them this much later.
+/// Some changes wake no reader, such as a revoked right to an idle topic. Reading all partitions finds them.
 const READ_ALL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Returns whether the request continues a session, and waits for any record on the leader, as clients do by default.

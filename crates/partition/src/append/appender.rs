@@ -146,7 +146,6 @@ impl<R: Replica> Appender<R> {
     /// Proposes as many of the waiting requests as possible.
     async fn propose_waiting(&mut self) {
         self.waits_for_room = false;
-
         if self.waiting.is_empty() || !self.settle().await {
             return;
         }

@@ -131,7 +131,7 @@ impl InboundRequests {
             let slot = Arc::clone(&self.slots).acquire_owned().await.ok()?;
             Some((slot, Arc::clone(&self.memory).acquire_many_owned(count).await.ok()?))
         };
-        // Tokio would otherwise interrupt a burst of requests, which should share a sync. Reads still count.
+        // Tokio's task budget would split a burst of requests that should share a sync. Socket reads still use it.
         unconstrained(permits).await.ok_or(PeerError::Ended)
     }
 

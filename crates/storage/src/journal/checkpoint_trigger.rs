@@ -40,9 +40,8 @@ impl CheckpointTrigger {
             self.frames_at_checkpoint.store(frames, Relaxed);
             self.request();
         }
-        // A checkpoint syncs a segment of each busy partition, so there is one for each file at most. At the very
-        // start of a file, it could not free the previous one, whose last entries are not applied yet. From the
-        // middle on, it would be too late to save the journal from preparing another file.
+        // A checkpoint syncs every busy partition, so request one per file, when the file is a quarter full. By then,
+        // the previous file's entries are usually applied, and it can be recycled before a spare file is needed.
         let generation = writer.progress().next.generation;
         if live_bytes >= options.checkpoint_bytes
             && writer.room_in_file() <= writer.capacity() / 4 * 3

@@ -291,7 +291,7 @@ impl Segment {
         Ok(created)
     }
 
-    /// Like [`Segment::sync`], but only writes the index. The segment stays dirty.
+    /// Like [`Segment::sync`], but writes the index without syncing it. The segment stays dirty.
     pub(crate) fn sync_log(self: &Arc<Self>) -> Result<bool, SegmentError> {
         if self.sync_failed.load(Ordering::Acquire) {
             return Err(SegmentError::Poisoned { directory: self.dir.clone() });
