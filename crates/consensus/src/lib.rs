@@ -23,6 +23,7 @@ mod driver;
 mod election_metrics;
 mod error;
 mod follower_acks;
+mod follower_fast_path;
 mod follower_reservations;
 mod history_transfer;
 mod in_sync_replicas;

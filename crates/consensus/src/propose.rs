@@ -176,7 +176,7 @@ impl RaftGroup {
         raft: &Raft<Types, StateMachine>,
         lease: Duration,
     ) -> Result<(), ConsensusError> {
-        let _renewal = self.shared.activity.renew_lease();
+        let _renewal = self.shared.activity.note_lease_renewal();
         let mut metrics = raft.data_metrics();
         let acknowledged = async {
             loop {

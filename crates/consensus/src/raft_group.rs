@@ -17,6 +17,7 @@ use crate::apply_retry::ApplyRetry;
 use crate::driver::{Driver, WriteActivity};
 use crate::error::ConsensusError;
 use crate::follower_acks::FollowerAcks;
+use crate::follower_fast_path::FastPath;
 use crate::follower_reservations::FollowerReservations;
 use crate::liveness::Liveness;
 use crate::openraft_adapter::convert::fatal_error;
@@ -93,6 +94,7 @@ pub(crate) struct Shared {
     /// Serializes requests from leaders. openraft must not receive entries and a snapshot concurrently
     /// (openraft issue 2116).
     pub(crate) inbound: tokio::sync::Mutex<()>,
+    pub(crate) fast_path: tokio::sync::Mutex<FastPath>,
     /// An unfinished copy of the records before a snapshot. Locked until that snapshot is installed or refused.
     pub(crate) history_copy: Arc<tokio::sync::Mutex<Option<Box<HistoryCopy>>>>,
     /// True during a leadership transfer, while proposals are paused.

@@ -259,7 +259,11 @@ async fn stop(group: &RaftGroup) {
         tracing::warn!(group = %group.id(), %error, "the group's core did not shut down cleanly");
     }
     let mut applied_term = group.shared.applied_term.clone();
-    let apply_ended = async { while applied_term.changed().await.is_ok() {} };
+    let apply_ended = async {
+        while applied_term.changed().await.is_ok() {}
+        // An append that bypasses the core may still be writing to the log.
+        drop(group.shared.fast_path.lock().await);
+    };
     if tokio::time::timeout(APPLY_DEADLINE, apply_ended).await.is_err() {
         tracing::warn!(group = %group.id(), "the stopped group still applies entries after 10 s");
     }

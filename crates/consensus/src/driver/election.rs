@@ -70,10 +70,10 @@ pub(super) async fn stand(
         let waiting = Priority { lacks_majority: !has_majority, elections, rank, stood_at: state.stood_at };
         return ActiveGroup { waiting: Some(waiting), ..state };
     }
-    if let Some(raft) = group.raft() {
+    if let Some(core) = group.informed_core_if_idle().await {
         // Start with a pre-vote. A replica that cannot win then does not disrupt the others. While the old
         // leader's lease is still valid on this replica, the call has no effect.
-        let _ = raft.trigger().elect(true).await;
+        let _ = core.trigger().elect(true).await;
     }
     // Count only elections that could have succeeded. During the old leader's lease or without a live majority,
     // every election fails, even on an idle machine. Such failures must not increase the delays.

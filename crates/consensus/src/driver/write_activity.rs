@@ -80,7 +80,7 @@ impl WriteActivity {
     }
 
     /// Until the guard is dropped, heartbeats need not deliver the commit index, because an entry follows them.
-    pub(crate) fn renew_lease(&self) -> impl Drop {
+    pub(crate) fn note_lease_renewal(&self) -> impl Drop {
         struct Renewal<'a>(&'a AtomicUsize);
         impl Drop for Renewal<'_> {
             fn drop(&mut self) {

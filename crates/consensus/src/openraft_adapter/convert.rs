@@ -6,7 +6,7 @@ use bytes::Bytes;
 use highwater_storage::{Entry, LogError, LogId, NewEntry, NewPayload, Payload, RaftLogSnapshot, Vote};
 use highwater_types::{NodeId, RaftIndex, Term};
 use openraft::alias::{EntryOf, LogIdOf, SnapshotOf, VoteOf};
-use openraft::errors::{ClientWriteError, Fatal};
+use openraft::errors::{ClientWriteError, Fatal, RaftError};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest as RaftVoteRequest,
     VoteResponse,
@@ -227,4 +227,11 @@ pub(crate) fn write_error(error: &ClientWriteError<Types>) -> ConsensusError {
 
 pub(crate) fn io_error(error: LogError) -> io::Error {
     io::Error::other(error)
+}
+
+pub(crate) fn raft_error(error: RaftError<Types>) -> ConsensusError {
+    match error {
+        RaftError::Fatal(fatal) => fatal_error(&fatal),
+        RaftError::APIError(never) => match never {},
+    }
 }

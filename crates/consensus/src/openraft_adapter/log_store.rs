@@ -54,6 +54,12 @@ impl LogStore {
         self.damage.get().map(String::as_str)
     }
 
+    /// Returns whether the entry only tells the core of one that is already durable (`follower_fast_path.rs`).
+    fn stands_for_stored_entry(&self, entry: &EntryOf<Types>) -> bool {
+        let id = convert::log_id(&entry.log_id);
+        matches!(entry.payload, openraft::EntryPayload::Blank) && self.log.entry_id(id.index) == Some(id)
+    }
+
     /// Converts a range to `start .. end`, clamped to the entries in the log.
     fn bounds(&self, range: &impl RangeBounds<u64>) -> (RaftIndex, RaftIndex) {
         let start = match range.start_bound() {
@@ -223,7 +229,16 @@ impl RaftLogStorage<Types> for LogStore {
         I: IntoIterator<Item = EntryOf<Types>> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let entries = entries.into_iter().map(|entry| convert::new_entry(entry, &self.proposal_order));
+        let mut entries = entries.into_iter().peekable();
+        let mut has_skipped = false;
+        while entries.next_if(|entry| self.stands_for_stored_entry(entry)).is_some() {
+            has_skipped = true;
+        }
+        if has_skipped && entries.peek().is_none() {
+            callback.io_completed(Ok(()));
+            return Ok(());
+        }
+        let entries = entries.map(|entry| convert::new_entry(entry, &self.proposal_order));
         self.log
             .append(entries, move |result| callback.io_completed(result.map_err(io::Error::other)))
             .map_err(convert::io_error)?;

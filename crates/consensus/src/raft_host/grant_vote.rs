@@ -9,15 +9,11 @@
 
 use highwater_storage::Vote;
 use highwater_types::{NodeId, RaftGroupId, Term, mutant};
-use openraft::Raft;
 
 use super::RaftHost;
-use super::request_handler::raft_error;
 use crate::error::RefusedRequest;
 use crate::message::{PeerReply, PeerRequest, VoteReply, VoteRequest};
-use crate::openraft_adapter::convert;
-use crate::openraft_adapter::state_machine::StateMachine;
-use crate::openraft_adapter::type_config::Types;
+use crate::openraft_adapter::convert::{self, raft_error};
 use crate::raft_group::RaftGroup;
 
 impl RaftHost {
@@ -25,15 +21,16 @@ impl RaftHost {
     pub(super) async fn vote(
         &self,
         group: &RaftGroup,
-        raft: &Raft<Types, StateMachine>,
+
         candidate: NodeId,
         request: VoteRequest,
     ) -> Result<PeerReply, RefusedRequest> {
+        let core = group.informed_core().await?;
         let is_promised = !request.is_leadership_transfer && self.is_promised(group, candidate);
         if is_promised || !group.shared.identity.may_vote_for(request.last) {
             return Ok(not_granted(group));
         }
-        let reply = raft.vote(convert::raft_vote_request(request)).await.map_err(raft_error)?;
+        let reply = core.vote(convert::raft_vote_request(request)).await.map_err(raft_error)?;
         Ok(PeerReply::Vote(convert::vote_reply(&reply)))
     }
 
@@ -41,14 +38,15 @@ impl RaftHost {
     pub(super) async fn pre_vote(
         &self,
         group: &RaftGroup,
-        raft: &Raft<Types, StateMachine>,
+
         candidate: NodeId,
         request: VoteRequest,
     ) -> Result<PeerReply, RefusedRequest> {
+        let core = group.informed_core().await?;
         if self.is_promised(group, candidate) || !group.shared.identity.may_vote_for(request.last) {
             return Ok(not_granted(group));
         }
-        let reply = raft.pre_vote(convert::raft_vote_request(request)).await.map_err(raft_error)?;
+        let reply = core.pre_vote(convert::raft_vote_request(request)).await.map_err(raft_error)?;
         Ok(PeerReply::Vote(convert::vote_reply(&reply)))
     }
 

@@ -5,14 +5,14 @@
 
 use highwater_storage::{LogId, Payload};
 use highwater_types::{Incarnation, NodeId, ProcessEpoch, RaftGroupId, RaftIndex, Term};
-use openraft::errors::RaftError;
 use tokio::time::Instant;
 
 use crate::error::{ConsensusError, RefusedRequest};
 use crate::history_transfer::read_chunk;
-use crate::message::{AppendEntries, AppendReply, NodeProcess, PeerReply, PeerRequest, SnapshotTransfer};
+use crate::message::{
+    AppendEntries, AppendReply, NodeProcess, PeerReply, PeerRequest, SnapshotTransfer, TransferLeader,
+};
 use crate::openraft_adapter::convert::{self, fatal_error};
-use crate::openraft_adapter::type_config::Types;
 use crate::raft_group::{HeardLeader, RaftGroup};
 use crate::raft_host::RaftHost;
 use crate::raft_host::grant_vote::answer_without_log;
@@ -38,14 +38,11 @@ impl RaftHost {
         request: PeerRequest,
     ) -> Result<PeerReply, RefusedRequest> {
         let group = self.group(group).ok_or(ConsensusError::Unknown { group })?;
-        let Some(raft) = group.raft() else {
-            // A quarantined replica still supplies batches with valid checksums.
-            if let PeerRequest::FetchBatches(wanted) = request {
-                return Ok(PeerReply::Batches(read_batches(group.log(), wanted).await?));
-            }
+        if group.raft().is_none() && !matches!(request, PeerRequest::FetchBatches(_)) {
+            // A quarantined replica still supplies batches with valid checksums, but nothing else.
             let reason = group.status().quarantined.unwrap_or_default();
             return Err(ConsensusError::Quarantined { reason }.into());
-        };
+        }
         check_addressee(&group, to, &request)?;
         let (from, epoch) = (from.node, from.epoch);
         if let Some(reply) = answer_without_log(&group, &request) {
@@ -60,11 +57,11 @@ impl RaftHost {
             }
             PeerRequest::Vote(vote_request) => {
                 sent_by(from, vote_request.vote.node)?;
-                Box::pin(self.vote(&group, raft, from, vote_request)).await
+                Box::pin(self.vote(&group, from, vote_request)).await
             }
             PeerRequest::PreVote(vote_request) => {
                 sent_by(from, vote_request.vote.node)?;
-                Box::pin(self.pre_vote(&group, raft, from, vote_request)).await
+                Box::pin(self.pre_vote(&group, from, vote_request)).await
             }
             PeerRequest::Snapshot(transfer) => {
                 // Heartbeats must not wait for the copy, so it comes before the turn.
@@ -75,17 +72,7 @@ impl RaftHost {
                 };
                 in_turn(group, to, handle).await
             }
-            PeerRequest::TransferLeader(message) => {
-                sent_by(from, message.vote.node)?;
-                if !group.may_stand() {
-                    return Ok(PeerReply::TransferLeader(false));
-                }
-                let request = convert::raft_transfer_leader(&message);
-                let answer = Box::pin(raft.handle_transfer_leader(request))
-                    .await
-                    .map_err(|fatal| fatal_error(&fatal))?;
-                Ok(PeerReply::TransferLeader(answer.is_ok()))
-            }
+            PeerRequest::TransferLeader(message) => Box::pin(receive_transfer(&group, from, message)).await,
             PeerRequest::Rejoin(rejoin) => {
                 group.shared.rejoin_requests.add(from, rejoin);
                 Ok(PeerReply::Rejoin(group.status().is_serving))
@@ -172,12 +159,9 @@ async fn receive_append(
     group.shared.reservations.reserve(group.log(), &append.entries)?;
     let term = append.vote.term;
     let [first, last] = [append.entries.first(), append.entries.last()].map(|entry| Some(entry?.id));
-    let request = convert::raft_append(append).map_err(|error| malformed(error.to_string()))?;
-    let raft = group.raft().ok_or(ConsensusError::Stopped)?;
-    let reply = raft.append_entries(request).await.map_err(raft_error)?;
+    let reply = group.append(append).await?;
     // The append has truncated any conflicting entries from an earlier leader, so release their reservations.
     group.shared.reservations.release_after(group.log().bounds().1.max(last));
-    let reply = convert::append_reply(reply);
     if let (AppendReply::Stored, Some(first), Some(last)) = (&reply, first, last) {
         group.shared.reservations.journaled(first.index, last.index);
     }
@@ -185,6 +169,20 @@ async fn receive_append(
         *group.shared.heard_leader.lock() = Some(HeardLeader { term, epoch, at: Instant::now() });
     }
     Ok(PeerReply::AppendEntries(reply))
+}
+
+async fn receive_transfer(
+    group: &RaftGroup,
+    from: NodeId,
+    message: TransferLeader,
+) -> Result<PeerReply, RefusedRequest> {
+    sent_by(from, message.vote.node)?;
+    if !group.may_stand() {
+        return Ok(PeerReply::TransferLeader(false));
+    }
+    let core = group.informed_core().await?;
+    let answer = core.handle_transfer_leader(convert::raft_transfer_leader(&message)).await;
+    Ok(PeerReply::TransferLeader(answer.map_err(|fatal| fatal_error(&fatal))?.is_ok()))
 }
 
 async fn receive_snapshot(
@@ -207,8 +205,8 @@ async fn receive_snapshot(
         return Err(malformed(format!("it ends at {last}, which contradicts {committed}, committed here")));
     }
     let (vote, snapshot) = convert::raft_snapshot(transfer).map_err(|error| malformed(error.to_string()))?;
-    let raft = group.raft().ok_or(ConsensusError::Stopped)?;
-    let reply = raft.install_full_snapshot(vote, snapshot).await.map_err(|fatal| fatal_error(&fatal))?;
+    let core = group.informed_core().await?;
+    let reply = core.install_full_snapshot(vote, snapshot).await.map_err(|fatal| fatal_error(&fatal))?;
     // If this replica already has the snapshot's entries, openraft answers before they are durable. The leader would count them.
     group.log().sync().await.map_err(|_| ConsensusError::Stopped)?;
     Ok(PeerReply::Snapshot(convert::vote(&reply.vote)))
@@ -262,11 +260,4 @@ fn sent_by(from: NodeId, node: NodeId) -> Result<(), RefusedRequest> {
 
 fn malformed(reason: String) -> RefusedRequest {
     RefusedRequest::Malformed { reason }
-}
-
-pub(super) fn raft_error(error: RaftError<Types>) -> RefusedRequest {
-    match error {
-        RaftError::Fatal(fatal) => fatal_error(&fatal).into(),
-        RaftError::APIError(never) => match never {},
-    }
 }

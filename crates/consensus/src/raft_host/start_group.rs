@@ -254,6 +254,7 @@ impl RaftHost {
             driver: self.driver.clone(),
             heard_leader: Mutex::new(None),
             inbound: tokio::sync::Mutex::new(()),
+            fast_path: tokio::sync::Mutex::default(),
             history_copy: Arc::default(),
             is_transferring: watch::Sender::new(false),
             membership_lock: Arc::default(),
