@@ -18,7 +18,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use highwater_storage::{Entry, LogId, NewEntry, NewPayload, Payload, Vote};
-use highwater_types::{RaftGroupId, RaftIndex};
+use highwater_types::{RaftGroupId, RaftIndex, mutant};
 use openraft::Raft;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -136,7 +136,9 @@ impl RaftGroup {
 
 impl FastPath {
     async fn inform<'a>(&mut self, core: &'a Core) -> Result<InformedCore<'a>, RefusedRequest> {
-        self.close(core).await?;
+        if !mutant!(CoreUninformed) {
+            self.close(core).await?;
+        }
         if let Some((vote, _)) = self.late_lease.take_if(|(_, end)| *end <= Instant::now()) {
             // The lease would delay the election. A transfer from the leader to itself only ends its lease here.
             let transfer = convert::raft_transfer_leader(&TransferLeader { vote, to: vote.node, last: None });

@@ -62,6 +62,6 @@ impl FollowerReservations {
     /// Releases the reservations of all entries after `last`, because these entries have been truncated.
     pub(crate) fn release_after(&self, last: Option<LogId>) {
         let end = last.map_or(RaftIndex::ZERO, |last| last.index.next());
-        drop(self.held.lock().split_off(&end));
+        self.held.lock().extract_if(end.., |_, _| true).for_each(drop);
     }
 }

@@ -66,3 +66,30 @@ async fn a_leader_that_dies_before_its_followers_know_of_its_commits_loses_no_ac
     let next = cluster.leader_among(|node| node != leader).await;
     assert_eq!(cluster.values(next), expected(0..10));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_does_not_vote_for_one_that_has_missed_the_end_of_a_series() {
+    // In one of the rounds, the follower that lags campaigns first.
+    for round in 0..2 {
+        let (cluster, leader) = parked().await;
+        let lagging = NODES.into_iter().filter(|node| *node != leader).nth(round).unwrap();
+        write(&cluster, leader, 0..5, ms(10)).await;
+        cluster.cut(leader, lagging);
+        write(&cluster, leader, 5..10, ms(1)).await;
+        cluster.kill(leader);
+        let next = cluster.leader_among(|node| node != leader).await;
+        assert_ne!(next, lagging);
+        assert_eq!(cluster.values(next), expected(0..10));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_series_does_not_delay_the_election_after_its_leaders_death() {
+    let (cluster, leader) = parked().await;
+    write(&cluster, leader, 0..10, ms(10)).await;
+    cluster.kill(leader);
+    let died = Instant::now();
+    cluster.leader_among(|node| node != leader).await;
+    // The promises last 600 ms. A lease that began only then would add 450 ms.
+    assert!(died.elapsed() < ms(800), "{:?}", died.elapsed());
+}

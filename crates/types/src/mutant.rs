@@ -27,6 +27,8 @@ pub enum Mutant {
     /// A node votes for another candidate, or becomes a candidate itself, although it promised to support the
     /// current leader.
     PromiseIgnored,
+    /// A follower's core votes without knowing of the entries that have bypassed it.
+    CoreUninformed,
     /// The state for detecting duplicate batches is lost on restart.
     DedupForgotten,
     /// The log start offset is lost on restart.
@@ -129,7 +131,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 55] = [
+    pub const ALL: [Self; 56] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::LeaderRestore,
@@ -139,6 +141,7 @@ impl Mutant {
         Self::OlderVote,
         Self::StaleLeader,
         Self::PromiseIgnored,
+        Self::CoreUninformed,
         Self::DedupForgotten,
         Self::LogStartForgotten,
         Self::PurgePastStart,

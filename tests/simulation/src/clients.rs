@@ -9,6 +9,7 @@ mod consumer;
 mod final_check;
 pub(crate) mod group_member;
 mod kafka_connection;
+mod late_retry;
 mod older_producer;
 pub(crate) mod operator;
 mod producer;
@@ -281,6 +282,10 @@ impl Shared {
         tasks.push(tokio::spawn(watermark_probe::run(self.clone(), machine)));
         for group in self.load.groups().filter(|_| machine == 0) {
             tasks.push(tokio::spawn(committed_offsets::probe(self.clone(), group)));
+        }
+        // A clock that jumps ahead lets producers expire.
+        if self.has_right_clocks && machine == 1 {
+            tasks.push(tokio::spawn(late_retry::run(self.clone())));
         }
         if self.load.deletes && machine == 0 {
             tasks.push(tokio::spawn(topic_admin::delete_records(self.clone())));

@@ -105,13 +105,15 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         Mutant::LostVote | Mutant::OlderVote => {
             vec![FaultKind::Kill, FaultKind::PowerCut, FaultKind::CutPair, FaultKind::Isolate]
         }
+        Mutant::CoreUninformed => vec![FaultKind::Kill, FaultKind::Isolate, FaultKind::CutPair],
         Mutant::StaleLeader => vec![FaultKind::Minority],
         Mutant::PromiseIgnored | Mutant::EarlyLeader => {
             vec![FaultKind::Isolate, FaultKind::CutPair, FaultKind::OneWay, FaultKind::Kill]
         }
         Mutant::TruncateMidLog => vec![FaultKind::BitFlip, FaultKind::Kill, FaultKind::Blackout],
-        Mutant::DedupForgotten => vec![FaultKind::Restart, FaultKind::CutPair, FaultKind::OneWay],
-        Mutant::LogStartForgotten | Mutant::PurgePastStart => vec![FaultKind::Restart, FaultKind::Kill],
+        Mutant::DedupForgotten | Mutant::LogStartForgotten | Mutant::PurgePastStart => {
+            vec![FaultKind::Restart, FaultKind::Kill]
+        }
         Mutant::RecycledEarly => vec![FaultKind::Blackout, FaultKind::SlowDisk, FaultKind::Isolate],
         Mutant::IndexOffByOne => vec![FaultKind::Isolate, FaultKind::Kill],
         Mutant::GiveBeforeRevoke => vec![FaultKind::Kill, FaultKind::SlowLink],

@@ -68,8 +68,7 @@ pub(crate) struct Machine {
     network: SimNetwork,
     /// Session timeout of consumer groups, which is the same on all machines.
     session_timeout: Duration,
-    /// True if the node serves Kafka clients.
-    has_kafka: bool,
+
     /// Certificate of the node. `None` if the cluster does not use TLS.
     certificate: Option<NodeCertificate>,
     state: Mutex<NodeState>,
@@ -89,13 +88,7 @@ pub(crate) fn session_timeout(seed: u64) -> Duration {
 
 impl Machine {
     /// Creates the machine of a node without starting a process. Nodes are numbered from 1.
-    pub(crate) fn new(
-        seed: u64,
-        node: u64,
-        has_kafka: bool,
-        certificate: Option<NodeCertificate>,
-        trace: Arc<Trace>,
-    ) -> Self {
+    pub(crate) fn new(seed: u64, node: u64, certificate: Option<NodeCertificate>, trace: Arc<Trace>) -> Self {
         let name = name_of(node);
         let chance = |purpose: &str| Arc::new(SeededRandom::new(seed, &format!("{name} {purpose}")));
         let identity =
@@ -107,7 +100,7 @@ impl Machine {
             random: chance("random"),
             network: SimNetwork::new(chance("network"), identity),
             session_timeout: session_timeout(seed),
-            has_kafka,
+
             certificate,
             state: Mutex::new(NodeState::Down),
             stop: Notify::new(),
@@ -271,7 +264,7 @@ impl Machine {
                 futures_util::stream::pending::<std::io::Result<SimStream>>(),
             ),
             peer: listen(PEER_PORT, Application::Peer).await?,
-            kafka: if self.has_kafka { Some(listen(KAFKA_PORT, Application::Kafka).await?) } else { None },
+            kafka: Some(listen(KAFKA_PORT, Application::Kafka).await?),
             amqp: None,
             dialer: Arc::new(self.network.clone()),
             dial: self.network.dial(),

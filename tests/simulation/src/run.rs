@@ -133,8 +133,7 @@ fn build<'a>(
         .build();
     let machine = |node| {
         let certificate = certificates.map(|certificates| certificates.of_node(NodeId(node)));
-        let has_kafka = options.has_classic_group || options.has_compaction || options.has_transactions;
-        Machine::new(options.seed, node, has_kafka, certificate, Arc::clone(trace))
+        Machine::new(options.seed, node, certificate, Arc::clone(trace))
     };
     let machines: Vec<_> = (1..=shared.load.nodes).map(machine).map(Arc::new).collect();
     let twin = options.has_operator.then(|| {
