@@ -32,7 +32,14 @@ pub fn block_on_node(node: impl Future<Output = Result<(), CliError>>) -> Result
     builder.event_interval(EVENT_INTERVAL);
     if env::var_os("TOKIO_WORKER_THREADS").is_none() {
         let cpus = thread::available_parallelism().map_or(1, NonZero::get);
-        builder.worker_threads(cpus.saturating_sub(1).max(1));
+        let workers = cpus.saturating_sub(1).max(1);
+        builder.worker_threads(workers);
+        // Tokio runs a woken task next, to keep it on the same worker. A single worker does better in order: a Raft core
+        // then handles several events in one run.
+        #[cfg(tokio_unstable)]
+        if workers == 1 {
+            builder.disable_lifo_slot();
+        }
     }
     run(&mut builder, Box::pin(node))
 }
