@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
+use std::pin::pin;
 use std::sync::Weak;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use highwater_types::limits::PEER_WRITE_BYTES;
 use parking_lot::Mutex;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{Notify, OwnedSemaphorePermit, oneshot};
+use tokio::time::{Instant, sleep_until};
 
 use crate::error::PeerError;
 use crate::frame::{Correlation, Frame};
@@ -98,24 +100,26 @@ impl WriteQueue {
         keepalive: Duration,
         stall: Duration,
     ) -> PeerError {
+        // The timer moves only when it fires, because setting it for each write costs more.
+        let mut written_at = Instant::now();
+        let mut timer = pin!(sleep_until(written_at + keepalive));
         loop {
-            let batch = match self.take() {
-                Some(batch) => batch,
-                None => match tokio::time::timeout(keepalive, self.ready.notified()).await {
-                    Ok(()) => {
-                        // The first frame wakes this task at once. The frames of other Raft groups should share its write.
-                        tokio::task::yield_now().await;
-                        continue;
-                    }
-                    Err(_) => {
-                        self.push(QueuedFrame::plain(Frame::keep_alive()));
-                        continue;
-                    }
-                },
+            let Some(batch) = self.take() else {
+                tokio::select! {
+                    biased;
+                    // The first frame wakes this task at once. The frames of other Raft groups should share its write.
+                    () = self.ready.notified() => tokio::task::yield_now().await,
+                    () = &mut timer => match written_at.elapsed() < keepalive {
+                        true => timer.as_mut().reset(written_at + keepalive),
+                        false => self.push(QueuedFrame::plain(Frame::keep_alive())),
+                    },
+                }
+                continue;
             };
             if let Err(error) = write_batch(io, &batch, stall).await {
                 return error;
             }
+            written_at = Instant::now();
             let bytes: usize = batch.iter().map(|queued| queued.frame.len()).sum();
             self.waiting.lock().bytes -= bytes;
             for queued in batch {
@@ -127,6 +131,8 @@ impl WriteQueue {
 
     /// Removes the frames for the next write from the queue. Returns `None` if there are none.
     fn take(&self) -> Option<Vec<QueuedFrame>> {
+        // Frames that were queued meanwhile have left a notification, which would cause a yield for nothing.
+        pin!(self.ready.notified()).enable();
         let mut batch = Vec::new();
         let mut bytes = 0;
         let mut unwanted = Vec::new();
