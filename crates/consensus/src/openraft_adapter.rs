@@ -6,6 +6,7 @@ pub(crate) mod boxed_channel;
 mod commit_steps;
 pub(crate) mod config;
 pub(crate) mod convert;
+pub(crate) mod leader_flush;
 pub(crate) mod log_store;
 pub(crate) mod network;
 pub(crate) mod runtime;

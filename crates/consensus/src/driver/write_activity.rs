@@ -23,6 +23,7 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use super::Driver;
+use crate::openraft_adapter::leader_flush::LeaderFlush;
 use crate::raft_host::RaftHost;
 
 /// A partition with ten batches per second rarely pauses for this long.
@@ -46,6 +47,7 @@ pub(crate) struct WriteActivity {
     lease_renewals: AtomicUsize,
     /// Notified when the log has grown, or the group has become quiet.
     changed: Notify,
+    pub(crate) flush: LeaderFlush,
 }
 
 /// The groups that are not quiet.
@@ -126,6 +128,7 @@ pub(crate) async fn wake_quiet_groups(host: Weak<RaftHost>) {
             let before = activity.state.fetch_sub(1, SeqCst);
             assert_ne!(before, QUIET, "group {group} is listed only while it is busy");
             if before == PAUSING {
+                activity.flush.release(None);
                 activity.changed.notify_waiters();
                 driver.wake(*group);
             }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::{Stream, stream};
 use highwater_storage::{Entry, LogError, Payload, RaftLog};
 use highwater_types::RaftIndex;
+use openraft::EntryPayload;
 use openraft::alias::{EntryOf, LogIdOf, VoteOf};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
@@ -19,7 +20,7 @@ use crate::apply_retry::ApplyRetry;
 use crate::driver::WriteActivity;
 use crate::openraft_adapter::append_request_size::{PROBE_BYTES_MAX, READ_BYTES_MAX};
 use crate::openraft_adapter::convert;
-use crate::openraft_adapter::type_config::Types;
+use crate::openraft_adapter::type_config::{Command, Types};
 use crate::proposal_order::ProposalOrder;
 
 /// Poll interval while waiting for a corrupt segment to be repaired.
@@ -37,6 +38,8 @@ pub(crate) struct LogStore {
     apply_retry: Arc<ApplyRetry>,
     /// Index at which this reader's previous read ended, exclusive.
     read_to: RaftIndex,
+    /// Whether the last appended membership has one voter, whose own sync commits. The group may still be busy from before.
+    has_sole_voter: bool,
 }
 
 impl LogStore {
@@ -46,7 +49,15 @@ impl LogStore {
         activity: Arc<WriteActivity>,
         apply_retry: Arc<ApplyRetry>,
     ) -> Self {
-        Self { log, proposal_order, activity, damage: Arc::default(), apply_retry, read_to: RaftIndex::ZERO }
+        Self {
+            log,
+            proposal_order,
+            activity,
+            damage: Arc::default(),
+            apply_retry,
+            read_to: RaftIndex::ZERO,
+            has_sole_voter: false,
+        }
     }
 
     /// Returns the first corruption found by a read, which explains why the group did not start.
@@ -57,7 +68,7 @@ impl LogStore {
     /// Returns whether the entry only tells the core of one that is already durable (`follower_fast_path.rs`).
     fn stands_for_stored_entry(&self, entry: &EntryOf<Types>) -> bool {
         let id = convert::log_id(&entry.log_id);
-        matches!(entry.payload, openraft::EntryPayload::Blank) && self.log.entry_id(id.index) == Some(id)
+        matches!(entry.payload, EntryPayload::Blank) && self.log.entry_id(id.index) == Some(id)
     }
 
     /// Converts a range to `start .. end`, clamped to the entries in the log.
@@ -238,10 +249,24 @@ impl RaftLogStorage<Types> for LogStore {
             callback.io_completed(Ok(()));
             return Ok(());
         }
-        let entries = entries.map(|entry| convert::new_entry(entry, &self.proposal_order));
-        self.log
-            .append(entries, move |result| callback.io_completed(result.map_err(io::Error::other)))
-            .map_err(convert::io_error)?;
+        let mut proposed = entries
+            .peek()
+            .filter(|entry| matches!(entry.payload, EntryPayload::Normal(Command::Proposed(..))))
+            .map(|entry| convert::log_id(&entry.log_id));
+        let mut new_entries = Vec::new();
+        for entry in entries {
+            if let EntryPayload::Membership(membership) = &entry.payload {
+                self.has_sole_voter = membership.voter_ids().count() == 1;
+            }
+            new_entries.push(convert::new_entry(entry, &self.proposal_order));
+        }
+        proposed.take_if(|_| self.has_sole_voter);
+        let activity = Arc::clone(&self.activity);
+        let done = move |result: Result<(), _>| match proposed.filter(|_| result.is_ok()) {
+            Some(first) => activity.flush.synced(first, callback, || activity.is_busy()),
+            None => callback.io_completed(result.map_err(io::Error::other)),
+        };
+        self.log.append(new_entries, done).map_err(convert::io_error)?;
         self.activity.note_appended();
         Ok(())
     }

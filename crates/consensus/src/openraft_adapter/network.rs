@@ -317,6 +317,7 @@ impl RaftNetworkV2<Types> for Peer {
                 return Ok(convert::raft_append_reply(reply));
             }
         }
+        self.network.activity.flush.release(ack.stored);
         self.network.acks.record(self.target.node, ack);
         Ok(convert::raft_append_reply(reply))
     }
