@@ -45,7 +45,7 @@ async fn a_series_needs_one_heartbeat_at_its_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_stores_each_entry_at_once_and_applies_them_once_a_second() {
+async fn a_follower_stores_each_entry_at_once_and_applies_them_every_two_seconds() {
     let (cluster, leader) = parked().await;
     let (follower, mut applied) = (other_than(leader), Vec::new());
     for value in 0..100 {
@@ -54,7 +54,7 @@ async fn a_follower_stores_each_entry_at_once_and_applies_them_once_a_second() {
         applied.push(cluster.values(follower).len());
     }
     applied.dedup();
-    assert_eq!(applied, [0, 20, 40, 60, 80]);
+    assert_eq!(applied, [0, 40, 80]);
 }
 
 #[tokio::test(start_paused = true)]

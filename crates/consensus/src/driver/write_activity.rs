@@ -29,7 +29,7 @@ use crate::raft_host::RaftHost;
 /// A partition with ten batches per second rarely pauses for this long.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(250);
 /// The more groups share the node, the longer each of them waits for its next batch.
-const CHECK_INTERVAL_PER_GROUP: Duration = Duration::from_millis(10);
+const CHECK_INTERVAL_PER_GROUP: Duration = Duration::from_millis(25);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// Followers keep entries in memory until they learn of the commit. A heartbeat adds little to a larger write.
 const SMALL_WRITE_BYTES_MAX: usize = 128 << 10;

@@ -145,7 +145,7 @@ impl Link {
             Ok(submitted) => submitted,
             Err(reason) => return CallOutcome::NotSent(reason),
         };
-        if let Some(rest) = rest
+        if let Some((rest, written)) = rest.zip(written)
             && let Some(early) = self.send_state(&mut call, rest, written).await
         {
             return early;
@@ -160,11 +160,11 @@ impl Link {
         correlation: Correlation,
         frame: Frame,
         is_unfinished: bool,
-    ) -> Result<(PendingCall<'_>, oneshot::Receiver<()>), String> {
+    ) -> Result<(PendingCall<'_>, Option<oneshot::Receiver<()>>), String> {
         let limits = &self.context.options.limits;
         let interest = Arc::new(());
         let (answer, outcome) = oneshot::channel();
-        let (written, is_written) = oneshot::channel();
+        let (written, is_written) = is_unfinished.then(oneshot::channel).unzip();
         let mut state = self.state.lock();
         match &state.phase {
             Phase::Connecting | Phase::Connected(_) => {}
@@ -183,7 +183,7 @@ impl Link {
             return Err(format!("{} requests to it already wait for a reply", limits.requests));
         }
         let wanted = Some(Arc::downgrade(&interest));
-        let queued = QueuedFrame { frame, correlation, wanted, written: Some(written), permit: None };
+        let queued = QueuedFrame { frame, correlation, wanted, written, permit: None };
         let bytes_max = limits.queue_bytes(self.lane);
         if !self.write_queue.try_push(queued, bytes_max) {
             return Err(format!("{bytes_max} bytes already wait to be sent to it"));

@@ -68,6 +68,9 @@ impl CommitBatch {
     /// Splits the batch into submissions that can be acknowledged right after the write, and submissions that
     /// must wait for the sync. If a submission has to wait, so do all later ones of the same Raft group (R15).
     pub(super) fn split_by_sync(self) -> (Vec<Submission>, Vec<Submission>) {
+        if self.submissions.iter().all(|submission| submission.sync) {
+            return (Vec::new(), self.submissions);
+        }
         let mut syncing: BTreeSet<RaftGroupId> = BTreeSet::new();
         let mut after_write = Vec::new();
         let mut after_sync = Vec::new();
