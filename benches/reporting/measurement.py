@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import time
 from collections.abc import Callable, Iterator, Sequence
 from statistics import median
 
@@ -16,13 +17,19 @@ from .tools import load_generator, run
 SIZES = {100: "100 B", 1024: "1 KiB"}
 # A new Kafka broker gets faster for about a minute, while the JVM compiles its code.
 KAFKA_WARM_UP = "60s"
+# Servers with a thousand partitions may never be this quiet, so the wait has a limit.
+QUIET_CORES, QUIET_SECONDS, QUIET_CHECKS_MAX = 0.25, 0.5, 20
 
 
 class Turns:
     """The results of a program of benches/load. `cpu_us` is the servers' CPU time for each record."""
 
     def __init__(self, clusters: Sequence[Cluster], load: Callable[[Cluster], str], rounds: int, warm_ups: int = 1) -> None:
-        self._rounds = [[measure(cluster, load) for cluster in clusters] for _ in range(warm_ups + rounds)][warm_ups:]
+        def turn(cluster: Cluster) -> dict[str, float]:
+            wait_until_quiet(clusters)
+            return measure(cluster, load)
+
+        self._rounds = [[turn(cluster) for cluster in clusters] for _ in range(warm_ups + rounds)][warm_ups:]
 
     def ours(self, figure: str) -> str:
         return rounded(median(ours[figure] for ours, *_ in self._rounds))
@@ -60,6 +67,15 @@ class Comparison:
 def cluster_options(name: str, cluster: Cluster, protocol: str) -> list[object]:
     """Returns the options that name a cluster to `compare`."""
     return [f"--{name}", cluster.addresses(protocol), f"--{name}-pids", joined(cluster.pids)]
+
+
+def wait_until_quiet(clusters: Sequence[Cluster]) -> None:
+    """After its turn, a JVM goes on compiling for seconds. The next system would have only part of the machine."""
+    for _ in range(QUIET_CHECKS_MAX):
+        before = sum(cluster.cpu_seconds() for cluster in clusters)
+        time.sleep(QUIET_SECONDS)
+        if sum(cluster.cpu_seconds() for cluster in clusters) - before < QUIET_SECONDS * QUIET_CORES:
+            return
 
 
 def measure(cluster: Cluster, load: Callable[[Cluster], str]) -> dict[str, float]:
