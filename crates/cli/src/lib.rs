@@ -12,7 +12,6 @@ pub mod output;
 pub mod retry_notice;
 pub mod runtime;
 pub mod serve_config;
-pub mod text_file;
 
 use highwater_storage::allocator::Allocator;
 use mimalloc::MiMalloc;

@@ -43,7 +43,8 @@ use status::ProducerStatus;
 use topic_cache::TopicCache;
 
 pub use config::ProducerConfig;
-pub use key_partitioner::{KeyPartitioner, Partitioner, murmur2, partition_for_key};
+pub use highwater_records::{murmur2, partition_for_key};
+pub use key_partitioner::{KeyPartitioner, Partitioner};
 pub use record::{Delivered, Delivery, ProducerRecord};
 pub use status::ProducerStats;
 

@@ -18,6 +18,7 @@ pub mod mutant;
 pub mod position;
 pub mod producer;
 pub mod random;
+pub mod text_file;
 pub mod topic_config;
 pub mod topic_name;
 mod transaction;

@@ -5,8 +5,8 @@ use std::io::Read as _;
 use std::ops::Range;
 use std::path::Path;
 
-use highwater_cli::text_file::bytes_as_utf8;
 use highwater_server::{check_secret_file, contains_private_key};
+use highwater_types::text_file::bytes_as_utf8;
 use toml::de::{DeArray, DeTable, DeValue};
 
 use super::collected_values::CollectedValues;

@@ -1,6 +1,6 @@
 //! Reads records from files or stdin on a separate thread, which reads ahead up to a limit.
 //!
-//! Text may start with a byte order mark (see [`text_file`](crate::text_file)). Records that are too long are
+//! Text may start with a byte order mark (see [`text_file`](highwater_types::text_file)). Records that are too long are
 //! skipped and reported. An invalid line ends the input.
 
 use std::fs::File;
@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use highwater_client::ProducerRecord;
 use highwater_types::limits::BATCH_BYTES_MAX;
+use highwater_types::text_file::as_utf8;
 use tokio::sync::mpsc;
 
 use crate::commands::produce::InputFormat;
@@ -19,7 +20,6 @@ use crate::commands::produce::input_location::{FileNames, InputLocation};
 use crate::commands::produce::json_record;
 use crate::commands::produce::record_options::RecordOptions;
 use crate::error::CliError;
-use crate::text_file::as_utf8;
 
 const RECORDS_MAX: usize = 1024;
 /// Maximum length of a line. Larger than the maximum size of a record, because base64 and escape sequences can

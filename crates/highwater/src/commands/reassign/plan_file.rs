@@ -5,7 +5,7 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use highwater_cli::error::CliError;
-use highwater_cli::text_file::bytes_as_utf8;
+use highwater_types::text_file::bytes_as_utf8;
 
 use crate::views::Plan;
 
