@@ -18,6 +18,7 @@ pub mod starting_node;
 mod subscribe;
 mod transaction_service;
 
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +41,7 @@ use highwater_proto::v1::transaction_service_server::TransactionServiceServer;
 use highwater_queues::QueueEngine;
 use highwater_types::{ErrorCode, limits};
 use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
 use tonic::server::NamedService as _;
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -47,9 +49,10 @@ use tonic::transport::server::Router;
 use tonic::{Request, Status};
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
-use tower_layer::{Identity, Stack};
+use tower_layer::{Identity, Layer as _, Stack};
+use tower_service::Service as _;
 
-use self::call_layer::CallLayer;
+use self::call_layer::{CallLayer, CallService};
 use self::date_header::DateLayer;
 use self::login_layer::LoginLayer;
 
@@ -86,6 +89,7 @@ type Layers = Stack<LoginLayer, Stack<CallLayer, Stack<DateLayer, Identity>>>;
 /// A gRPC server that is not serving yet.
 pub struct Grpc {
     router: Router<Layers>,
+    in_process: CallService<Routes>,
     stopping: CancellationToken,
 }
 
@@ -100,6 +104,25 @@ struct Api {
 }
 
 impl Api {
+    fn add_services(&self, routes: Routes) -> Routes {
+        let log = LogServiceServer::new(self.clone())
+            .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
+            .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        let groups = GroupServiceServer::new(self.clone())
+            .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
+            .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        let queues = QueueServiceServer::new(self.clone())
+            .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
+            .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        routes
+            .add_service(log)
+            .add_service(groups)
+            .add_service(queues)
+            .add_service(TransactionServiceServer::new(self.clone()))
+            .add_service(AccessServiceServer::new(self.clone()))
+            .add_service(AdminServiceServer::new(self.clone()))
+    }
+
     /// Opens a session for the sender of a call, whom the login layer has identified.
     fn session<T>(&self, request: &Request<T>) -> Session {
         let rights = request.extensions().get::<Rights>().cloned();
@@ -136,15 +159,8 @@ impl Grpc {
 
             let (Budgets { inbound, outbound }, access) = (budgets, gateway.access().clone());
             let api = Api { gateway, engine, outbound, stopping: stopping.clone() };
-            let log = LogServiceServer::new(api.clone())
-                .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
-                .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-            let groups = GroupServiceServer::new(api.clone())
-                .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
-                .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-            let queues = QueueServiceServer::new(api.clone())
-                .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
-                .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+            let calls = CallLayer::new(calls, inbound, stopped);
+            let in_process = calls.layer(api.add_services(Routes::default()).prepare());
             let router = Server::builder()
                 .max_concurrent_streams(limits::STREAMS_PER_CONNECTION_MAX)
                 .max_frame_size(limits::HTTP2_FRAME_BYTES)
@@ -155,20 +171,24 @@ impl Grpc {
                 .http2_max_header_list_size(HEADER_LIST_BYTES_MAX)
                 .http2_max_pending_accept_reset_streams(Some(PENDING_RESETS_MAX))
                 .layer(DateLayer::new(Arc::clone(api.gateway.clock())))
-                .layer(CallLayer::new(calls, inbound, stopped))
+                .layer(calls)
                 .layer(LoginLayer { login: access.login(), access: Some(access) })
-                .add_routes(for_nodes)
-                .add_service(log)
-                .add_service(groups)
-                .add_service(queues)
-                .add_service(TransactionServiceServer::new(api.clone()))
-                .add_service(AccessServiceServer::new(api.clone()))
-                .add_service(AdminServiceServer::new(api))
+                .add_routes(api.add_services(for_nodes))
                 .add_service(reflection)
                 .add_service(older_reflection)
                 .add_service(health);
-            Ok(Self { router, stopping })
+            Ok(Self { router, in_process, stopping })
         })
+    }
+
+    /// Returns a function that calls the public services without a connection. It checks no login, so a request must
+    /// have the sender's [`Rights`] in its extensions.
+    pub fn in_process(
+        &self,
+    ) -> impl Fn(http::Request<Body>) -> BoxFuture<'static, Result<http::Response<Body>, Infallible>> + use<>
+    {
+        let services = self.in_process.clone();
+        move |request| services.clone().call(request)
     }
 
     /// Serves connections until the node shuts down. Calls in progress are completed.

@@ -34,6 +34,10 @@ pub struct NodeConfig {
     pub grpc: SocketAddr,
     /// Listen address for HTTP. With port 0, the system chooses a port.
     pub http: SocketAddr,
+    /// Whether the HTTP listener also serves the API below `/v1`.
+    pub http_api: bool,
+    /// Host names by which clients may reach that API on a node without logins, apart from `localhost`.
+    pub http_hosts: Vec<String>,
     /// Listen address for connections from other nodes. With port 0, the system chooses a port.
     pub peer: SocketAddr,
     /// gRPC address advertised to clients, as host:port. Defaults to the listen address.
@@ -150,6 +154,8 @@ impl NodeConfig {
             data,
             grpc: SocketAddr::new(loopback, GRPC_PORT),
             http: SocketAddr::new(loopback, HTTP_PORT),
+            http_api: false,
+            http_hosts: Vec::new(),
             peer: SocketAddr::new(loopback, PEER_PORT),
             advertised_grpc: None,
             advertised_peer: None,

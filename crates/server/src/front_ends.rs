@@ -1,4 +1,4 @@
-//! Puts the gateway, the queue engine and the three front ends on top of a running broker.
+//! Puts the gateway, the queue engine and the front ends on top of a running broker.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -9,6 +9,7 @@ use highwater_gateway::Gateway;
 use highwater_gateway::access::Access;
 use highwater_gateway::forward::Forwarding;
 use highwater_grpc_api::{CallStats, Grpc};
+use highwater_http_api::HttpApi;
 use highwater_kafka_api::{KafkaOptions, NodeSettings, RequestStats};
 use highwater_listener::connection_limit::Slots;
 use highwater_listener::{Budgets, Incoming};
@@ -55,6 +56,11 @@ impl FrontEnds {
         let for_nodes = add_coordinator_service(cluster.into_routes(), Arc::clone(broker));
         let (stats, stopping) = (Arc::clone(grpc_stats), stopping.clone());
         Ok(Grpc::build(gateway.clone(), engine.clone(), for_nodes, budgets.clone(), stats, stopping).await?)
+    }
+
+    pub(crate) fn http_api(&self, config: &NodeConfig, grpc: &Grpc) -> Arc<HttpApi> {
+        let (services, hosts) = (Box::new(grpc.in_process()), config.http_hosts.clone());
+        HttpApi::new(self.gateway.clone(), services, self.budgets.clone(), hosts, self.stopping.clone())
     }
 
     /// Serves Kafka's clients on one listener. `listening` is the address of the usual listener.

@@ -1,17 +1,18 @@
 //! The HTTP listener. `/healthz` responds as long as the process is running. `/readyz` reports whether the
 //! node is serving requests and, if not, why. `/metrics` returns the metrics in Prometheus text format.
-//! Request bodies are never read.
+//! The paths below `/v1` belong to the [`HttpApi`].
 
 use std::convert::Infallible;
-use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use futures_util::{Stream, StreamExt as _};
 use highwater_gateway::access::{Access, Login};
 use highwater_gateway::to;
-use highwater_listener::connection::{ClientStream, Connection, ConnectionInfo};
+use highwater_http_api::{HttpApi, refuse_rebound_browser};
+use highwater_listener::connection::ConnectionInfo;
+use highwater_listener::{ClientConnection, serve_each};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
 use http::{Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
@@ -20,8 +21,9 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tonic::body::Body;
 
+use crate::config::NodeConfig;
 use crate::metrics;
 
 /// Timeout for receiving the head of a client's next request.
@@ -102,41 +104,67 @@ impl Readiness {
     }
 }
 
-/// Serves connections until `stopping` is cancelled. Requests in progress are completed.
-pub(crate) async fn serve<IO: ClientStream>(
-    incoming: impl Stream<Item = io::Result<Connection<IO>>> + Send,
+/// What the connections to the HTTP port share.
+pub(crate) struct HttpPort {
     readiness: Readiness,
     login: Login,
-    stopping: CancellationToken,
-) {
-    let mut incoming = std::pin::pin!(incoming.take_until(stopping.cancelled()));
-    let connections = TaskTracker::new();
-    while let Some(accepted) = incoming.next().await {
-        if let Ok(connection) = accepted {
-            connections.spawn(serve_connection(connection, readiness.clone(), login, stopping.clone()));
-        }
-    }
-    connections.close();
-    connections.wait().await;
+    /// `None` if the API is switched off, and empty while the node starts.
+    api: Option<OnceLock<Arc<HttpApi>>>,
+    hosts: Vec<String>,
 }
 
-async fn serve_connection<IO: ClientStream>(
-    connection: Connection<IO>,
-    readiness: Readiness,
-    login: Login,
-    stopping: CancellationToken,
-) {
+impl HttpPort {
+    pub(crate) fn new(config: &NodeConfig, readiness: Readiness) -> Arc<Self> {
+        let (api, hosts) = (config.http_api.then(OnceLock::new), config.http_hosts.clone());
+        Arc::new(Self { readiness, login: config.login(), api, hosts })
+    }
+
+    pub(crate) fn set_api(&self, api: Arc<HttpApi>) {
+        if let Some(place) = &self.api {
+            place.get_or_init(|| api);
+        }
+    }
+
+    /// Serves connections until `stopping` is cancelled. Requests in progress are completed.
+    pub(crate) async fn serve(
+        self: Arc<Self>,
+        incoming: highwater_listener::Incoming,
+        stopping: CancellationToken,
+    ) {
+        let serve = |connection| serve_connection(connection, Arc::clone(&self), stopping.clone());
+        serve_each(incoming, stopping.clone(), serve).await;
+    }
+
+    async fn route(self: Arc<Self>, request: Request<Incoming>, client: ConnectionInfo) -> Response<Body> {
+        if HttpApi::serves(request.uri().path()) {
+            return match self.api.as_ref().map(OnceLock::get) {
+                Some(Some(api)) => Arc::clone(api).respond(request.map(Body::new), client).await,
+                Some(None) => HttpApi::starting(),
+                None => HttpApi::disabled(),
+            };
+        }
+        // The metrics name the topics. Without the API, the port answers to every name, as it did in earlier versions.
+        let needs_no_login = self.login == Login::NotRequired || !client.owner.is_encrypted();
+        let guards_names = self.api.is_some() && needs_no_login;
+        if guards_names && let Some(refusal) = refuse_rebound_browser(request.headers(), &self.hosts) {
+            return refusal;
+        }
+        let sees_all =
+            self.login == Login::NotRequired || may_see_all(&request, &self.readiness, &client).await;
+        respond(&request, &self.readiness, sees_all).await.map(Body::new)
+    }
+}
+
+async fn serve_connection(connection: ClientConnection, port: Arc<HttpPort>, stopping: CancellationToken) {
     let client = connection.info();
     let answer = service_fn(move |request| {
-        let (readiness, client) = (readiness.clone(), client.clone());
         // Health checks need no login, so a client is known from its first request.
         client.logins.set_known();
-        async move {
-            let sees_all = login == Login::NotRequired || may_see_all(&request, &readiness, &client).await;
-            Ok::<_, Infallible>(respond(&request, &readiness, sees_all).await)
-        }
+        Arc::clone(&port).route(request, client.clone()).map(Ok::<_, Infallible>)
     });
     let serving = http1::Builder::new()
+        // The library would otherwise copy a response, and release its memory reservation before it is sent.
+        .writev(true)
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_DEADLINE)
         .max_buf_size(HEAD_BYTES_MAX)
@@ -223,15 +251,13 @@ async fn answer(method: &Method, path: &str, readiness: &Readiness) -> (StatusCo
             }
         },
         "/metrics" => (StatusCode::OK, readiness.metrics_source().await),
-        _ => (StatusCode::NOT_FOUND, "there is /healthz, /readyz and /metrics\n".to_owned()),
+        _ => (StatusCode::NOT_FOUND, "there is /healthz, /readyz, /metrics and /v1/openapi.json\n".to_owned()),
     };
     (status, text)
 }
 
 #[cfg(test)]
 mod tests {
-    use futures_util::FutureExt as _;
-
     use super::*;
 
     #[tokio::test]

@@ -46,7 +46,7 @@ use crate::cluster_client::Channels;
 use crate::config::{NodeConfig, TlsConfig};
 use crate::error::{NodeFailure, ShutdownError, StartError};
 use crate::front_ends::FrontEnds;
-use crate::http::{self, Readiness};
+use crate::http::{HttpPort, Readiness};
 use crate::listener::admin_socket::{self, AdminSocket};
 use crate::listener::peer_port::PeerPort;
 use crate::listener::removed_nodes::closing_removed_nodes;
@@ -143,7 +143,8 @@ impl Node {
             closing_strangers(listener.limited(slots, cut.clone()), login, strangers).boxed()
         };
         let incoming = accept(environment.http, http_slots);
-        let http_task = tokio::spawn(http::serve(incoming, readiness.clone(), login, stopping.clone()));
+        let http_port = HttpPort::new(&config, readiness.clone());
+        let http_task = tokio::spawn(Arc::clone(&http_port).serve(incoming, stopping.clone()));
         let stop_http = stopping.clone().drop_guard();
 
         let address = config.advertised_grpc.clone().unwrap_or_else(|| grpc.to_string());
@@ -195,6 +196,7 @@ impl Node {
         let front_ends = FrontEnds::new(Arc::clone(&broker), forwarding, &config, stopping.clone());
         readiness.set_access(front_ends.gateway.access().clone());
         let server = front_ends.grpc(bootstrap).await?;
+        http_port.set_api(front_ends.http_api(&config, &server));
         front_ends.engine.start_upkeep();
         let amqp_task = environment.amqp.map(|listener| front_ends.serve_amqp(accept(listener, amqp_slots)));
         publish_metrics(&broker, &front_ends, front_ends.stats(connections), tls.clone(), &readiness);

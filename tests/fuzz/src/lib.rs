@@ -11,6 +11,7 @@
 pub mod access;
 pub mod amqp;
 pub mod groups;
+pub mod http;
 pub mod kafka;
 pub mod metadata;
 pub mod mutation;
@@ -39,6 +40,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "journal_scan", run: storage::journal_scan, seeds: storage::journal_seeds },
     Target { name: "checkpoint_copy", run: storage::checkpoint_copy, seeds: storage::checkpoint_seeds },
     Target { name: "group_snapshot", run: storage::group_snapshot, seeds: storage::snapshot_seeds },
+    Target { name: "http_request", run: http::http_request, seeds: http::request_seeds },
     Target { name: "kafka_request", run: kafka::kafka_request, seeds: kafka::request_seeds },
     Target { name: "metadata_command", run: metadata::metadata_command, seeds: metadata::command_seeds },
     Target { name: "metadata_snapshot", run: metadata::metadata_snapshot, seeds: metadata::snapshot_seeds },

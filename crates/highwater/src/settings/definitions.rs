@@ -311,6 +311,24 @@ pub(crate) const SETTINGS: &[Setting] = &[
         store: |config, value| config.node.allows_plaintext_passwords = value.switch(),
     },
     Setting {
+        name: "http.api",
+        kind: Kind::Switch,
+        default: Is("false"),
+        example: "true",
+        documentation: "The HTTP port also serves the API below /v1. Clients can then read and change there \
+                        all that they can over gRPC, so check who reaches that port.",
+        store: |config, value| config.node.http_api = value.switch(),
+    },
+    Setting {
+        name: "http.hosts",
+        kind: Kind::Hosts,
+        default: Is(""),
+        example: "highwater,node-1.example.com",
+        documentation: "Names by which clients may reach the HTTP API without a login. IP addresses and \
+                        localhost always work. Any other name might belong to a foreign web page.",
+        store: |config, value| config.node.http_hosts = value.endpoints(),
+    },
+    Setting {
         name: "groups.session_timeout",
         kind: Kind::Duration { min: Duration::from_millis(100), max: Duration::from_secs(30 * 60) },
         default: Is("15s"),

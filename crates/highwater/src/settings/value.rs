@@ -43,6 +43,8 @@ pub(super) enum Kind {
     /// Host and port that other machines connect to.
     Endpoint,
     Endpoints,
+    /// Host names without ports.
+    Hosts,
     /// Initial voters, as node ids with endpoints.
     Voters,
     /// Certificates or a private key: a path, or the text itself.
@@ -88,6 +90,7 @@ impl Kind {
             Self::Listen => "an IP address and a port such as 127.0.0.1:7400 or [::1]:7400".to_owned(),
             Self::Endpoint => "host:port".to_owned(),
             Self::Endpoints => "a list of host:port".to_owned(),
+            Self::Hosts => "a list of host names without ports".to_owned(),
             Self::Voters => "a list of id@host:port".to_owned(),
             Self::Pem => "the path of a PEM file, or its text".to_owned(),
         }
@@ -108,6 +111,7 @@ impl Kind {
             Self::Listen => "IP:PORT",
             Self::Endpoint => "HOST:PORT",
             Self::Endpoints => "HOST:PORT,...",
+            Self::Hosts => "HOST,...",
             Self::Voters => "ID@HOST:PORT,...",
             Self::Pem => "FILE",
         }
@@ -115,7 +119,7 @@ impl Kind {
 
     /// Returns whether the value is a list. Lists are comma-separated in text, and arrays in TOML.
     pub(super) fn is_list(self) -> bool {
-        matches!(self, Self::Endpoints | Self::Voters)
+        matches!(self, Self::Endpoints | Self::Hosts | Self::Voters)
     }
 
     /// Parses a value. Returns `None` if the text does not fit the description in [`Kind::takes`].
@@ -147,9 +151,10 @@ impl Kind {
             Self::Word(words) => words.contains(&text).then(|| Value::Text(text.to_owned())),
             Self::Listen => text.parse().ok().map(Value::Listen),
             Self::Endpoint => is_endpoint(text).then(|| Value::Text(text.to_owned())),
-            Self::Endpoints => {
+            Self::Endpoints | Self::Hosts => {
+                let is_valid = if matches!(self, Self::Hosts) { is_host_name } else { is_endpoint };
                 let endpoints = split_list(text)?;
-                let all = endpoints.iter().all(|endpoint| is_endpoint(endpoint));
+                let all = endpoints.iter().all(|endpoint| is_valid(endpoint));
                 all.then(|| Value::Endpoints(endpoints.into_iter().map(str::to_owned).collect()))
             }
             Self::Voters => {
@@ -178,6 +183,10 @@ fn parse_share(text: &str) -> Option<u32> {
     let millionths =
         whole.parse::<u32>().ok()?.checked_mul(MILLION)? + format!("{decimals:0<6}").parse::<u32>().ok()?;
     (millionths <= MILLION).then_some(millionths)
+}
+
+fn is_host_name(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
 }
 
 /// Returns whether the text is a valid `host:port`. Port 0 is rejected, because clients cannot connect to it.

@@ -9351,6 +9351,334 @@ pub mod group_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// A record. An absent key or value differs from an empty one.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HttpRecord {
+    /// Partition. By default, the key decides, as in Kafka's clients.
+    #[prost(uint32, optional, tag = "1")]
+    pub partition: ::core::option::Option<u32>,
+    /// Offset. Ignored in requests, so that records can be written as they were read.
+    #[prost(int64, optional, tag = "2")]
+    pub offset: ::core::option::Option<i64>,
+    /// Milliseconds since the Unix epoch. By default, the time of the request.
+    #[prost(int64, optional, tag = "3")]
+    pub timestamp_ms: ::core::option::Option<i64>,
+    /// The key as text.
+    #[prost(string, optional, tag = "4")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
+    /// The key as bytes, instead of "key". Responses use this field only for invalid UTF-8.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub key_base64: ::core::option::Option<::prost::bytes::Bytes>,
+    /// The value as text.
+    #[prost(string, optional, tag = "6")]
+    pub value: ::core::option::Option<::prost::alloc::string::String>,
+    /// The value as bytes, instead of "value". Responses use this field only for invalid UTF-8.
+    #[prost(bytes = "bytes", optional, tag = "7")]
+    pub value_base64: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Headers, in order. Names can repeat.
+    #[prost(message, repeated, tag = "8")]
+    pub headers: ::prost::alloc::vec::Vec<HttpHeader>,
+}
+/// A header of a record or message.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HttpHeader {
+    /// Name of the header.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The value as text.
+    #[prost(string, optional, tag = "2")]
+    pub value: ::core::option::Option<::prost::alloc::string::String>,
+    /// The value as bytes, instead of "value". Responses use this field only for invalid UTF-8.
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub value_base64: ::core::option::Option<::prost::bytes::Bytes>,
+}
+/// Describes a topic: its partitions with their offsets and replicas, and its settings.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetTopicRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// The node first waits until it knows this version of the metadata.
+    #[prost(uint64, tag = "2")]
+    pub min_metadata_version: u64,
+}
+/// Writes records. Each partition stores all of its records or none.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WriteRecordsRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// The records, at least one.
+    #[prost(message, repeated, tag = "2")]
+    pub records: ::prost::alloc::vec::Vec<HttpRecord>,
+}
+/// The acknowledged records.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WriteRecordsResponse {
+    /// One for each record, in the order of the request.
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<WrittenRecord>,
+}
+/// Writes one record whose value is the body of the request.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WriteRecordRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Key of the record.
+    #[prost(string, optional, tag = "2")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
+    /// Partition. By default, the key decides, as in Kafka's clients.
+    #[prost(uint32, optional, tag = "3")]
+    pub partition: ::core::option::Option<u32>,
+    /// The value.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub body: ::prost::bytes::Bytes,
+}
+/// Position of a record.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WrittenRecord {
+    /// Partition index.
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    /// Offset. Absent if the record was not acknowledged.
+    #[prost(int64, optional, tag = "2")]
+    pub offset: ::core::option::Option<i64>,
+}
+/// Reads or searches committed records. A search responds after half a second, also without a match. Continue with
+/// the cursor until "is_at_end" is true.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadRecordsRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Partitions to read, at most 1000. All by default.
+    #[prost(uint32, repeated, tag = "2")]
+    pub partitions: ::prost::alloc::vec::Vec<u32>,
+    /// Start in each partition: "earliest", "latest", an offset, "-10" for the last ten offsets, or a time such as
+    /// "2026-05-01T12:00:00Z". The default is "earliest".
+    #[prost(string, tag = "3")]
+    pub from: ::prost::alloc::string::String,
+    /// Continues where an earlier response ended. Replaces "partitions" and "from".
+    #[prost(string, tag = "4")]
+    pub cursor: ::prost::alloc::string::String,
+    /// Only records with this text in the key, the value or a header.
+    #[prost(string, tag = "5")]
+    pub contains: ::prost::alloc::string::String,
+    /// Only records with a match of this regular expression in the key, the value or a header.
+    #[prost(string, tag = "6")]
+    pub regex: ::prost::alloc::string::String,
+    /// Only records whose value is JSON with such a field, for example "customer.id=42".
+    #[prost(string, tag = "7")]
+    pub field: ::prost::alloc::string::String,
+    /// Maximum number of records, up to 10000. 0 means 100.
+    #[prost(uint32, tag = "8")]
+    pub limit: u32,
+    /// Maximum time to wait if there is nothing yet, in milliseconds, up to 60000.
+    #[prost(uint32, tag = "9")]
+    pub wait_ms: u32,
+}
+/// Follows a topic with server-sent events. The data of an event is a RecordPage, and its id is the cursor, so
+/// "Last-Event-ID" resumes on any node. The event "failure" has an error, and ends the stream.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TailRecordsRequest {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Partitions to read, at most 1000. All by default.
+    #[prost(uint32, repeated, tag = "2")]
+    pub partitions: ::prost::alloc::vec::Vec<u32>,
+    /// Start in each partition: "earliest", "latest", an offset, "-10" for the last ten offsets, or a time such as
+    /// "2026-05-01T12:00:00Z". The default is "latest".
+    #[prost(string, tag = "3")]
+    pub from: ::prost::alloc::string::String,
+    /// Continues where an earlier response ended. Replaces "partitions" and "from".
+    #[prost(string, tag = "4")]
+    pub cursor: ::prost::alloc::string::String,
+    /// Only records with this text in the key, the value or a header.
+    #[prost(string, tag = "5")]
+    pub contains: ::prost::alloc::string::String,
+    /// Only records with a match of this regular expression in the key, the value or a header.
+    #[prost(string, tag = "6")]
+    pub regex: ::prost::alloc::string::String,
+    /// Only records whose value is JSON with such a field, for example "customer.id=42".
+    #[prost(string, tag = "7")]
+    pub field: ::prost::alloc::string::String,
+}
+/// Records, in order within each partition.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecordPage {
+    /// The records that match.
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<HttpRecord>,
+    /// Position after this page.
+    #[prost(string, tag = "2")]
+    pub cursor: ::prost::alloc::string::String,
+    /// Number of records that were examined for this page.
+    #[prost(uint64, tag = "3")]
+    pub scanned: u64,
+    /// Number of offsets after the cursor, in the partitions that could be read.
+    #[prost(uint64, tag = "4")]
+    pub remaining: u64,
+    /// Whether all readable records have been examined.
+    #[prost(bool, tag = "5")]
+    pub is_at_end: bool,
+    /// Why partitions could not be read. The cursor keeps their positions.
+    #[prost(message, repeated, tag = "6")]
+    pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
+}
+/// A message for a queue.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HttpMessage {
+    /// The content as text.
+    #[prost(string, optional, tag = "1")]
+    pub body: ::core::option::Option<::prost::alloc::string::String>,
+    /// The content as bytes, instead of "body". Responses use this field only for invalid UTF-8.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub body_base64: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Headers, in order. Names can repeat.
+    #[prost(message, repeated, tag = "3")]
+    pub headers: ::prost::alloc::vec::Vec<HttpHeader>,
+    /// Priority, up to 255, for a queue with priorities.
+    #[prost(uint32, tag = "4")]
+    pub priority: u32,
+    /// Time after which the message expires, in milliseconds.
+    #[prost(uint64, optional, tag = "5")]
+    pub ttl_ms: ::core::option::Option<u64>,
+    /// Queue for the reply.
+    #[prost(string, tag = "6")]
+    pub reply_to: ::prost::alloc::string::String,
+    /// Text that the reply repeats.
+    #[prost(string, tag = "7")]
+    pub correlation_id: ::prost::alloc::string::String,
+}
+/// Puts messages into a queue.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EnqueueMessagesRequest {
+    /// Name of the queue.
+    #[prost(string, tag = "1")]
+    pub queue: ::prost::alloc::string::String,
+    /// The messages, at least one.
+    #[prost(message, repeated, tag = "2")]
+    pub messages: ::prost::alloc::vec::Vec<HttpMessage>,
+    /// Time until consumers can receive them, in milliseconds.
+    #[prost(uint64, tag = "3")]
+    pub delay_ms: u64,
+}
+/// Puts the body of the request into a queue, as one message.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EnqueueMessageRequest {
+    /// Name of the queue.
+    #[prost(string, tag = "1")]
+    pub queue: ::prost::alloc::string::String,
+    /// Time until consumers can receive it, in milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub delay_ms: u64,
+    /// The content.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub body: ::prost::bytes::Bytes,
+}
+/// Publishes messages to the queues that are bound to an exchange.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RouteMessagesRequest {
+    /// Name of the exchange.
+    #[prost(string, tag = "1")]
+    pub exchange: ::prost::alloc::string::String,
+    /// Routing key of all messages.
+    #[prost(string, tag = "2")]
+    pub routing_key: ::prost::alloc::string::String,
+    /// The messages, at least one.
+    #[prost(message, repeated, tag = "3")]
+    pub messages: ::prost::alloc::vec::Vec<HttpMessage>,
+}
+/// Takes the next message of a queue. Send its outcome to the same node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeMessageRequest {
+    /// Name of the queue.
+    #[prost(string, tag = "1")]
+    pub queue: ::prost::alloc::string::String,
+    /// Maximum time to wait if there is nothing yet, in milliseconds, up to 60000.
+    #[prost(uint32, tag = "2")]
+    pub wait_ms: u32,
+    /// Time after which the message returns to its queue if it has no outcome, in milliseconds, up to 12 hours. 0
+    /// means 30000.
+    #[prost(uint32, tag = "3")]
+    pub hold_ms: u32,
+}
+/// The result of taking a message.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TakeMessageResponse {
+    /// Absent if the queue has nothing to deliver.
+    #[prost(message, optional, tag = "1")]
+    pub message: ::core::option::Option<HttpDelivery>,
+}
+/// A message that the client holds.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HttpDelivery {
+    /// Names this delivery in the request with its outcome.
+    #[prost(string, tag = "1")]
+    pub receipt: ::prost::alloc::string::String,
+    /// The content as text.
+    #[prost(string, optional, tag = "2")]
+    pub body: ::core::option::Option<::prost::alloc::string::String>,
+    /// The content as bytes, instead of "body". Responses use this field only for invalid UTF-8.
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub body_base64: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Headers, in order. Names can repeat.
+    #[prost(message, repeated, tag = "4")]
+    pub headers: ::prost::alloc::vec::Vec<HttpHeader>,
+    /// Time at which the message was put, in milliseconds since the Unix epoch.
+    #[prost(int64, optional, tag = "5")]
+    pub timestamp_ms: ::core::option::Option<i64>,
+    /// How often the message has returned to its queue.
+    #[prost(uint32, tag = "6")]
+    pub returns: u32,
+    /// Whether a consumer may have received the message before.
+    #[prost(bool, tag = "7")]
+    pub is_redelivered: bool,
+    /// Routing key with which the message was published.
+    #[prost(string, tag = "8")]
+    pub routing_key: ::prost::alloc::string::String,
+}
+/// Removes a taken message from its queue, because the work is done.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AckMessageRequest {
+    /// Name of the queue.
+    #[prost(string, tag = "1")]
+    pub queue: ::prost::alloc::string::String,
+    /// Receipt of the taken message.
+    #[prost(string, tag = "2")]
+    pub receipt: ::prost::alloc::string::String,
+}
+/// Returns a taken message to its queue.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RequeueMessageRequest {
+    /// Name of the queue.
+    #[prost(string, tag = "1")]
+    pub queue: ::prost::alloc::string::String,
+    /// Receipt of the taken message.
+    #[prost(string, tag = "2")]
+    pub receipt: ::prost::alloc::string::String,
+    /// Time until consumers can receive it, in milliseconds.
+    #[prost(uint64, tag = "3")]
+    pub delay_ms: u64,
+}
+/// Makes a taken message a dead letter. If its queue keeps none, the message is deleted.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RejectMessageRequest {
+    /// Name of the queue.
+    #[prost(string, tag = "1")]
+    pub queue: ::prost::alloc::string::String,
+    /// Receipt of the taken message.
+    #[prost(string, tag = "2")]
+    pub receipt: ::prost::alloc::string::String,
+    /// Reason, which the dead letter keeps.
+    #[prost(string, tag = "3")]
+    pub error: ::prost::alloc::string::String,
+}
+/// The outcome is stored on a majority of the replicas.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoredOutcome {}
 /// A new queue.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateQueueRequest {

@@ -324,6 +324,7 @@ impl PlannedNode {
              [listen]\ngrpc = \"{listen}:{port}\"\npeer = \"{listen}:{}\"\nhttp = \"{listen}:{}\"\n\
              kafka = \"{listen}:{kafka}\"\n{listen_external}amqp = \"{listen}:{amqp}\"\n\n\
              [advertise]\ngrpc = \"{host}:{port}\"\npeer = \"{host}:{}\"\nkafka = \"{host}:{kafka}\"\n{advertise_external}\n\
+             [http]\napi = true\n\n\
              [cluster]\n{cluster}\n\n",
             port + 1,
             port + 2,

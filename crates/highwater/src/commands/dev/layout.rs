@@ -244,7 +244,7 @@ impl Layout {
         let addresses = |node| NodeAddresses { kafka, ..self.addresses(node) };
         let nodes: Vec<NodeAddresses> = self.ids().map(addresses).collect();
         let mut arguments = serve_arguments(node.into(), &self.folder(node), &nodes);
-        arguments.push("--topic-auto-create".into());
+        arguments.extend(["--topic-auto-create".into(), "--http-api".into()]);
         if let Some(amqp) = amqp {
             arguments.extend(["--listen-amqp".into(), amqp.to_string().into()]);
         }

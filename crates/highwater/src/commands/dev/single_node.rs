@@ -27,6 +27,7 @@ pub(super) async fn run(data: PathBuf, ports: Ports) -> Result<(), CliError> {
     config.kafka = Some(SocketAddr::from((Ipv4Addr::LOCALHOST, ports.kafka.unwrap_or(KAFKA_PORT))));
     config.amqp = Some(SocketAddr::from((Ipv4Addr::LOCALHOST, ports.amqp.unwrap_or(AMQP_PORT))));
     config.auto_create_topics = true;
+    config.http_api = true;
     // No other node connects to this one, so its peer port can be any free port. This allows several `dev`
     // processes to run concurrently.
     config.peer.set_port(0);
@@ -89,6 +90,7 @@ fn banner(node: &Node) -> String {
          \n  highwater topic create first --partitions 4{server}\
          \n  echo 'hello, log' | highwater produce first{server}\
          {kcat}\
+         \n  curl http://{http}/v1/topics/first/records\
          \n  highwater consume first --from earliest --until-end{server}\n",
         env!("CARGO_PKG_VERSION"),
     )

@@ -1,0 +1,161 @@
+//! Builds the message of a request from its path, query and body. Nothing that a client sends is silently ignored.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_types::ErrorCode;
+use highwater_types::text_file::bytes_as_utf8;
+use http::{Method, Uri};
+use percent_encoding::percent_decode_str;
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
+
+use crate::failure::Failure;
+use crate::routes::{self, Input, Route};
+
+/// A value can take two bytes in JSON, and hundreds in memory.
+const JSON_VALUES_MAX: usize = 500_000;
+/// Proxies usually give up on a silent request after a minute.
+const WAIT_MS_MAX: u32 = 60_000;
+
+/// Returns whether the API can decode a request. This is all that it parses before it acts, so fuzzers start here.
+pub fn is_well_formed(method: &[u8], target: &[u8], body: &[u8]) -> bool {
+    let (Ok(method), Ok(uri)) = (Method::from_bytes(method), Uri::try_from(target)) else { return false };
+    routes::find(&method, uri.path()).and_then(|route| bind(route, &uri, Bytes::copy_from_slice(body))).is_ok()
+}
+
+pub(crate) fn bind(route: &Route, uri: &Uri, body: Bytes) -> Result<DynamicMessage, Failure> {
+    let mut message = DynamicMessage::new(route.fields());
+    match route.input {
+        Input::Raw => message.set_field_by_name("body", Value::Bytes(body)),
+        // Some libraries send an empty object with each POST.
+        _ if matches!(body.trim_ascii(), b"" | b"{}") => {}
+        Input::Json | Input::JsonOf(_) => message = parse_json(route.fields(), &bytes_as_utf8(&body))?,
+        Input::Query => {
+            return Err(Failure::invalid("this route takes no body: put its parameters into the query"));
+        }
+    }
+    bind_query(route, uri.query().unwrap_or_default(), &mut message)?;
+    for (number, _, field) in route.variables() {
+        let value = parse_text(&field, &decode(uri.path().split('/').nth(number).unwrap_or_default())?)?;
+        if message.has_field(&field) && *message.get_field(&field) != value {
+            return Err(Failure::invalid(format!("'{}' in the body differs from the path", field.name())));
+        }
+        message.set_field(&field, value);
+    }
+    let Input::JsonOf(wrapped) = route.input else { return Ok(message) };
+    let mut request = DynamicMessage::new(route.request());
+    request.set_field_by_name(wrapped, Value::Message(message));
+    Ok(request)
+}
+
+/// Refuses a number above its limit.
+pub(crate) fn at_most(field: &str, value: u32, max: u32) -> Result<u32, Failure> {
+    if value > max {
+        Err(Failure::invalid(format!("'{field}' is {value}, but must be at most {max}")))
+    } else {
+        Ok(value)
+    }
+}
+
+pub(crate) fn wait_time(wait_ms: u32) -> Result<Duration, Failure> {
+    Ok(Duration::from_millis(at_most("wait_ms", wait_ms, WAIT_MS_MAX)?.into()))
+}
+
+fn bind_query(route: &Route, query: &str, message: &mut DynamicMessage) -> Result<(), Failure> {
+    let (parameters, mut seen) = (route.parameters(), Vec::new());
+    for pair in query.replace('+', " ").split('&').filter(|pair| !pair.is_empty()) {
+        let (name, text) = pair.split_once('=').unwrap_or((pair, ""));
+        let (name, text) = (decode(name)?, decode(text)?);
+        let Some(field) = parameters.iter().find(|field| field.name() == name) else {
+            let known = parameters.iter().map(FieldDescriptor::name).collect::<Vec<_>>().join(", ");
+            let known = if known.is_empty() { "none" } else { &known };
+            return Err(Failure::invalid(format!(
+                "there is no query parameter '{name}': this route has {known}"
+            )));
+        };
+        match message.get_field_mut(field) {
+            Value::List(list) => {
+                for element in text.split(',') {
+                    list.push(parse_text(field, element)?);
+                }
+            }
+            _ if seen.contains(&field) => {
+                return Err(Failure::invalid(format!("the query has '{name}' twice")));
+            }
+            value => *value = parse_text(field, &text)?,
+        }
+        seen.push(field);
+    }
+    Ok(())
+}
+
+fn decode(encoded: &str) -> Result<String, Failure> {
+    let decoded = percent_decode_str(encoded).decode_utf8();
+    decoded.map(Into::into).map_err(|_| Failure::invalid(format!("'{encoded}' in the URL is not UTF-8")))
+}
+
+fn parse_text(field: &FieldDescriptor, text: &str) -> Result<Value, Failure> {
+    let (value, expected) = match field.kind() {
+        Kind::String => return Ok(Value::String(text.to_owned())),
+        Kind::Bool => (text.to_ascii_lowercase().parse().ok().map(Value::Bool), "true or false"),
+        Kind::Uint32 => (text.parse().ok().map(Value::U32), "a whole number from 0 to 4294967295"),
+        Kind::Uint64 => (text.parse().ok().map(Value::U64), "a whole number from 0 on"),
+        other => unreachable!("a test checks that no parameter is of the kind {other:?}"),
+    };
+    value.ok_or_else(|| Failure::invalid(format!("'{}' must be {expected}, not '{text}'", field.name())))
+}
+
+fn parse_json(descriptor: MessageDescriptor, json: &[u8]) -> Result<DynamicMessage, Failure> {
+    if count_values(json) > JSON_VALUES_MAX {
+        let message =
+            format!("the body has more than {JSON_VALUES_MAX} JSON values: split it into several requests");
+        return Err(Failure::new(ErrorCode::MessageTooLarge, message));
+    }
+    let (mut reader, mut place) =
+        (serde_json::Deserializer::from_slice(json), serde_path_to_error::Track::new());
+    let parsed = DynamicMessage::deserialize(
+        descriptor,
+        serde_path_to_error::Deserializer::new(&mut reader, &mut place),
+    );
+    parsed.and_then(|message| reader.end().map(|()| message)).map_err(|error| match error.is_data() {
+        true => Failure::invalid(format!("the body is wrong at '{}': {error}", place.path())),
+        false => Failure::invalid(format!("the body is not JSON: {error}")),
+    })
+}
+
+/// Each nested value follows a comma or an opening bracket that is not in a string.
+fn count_values(json: &[u8]) -> usize {
+    let (mut count, mut is_in_string, mut bytes) = (0, false, json.iter());
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_in_string = !is_in_string,
+            b',' | b'[' | b'{' if !is_in_string => count += 1,
+            _ => {}
+        }
+    }
+    count
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_field_in_a_url_has_a_form_as_text() {
+        for route in routes::ROUTES {
+            for field in route.variables().map(|(_, _, field)| field).chain(route.parameters()) {
+                assert!(
+                    ["1", "true"].iter().any(|text| parse_text(&field, text).is_ok()),
+                    "{}",
+                    field.full_name()
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn json_within_a_string_counts_as_one_value() {
+        assert_eq!(count_values(br#"["{\"a\":[1,2]}\\", 3]"#), 2);
+    }
+}

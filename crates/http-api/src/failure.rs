@@ -1,0 +1,114 @@
+//! Decides which HTTP status and which JSON a client gets for an error.
+
+use highwater_gateway::BrokerError;
+use highwater_gateway::convert::broker_error::detail;
+use highwater_proto::v1::ErrorDetail;
+use highwater_types::ErrorCode;
+use http::header::{ALLOW, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::{HeaderValue, StatusCode};
+use serde_json::{Value, json};
+use tonic::{Code, Status};
+
+use crate::response::{self, Response};
+
+/// The reason why a request failed.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    pub(crate) status: StatusCode,
+    pub(crate) detail: Box<ErrorDetail>,
+    /// The methods of a path that lacks the requested one.
+    pub(crate) allowed: Option<String>,
+    /// The outcome of each record, if only some were written.
+    pub(crate) records: Option<Value>,
+}
+
+impl Failure {
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        ErrorDetail::new(code, message).into()
+    }
+
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self::new(ErrorCode::InvalidRequest, message)
+    }
+
+    pub(crate) fn not_found(message: impl Into<String>) -> Self {
+        Self { status: StatusCode::NOT_FOUND, ..Self::invalid(message) }
+    }
+
+    /// For a response of this node's own services that breaks their protocol.
+    pub(crate) fn incomplete_response() -> Self {
+        Self::new(ErrorCode::Internal, "a call within the node returned no result")
+    }
+
+    /// Returns whether the cause ends by itself, like an election.
+    pub(crate) fn is_transient(&self) -> bool {
+        matches!(
+            self.status,
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT
+        )
+    }
+
+    pub(crate) fn to_json(&self) -> String {
+        let ErrorDetail { code, message, retriable, .. } = &*self.detail;
+        let mut json = json!({ "error": { "code": code, "message": message, "retriable": retriable } });
+        if let Some(records) = &self.records {
+            json["records"] = records.clone();
+        }
+        json.to_string()
+    }
+
+    pub(crate) fn into_response(self) -> Response {
+        let mut response = response::with_json((self.to_json() + "\n").into());
+        *response.status_mut() = self.status;
+        let headers = response.headers_mut();
+        if self.status == StatusCode::UNAUTHORIZED {
+            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"highwater\""));
+        }
+        if self.is_transient() {
+            headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        if let Some(allowed) = self.allowed {
+            headers.insert(ALLOW, allowed.try_into().expect("the names of methods are ASCII"));
+        }
+        response
+    }
+}
+
+impl From<ErrorDetail> for Failure {
+    fn from(detail: ErrorDetail) -> Self {
+        let status = match (detail.error_code(), detail.clone().into_status().code()) {
+            (Some(ErrorCode::MessageTooLarge), _) => StatusCode::PAYLOAD_TOO_LARGE,
+            (Some(ErrorCode::NoSpace), _) => StatusCode::INSUFFICIENT_STORAGE,
+            (_, Code::InvalidArgument | Code::OutOfRange) => StatusCode::BAD_REQUEST,
+            (_, Code::Unauthenticated) => StatusCode::UNAUTHORIZED,
+            (_, Code::PermissionDenied) => StatusCode::FORBIDDEN,
+            (_, Code::NotFound) => StatusCode::NOT_FOUND,
+            // A cluster calls something unsupported until its upgrade is complete.
+            (_, Code::AlreadyExists | Code::FailedPrecondition | Code::Aborted | Code::Unimplemented) => {
+                StatusCode::CONFLICT
+            }
+            (_, Code::ResourceExhausted) => StatusCode::TOO_MANY_REQUESTS,
+            (_, Code::Unavailable) => StatusCode::SERVICE_UNAVAILABLE,
+            (_, Code::DeadlineExceeded) => StatusCode::GATEWAY_TIMEOUT,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self { status, detail: Box::new(detail), allowed: None, records: None }
+    }
+}
+
+impl From<BrokerError> for Failure {
+    fn from(error: BrokerError) -> Self {
+        detail(error).into()
+    }
+}
+
+impl From<Status> for Failure {
+    fn from(status: Status) -> Self {
+        match (ErrorDetail::from_status(&status), status.code()) {
+            (Some(detail), _) => detail.into(),
+            // The gRPC library itself refuses a message above the limit of its service.
+            (None, Code::OutOfRange) => Self::new(ErrorCode::MessageTooLarge, status.message()),
+            (None, _) => Self::new(ErrorCode::Internal, status.message()),
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The front end for HTTP and JSON, below `/v1`.
+//!
+//! ```text
+//! request ─▶ browser_guard ─▶ login ─▶ routes ─▶ binding ─┬─────────────────────▶ caller ─▶ the gRPC services
+//!                                                         └─▶ records, queues ──▶
+//! ```
+//!
+//! This crate never checks a right and never counts a quota. It calls the node's own gRPC services with the client's
+//! rights, so both APIs allow, limit and log the same things.
+
+mod binding;
+mod browser_guard;
+mod caller;
+mod content;
+mod failure;
+mod openapi;
+mod queues;
+mod records;
+mod request_body;
+mod response;
+mod routes;
+mod schema;
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use highwater_gateway::Gateway;
+use highwater_gateway::access::{Login, Rights};
+use highwater_listener::Budgets;
+use highwater_listener::connection::ConnectionInfo;
+use highwater_types::ErrorCode;
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, Method, Request};
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+
+pub use self::binding::is_well_formed;
+pub use self::browser_guard::refuse_rebound_browser;
+use self::caller::Caller;
+pub use self::caller::Services;
+use self::failure::Failure;
+pub use self::response::Response;
+
+/// The HTTP API of a running node.
+pub struct HttpApi {
+    gateway: Gateway,
+    services: Services,
+    budgets: Budgets,
+    /// Names by which clients may reach a node without logins.
+    hosts: Vec<String>,
+    held: queues::HeldMessages,
+    searches: Arc<Semaphore>,
+    stopping: CancellationToken,
+}
+
+impl HttpApi {
+    /// Creates the API, which has no task and no timer while nobody uses it. Cancelling `stopping` ends its streams.
+    pub fn new(
+        gateway: Gateway,
+        services: Services,
+        budgets: Budgets,
+        hosts: Vec<String>,
+        stopping: CancellationToken,
+    ) -> Arc<Self> {
+        let searches = Arc::new(Semaphore::new(records::SEARCH_THREADS_MAX));
+        Arc::new(Self {
+            gateway,
+            services,
+            budgets,
+            hosts,
+            held: queues::HeldMessages::default(),
+            searches,
+            stopping,
+        })
+    }
+
+    /// Returns whether a path belongs to the API.
+    pub fn serves(path: &str) -> bool {
+        path == "/v1" || path.starts_with("/v1/")
+    }
+
+    /// Returns the response of a node whose API is switched off.
+    pub fn disabled() -> Response {
+        Failure::not_found("the HTTP API is off on this node: start it with the setting http.api = true")
+            .into_response()
+    }
+
+    /// Returns the response of a node whose API does not exist yet.
+    pub fn starting() -> Response {
+        Failure::new(ErrorCode::Unavailable, "the node is starting: /readyz tells what it waits for")
+            .into_response()
+    }
+
+    /// Executes a request. If the future is dropped, a change may or may not take effect.
+    pub fn respond(
+        self: Arc<Self>,
+        request: Request<Body>,
+        connection: ConnectionInfo,
+    ) -> BoxFuture<'static, Response> {
+        Box::pin(async move { self.execute(request, connection).await.unwrap_or_else(Failure::into_response) })
+    }
+
+    async fn execute(
+        self: Arc<Self>,
+        request: Request<Body>,
+        connection: ConnectionInfo,
+    ) -> Result<Response, Failure> {
+        let (head, body) = request.into_parts();
+        browser_guard::check_origin(&head.headers)?;
+        if self.gateway.access().login() == Login::NotRequired {
+            browser_guard::check_host(&head.headers, &self.hosts)?;
+        }
+        if head.uri.path() == openapi::PATH && matches!(head.method, Method::GET | Method::HEAD) {
+            return Ok(response::with_json(openapi::document()));
+        }
+        let rights = self.log_in(&head.headers, &connection).await?;
+        let route = routes::find(&head.method, head.uri.path())?;
+        let (body, memory) = request_body::receive(body, &self.budgets.inbound).await?;
+        let message = binding::bind(route, &head.uri, body)?;
+        // The call reserves its own memory from the same budget.
+        drop(memory);
+        let last_event_id =
+            head.headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
+        route.execute(Caller { api: self, rights, connection, last_event_id }, message).await
+    }
+
+    /// Unlike the metrics, the API makes no exception for this machine, because a reverse proxy connects from there.
+    async fn log_in(&self, headers: &HeaderMap, connection: &ConnectionInfo) -> Result<Rights, Failure> {
+        let access = self.gateway.access();
+        let rights = match headers.get(AUTHORIZATION).filter(|_| access.login() == Login::Required) {
+            Some(header) => access.log_in(header, &connection.logins, connection.peer).await?,
+            None => access.rights_of(&connection.owner, connection.peer),
+        };
+        rights.check_login()?;
+        Ok(rights)
+    }
+}

@@ -1,0 +1,62 @@
+//! The routes for a topic and its records.
+
+mod cursor;
+mod filter;
+mod reader;
+mod tail;
+mod write;
+
+use highwater_proto::v1;
+use highwater_proto::v1::describe_topics_result::Result as Described;
+
+pub(crate) use self::filter::SEARCH_THREADS_MAX;
+use self::reader::Reader;
+pub(crate) use self::tail::tail;
+pub(crate) use self::write::{write, write_one};
+use crate::binding::wait_time;
+use crate::caller::Caller;
+use crate::failure::Failure;
+
+pub(crate) async fn read(caller: &Caller, request: v1::ReadRecordsRequest) -> Result<v1::RecordPage, Failure> {
+    let wait = wait_time(request.wait_ms)?;
+    Reader::open(caller.clone(), request).await?.next_page(wait).await
+}
+
+pub(crate) async fn get_topic(
+    caller: &Caller,
+    request: v1::GetTopicRequest,
+) -> Result<v1::TopicDescription, Failure> {
+    let v1::GetTopicRequest { topic, min_metadata_version } = request;
+    describe(
+        caller,
+        v1::DescribeTopicsRequest { names: vec![topic], include_offsets: true, min_metadata_version },
+    )
+    .await
+}
+
+/// Returns the id of a topic and its number of partitions.
+async fn find_topic(caller: &Caller, name: &str) -> Result<(String, u32), Failure> {
+    let topic =
+        describe(caller, v1::DescribeTopicsRequest { names: vec![name.to_owned()], ..Default::default() })
+            .await?;
+    Ok((topic.topic_id, topic.partitions.len().try_into().expect("a partition's index has 32 bits")))
+}
+
+async fn describe(
+    caller: &Caller,
+    request: v1::DescribeTopicsRequest,
+) -> Result<v1::TopicDescription, Failure> {
+    let ask = || async {
+        let result = caller.admin().describe_topics(request.clone()).await?.into_inner().results.pop();
+        result.and_then(|result| result.result).ok_or_else(Failure::incomplete_response)
+    };
+    let mut described = ask().await?;
+    // Behind a load balancer, another node may have created the topic a moment ago.
+    if matches!(described, Described::Error(_)) && caller.api.gateway.cluster().refresh().await.is_ok() {
+        described = ask().await?;
+    }
+    match described {
+        Described::Topic(topic) => Ok(topic),
+        Described::Error(error) => Err(error.into()),
+    }
+}

@@ -1,0 +1,253 @@
+//! The table of all routes. Requests are bound by it, and the OpenAPI document is generated from it.
+//!
+//! Invariant: `GET` changes nothing, because any web page can cause such a request.
+
+use futures_util::future::BoxFuture;
+use highwater_proto::v1;
+use http::{Method, StatusCode};
+use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, MethodDescriptor};
+
+use self::Input::{Json, JsonOf, Query, Raw};
+use crate::caller::Caller;
+use crate::failure::Failure;
+use crate::response::{self, Response};
+use crate::{openapi, queues, records, schema};
+
+/// One method on one path.
+pub(crate) struct Route {
+    pub(crate) method: &'static str,
+    /// A variable sets the field that has its name, or else the field `name`.
+    pub(crate) path: &'static str,
+    /// With `Request` at its end, this is the name of the request's message.
+    pub(crate) operation: &'static str,
+    pub(crate) input: Input,
+    pub(crate) handler: Handler,
+}
+
+/// Source of the fields that are not in the path.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Input {
+    Query,
+    /// The body. There is no query, so that a password never ends up in the log of a proxy.
+    Json,
+    /// Like `Json`, for a request that only wraps this field.
+    JsonOf(&'static str),
+    /// The query, and the unchanged body for the field `body`.
+    Raw,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Handler {
+    /// The gRPC method with the name of the operation.
+    Grpc,
+    /// A function of this crate, with the name of its response.
+    Own(fn(&Caller, DynamicMessage) -> BoxFuture<'_, Result<DynamicMessage, Failure>>, &'static str),
+    Tail,
+}
+
+macro_rules! own {
+    ($module:ident::$function:ident -> $response:ident) => {
+        Handler::Own(
+            |caller, request| {
+                Box::pin(async move {
+                    let response: v1::$response = $module::$function(caller, schema::typed(request)).await?;
+                    Ok(schema::dynamic(stringify!($response), &response))
+                })
+            },
+            stringify!($response),
+        )
+    };
+}
+
+pub(crate) static ROUTES: &[Route] = &[
+    route("GET", "/v1/topics", "ListTopics", Query),
+    route("POST", "/v1/topics", "CreateTopic", Json),
+    route("GET", "/v1/topics/{topic}", "GetTopic", Query).by(own!(records::get_topic -> TopicDescription)),
+    route("DELETE", "/v1/topics/{topic}", "DeleteTopic", Query),
+    route("PATCH", "/v1/topics/{topic}/configs", "AlterTopicConfigs", Json),
+    route("POST", "/v1/topics/{topic}/partitions", "AddPartitions", Json),
+    route("POST", "/v1/topics/{topic}/delete-records", "DeleteRecords", Json),
+    route("POST", "/v1/topics/{topic}/offsets", "ListOffsets", Json),
+    route("GET", "/v1/topics/{topic}/partitions/{partition}/compaction", "DescribeCompaction", Query),
+    route("POST", "/v1/topics/{topic}/partitions/{partition}/compaction", "CompactPartition", Query),
+    route("PUT", "/v1/topics/{topic}/partitions/{partition}/leader", "TransferLeader", Json),
+    route("GET", "/v1/topics/{topic}/records", "ReadRecords", Query).by(own!(records::read -> RecordPage)),
+    route("POST", "/v1/topics/{topic}/records", "WriteRecords", Json)
+        .by(own!(records::write -> WriteRecordsResponse)),
+    route("POST", "/v1/topics/{topic}/record", "WriteRecord", Raw)
+        .by(own!(records::write_one -> WrittenRecord)),
+    route("GET", "/v1/topics/{topic}/tail", "TailRecords", Query).by(Handler::Tail),
+    route("GET", "/v1/topic-descriptions", "DescribeTopics", Query),
+    route("GET", "/v1/deleted-topics", "ListDeletedTopics", Query),
+    route("POST", "/v1/deleted-topics/{topic}/undelete", "UndeleteTopic", Json),
+    route("GET", "/v1/groups", "ListGroups", Query),
+    route("GET", "/v1/groups/{group}", "DescribeGroup", Query),
+    route("DELETE", "/v1/groups/{group}", "DeleteGroup", Query),
+    route("GET", "/v1/groups/{group}/offsets", "FetchOffsets", Query),
+    route("POST", "/v1/groups/{group}/offsets", "CommitOffsets", Json),
+    route("POST", "/v1/groups/{group}/reset-offsets", "ResetOffsets", Json),
+    route("POST", "/v1/groups/{group}/delete-offsets", "DeleteOffsets", Json),
+    route("GET", "/v1/queues", "ListQueues", Query),
+    route("POST", "/v1/queues", "CreateQueue", Json),
+    route("GET", "/v1/queues/{queue}", "DescribeQueue", Query),
+    route("PATCH", "/v1/queues/{queue}", "AlterQueue", Json),
+    route("DELETE", "/v1/queues/{queue}", "DeleteQueue", Query),
+    route("POST", "/v1/queues/{queue}/purge", "PurgeQueue", Query),
+    route("POST", "/v1/queues/{queue}/redrive", "RedriveQueue", Query),
+    route("POST", "/v1/queues/{queue}/bindings", "SubscribeQueue", Json),
+    route("POST", "/v1/queues/{queue}/messages", "EnqueueMessages", Json)
+        .by(own!(queues::put -> PutMessagesResponse)),
+    route("POST", "/v1/queues/{queue}/message", "EnqueueMessage", Raw)
+        .by(own!(queues::put_one -> PutMessagesResponse)),
+    route("POST", "/v1/queues/{queue}/take", "TakeMessage", Query)
+        .by(own!(queues::take -> TakeMessageResponse)),
+    route("POST", "/v1/queues/{queue}/held/{receipt}/ack", "AckMessage", Query)
+        .by(own!(queues::ack -> StoredOutcome)),
+    route("POST", "/v1/queues/{queue}/held/{receipt}/requeue", "RequeueMessage", Query)
+        .by(own!(queues::requeue -> StoredOutcome)),
+    route("POST", "/v1/queues/{queue}/held/{receipt}/reject", "RejectMessage", Json)
+        .by(own!(queues::reject -> StoredOutcome)),
+    route("POST", "/v1/exchanges/{exchange}/messages", "RouteMessages", Json)
+        .by(own!(queues::publish -> PublishMessagesResponse)),
+    route("GET", "/v1/policies", "ListPolicies", Query),
+    route("PUT", "/v1/policies/{name}", "SetPolicy", JsonOf("policy")),
+    route("DELETE", "/v1/policies/{name}", "DeletePolicy", Query),
+    route("GET", "/v1/transactions", "ListTransactions", Query),
+    route("GET", "/v1/transactions/{transactional_id}", "DescribeTransaction", Query),
+    route("POST", "/v1/transactions/{transactional_id}/abort", "AbortTransaction", Json),
+    route("GET", "/v1/cluster", "DescribeCluster", Query),
+    route("GET", "/v1/cluster/status", "GetClusterStatus", Query),
+    route("GET", "/v1/cluster/settings", "DescribeClusterSettings", Query),
+    route("PATCH", "/v1/cluster/settings", "AlterClusterSettings", Json),
+    route("GET", "/v1/nodes/{node_id}", "DescribeNode", Query),
+    route("DELETE", "/v1/nodes/{node_id}", "RemoveNode", Query),
+    route("PUT", "/v1/nodes/{node_id}/mode", "SetNodeMode", Json),
+    route("POST", "/v1/nodes/{node_id}/replace", "ReplaceNode", Json),
+    route("GET", "/v1/reassignments", "ListReassignments", Query),
+    route("POST", "/v1/reassignments", "ApplyReassignment", Json),
+    route("POST", "/v1/reassignments/plan", "PlanReassignment", Json),
+    route("POST", "/v1/reassignments/cancel", "CancelReassignments", Json),
+    route("POST", "/v1/reassignments/unpin", "UnpinPartitions", Json),
+    route("GET", "/v1/users", "ListUsers", Query),
+    route("PUT", "/v1/users/{user}", "SetUser", Json),
+    route("DELETE", "/v1/users/{user}", "DeleteUser", Query),
+    route("POST", "/v1/users/{user}/revoke-certificates", "RevokeCertificates", Query),
+    route("GET", "/v1/access-rules", "ListAccessRules", Query),
+    route("PATCH", "/v1/access-rules", "ChangeAccessRules", Json),
+    route("GET", "/v1/quotas", "ListQuotas", Query),
+    route("POST", "/v1/quotas", "SetQuota", JsonOf("quota")),
+];
+
+const fn route(method: &'static str, path: &'static str, operation: &'static str, input: Input) -> Route {
+    Route { method, path, operation, input, handler: Handler::Grpc }
+}
+
+pub(crate) fn find(method: &Method, path: &str) -> Result<&'static Route, Failure> {
+    let method = if method == Method::HEAD { "GET" } else { method.as_str() };
+    let routes: Vec<_> = ROUTES.iter().filter(|route| route.matches(path)).collect();
+    if routes.is_empty() {
+        return Err(Failure::not_found(format!(
+            "there is no {method} {path}: {} lists all routes",
+            openapi::PATH
+        )));
+    }
+    routes.iter().copied().find(|route| route.method == method).ok_or_else(|| {
+        let allowed = routes.iter().map(|route| route.method).collect::<Vec<_>>().join(", ");
+        let failure = Failure::invalid(format!("{path} has no method {method}, only {allowed}"));
+        Failure { status: StatusCode::METHOD_NOT_ALLOWED, allowed: Some(allowed), ..failure }
+    })
+}
+
+impl Route {
+    const fn by(self, handler: Handler) -> Self {
+        Self { handler, ..self }
+    }
+
+    fn matches(&self, path: &str) -> bool {
+        let mut given = path.split('/');
+        let fits = |own: &str| {
+            given.next().is_some_and(|given| given == own || (own.starts_with('{') && !given.is_empty()))
+        };
+        self.path.split('/').all(fits) && given.next().is_none()
+    }
+
+    pub(crate) fn request(&self) -> MessageDescriptor {
+        schema::message(&format!("{}Request", self.operation))
+    }
+
+    /// Returns the message whose fields the client sets.
+    pub(crate) fn fields(&self) -> MessageDescriptor {
+        let JsonOf(wrapped) = self.input else { return self.request() };
+        let wrapped =
+            self.request().get_field_by_name(wrapped).and_then(|field| field.kind().as_message().cloned());
+        wrapped.expect("the table names a message field")
+    }
+
+    /// Returns the variables of the path: the number of the segment, the name, and the field.
+    pub(crate) fn variables(&self) -> impl Iterator<Item = (usize, &'static str, FieldDescriptor)> {
+        let message = self.fields();
+        self.path.split('/').enumerate().filter_map(move |(number, segment)| {
+            let name = segment.strip_prefix('{')?.strip_suffix('}')?;
+            let field = message.get_field_by_name(name).or_else(|| message.get_field_by_name("name"));
+            Some((number, name, field.expect("each variable of the table has a field")))
+        })
+    }
+
+    /// Returns the fields that the query can set.
+    pub(crate) fn parameters(&self) -> Vec<FieldDescriptor> {
+        let is_parameter = |field: &FieldDescriptor| {
+            matches!(self.input, Query | Raw)
+                && field.name() != "body"
+                && field.kind().as_message().is_none()
+                && !self.has_variable(field)
+        };
+        self.fields().fields().filter(is_parameter).collect()
+    }
+
+    pub(crate) fn has_variable(&self, field: &FieldDescriptor) -> bool {
+        self.variables().any(|(_, _, bound)| bound == *field)
+    }
+
+    pub(crate) fn grpc_method(&self) -> &'static MethodDescriptor {
+        schema::methods()
+            .iter()
+            .find(|method| method.name() == self.operation)
+            .expect("the table names a gRPC method")
+    }
+
+    pub(crate) async fn execute(&self, caller: Caller, request: DynamicMessage) -> Result<Response, Failure> {
+        let answer = match self.handler {
+            Handler::Grpc => caller.unary(self.grpc_method(), request).await?,
+            Handler::Own(function, _) => function(&caller, request).await?,
+            Handler::Tail => return records::tail(caller, schema::typed(request)).await,
+        };
+        Ok(response::with_json(response::reserve(&caller, schema::to_json(answer) + "\n").await?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_calls_of_client_libraries_have_no_route() {
+        let unary =
+            schema::methods().iter().filter(|method| !method.is_server_streaming()).map(MethodDescriptor::name);
+        let mut without: Vec<_> =
+            unary.filter(|name| ROUTES.iter().all(|route| route.operation != *name)).collect();
+        // These have routes with text instead of bytes.
+        without.retain(|name| !["Produce", "Fetch", "PutMessages", "PublishMessages"].contains(name));
+        assert_eq!(
+            without,
+            ["JoinGroup", "Heartbeat", "LeaveGroup", "InitProducer", "InitTransactions", "EndTransaction"]
+        );
+    }
+
+    #[test]
+    fn get_only_reads() {
+        for route in ROUTES.iter().filter(|route| route.method == "GET") {
+            let verbs = ["List", "Describe", "Get", "Fetch", "Read", "Tail"];
+            assert!(verbs.iter().any(|verb| route.operation.starts_with(verb)), "{}", route.operation);
+        }
+    }
+}

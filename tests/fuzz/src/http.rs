@@ -1,0 +1,25 @@
+//! Fuzz target for the requests of the HTTP API.
+
+/// Decodes a request: its method, its target and its body, separated by spaces.
+pub fn http_request(input: &[u8]) {
+    decodes(input);
+}
+
+/// Returns a request for each way to pass fields.
+pub fn request_seeds() -> Vec<Vec<u8>> {
+    let seeds = [
+        "GET /v1/topics/a%2Db/records?partitions=1,2&from=-10&limit=5&contains=a+b",
+        "DELETE /v1/nodes/3?force=true",
+        "POST /v1/topics/t/record?key=k&partition=0 bytes",
+        r#"POST /v1/topics {"name":"t","partitions":3,"configs":{"retention.ms":"-1"}}"#,
+        r#"POST /v1/topics/t/records {"records":[{"key":"\u00e4","value_base64":"/w==","headers":[{"key":"h"}]}]}"#,
+        r#"PUT /v1/policies/p {"queues":"*","max_bytes":"9007199254740993","overflow":"QUEUE_OVERFLOW_REJECT_NEW"}"#,
+    ];
+    seeds.into_iter().inspect(|seed| assert!(decodes(seed.as_bytes()), "{seed}")).map(Vec::from).collect()
+}
+
+fn decodes(input: &[u8]) -> bool {
+    let mut parts = input.splitn(3, |byte| *byte == b' ');
+    let [method, target, body] = [(); 3].map(|()| parts.next().unwrap_or_default());
+    highwater_http_api::is_well_formed(method, target, body)
+}

@@ -1,0 +1,120 @@
+"""Who may use the API: logins, rights, quotas, the audit log, and foreign web pages."""
+
+import re
+import tomllib
+
+import pytest
+import requests
+from nodes import dev, running, until
+
+PASSWORD = "correct horse battery staple"
+
+
+@pytest.fixture(scope="module")
+def secure(tmp_path_factory):
+    with dev(tmp_path_factory.mktemp("secure"), "--secure") as node:
+        yield node
+
+
+@pytest.fixture(scope="module")
+def admin(secure):
+    profile = tomllib.loads((secure.data / "secrets/admin.toml").read_text())
+    identity = secure.data / "admin.pem"
+    identity.write_text(profile["certificate"] + profile["key"])
+    return secure.api(scheme="https", verify=str(secure.data / "secrets/ca.pem"), cert=str(identity))
+
+
+def user(secure, admin, name, **operations):
+    """Creates a user who may do one operation on each of the given topics."""
+    admin.call("PUT", f"/users/{name}", json={"password": PASSWORD})
+    for topic, operation in operations.items():
+        rule = {"user": name, "resource": "RESOURCE_KIND_TOPIC", "name": topic, "operation": f"ACCESS_OPERATION_{operation}"}
+        admin.call("PATCH", "/access-rules", json={"add": [rule]})
+    return secure.api(scheme="https", verify=admin.options["verify"], auth=(name, PASSWORD))
+
+
+def all_routes(api):
+    for path, methods in api.get("/openapi.json")["paths"].items():
+        yield from ((method, re.sub(r"\{\w+}", "1", path.removeprefix("/v1"))) for method in methods)
+
+
+def test_no_route_serves_a_client_without_a_login_even_on_this_machine(secure):
+    stranger = secure.api(headers={"highwater-forwarded": "1", "highwater-caller": "admin"})
+    for method, path in all_routes(stranger):
+        assert "log in" in stranger.refusal(401, method, path)
+    assert "password is wrong" in secure.api(auth=("admin", "guess")).refusal(401, "GET", "/topics")
+
+
+def test_a_user_has_the_rights_of_the_rules_and_is_named_in_the_audit_log(secure, admin):
+    for name in ["inbox", "outbox", "salaries"]:
+        admin.post("/topics", name=name)
+    clerk = user(secure, admin, "clerk", inbox="READ", outbox="WRITE")
+    assert [topic["name"] for topic in clerk.get("/topics")["topics"]] == ["inbox", "outbox"]
+    clerk.write("/topics/outbox", ["a"])
+    assert clerk.values("/topics/inbox/records") == []
+    denied = ["GET /topics/outbox/records", "GET /topics/outbox/tail", "POST /topics/inbox/record", "GET /topics/salaries"]
+    for request in [*denied, "GET /topics/missing", "DELETE /topics/inbox", "GET /users", "GET /cluster/status"]:
+        assert "user clerk has no right" in clerk.refusal(403, *request.split())
+    for entry in ["administrative request.*admin.*create topic inbox", "access denied.*clerk.*delete topic inbox"]:
+        until(lambda: re.search(entry, (secure.data / "node-1.log").read_text()))
+
+
+def test_a_tail_ends_when_its_user_is_deleted(secure, admin):
+    admin.post("/topics", name="news")
+    tail = user(secure, admin, "leaver", news="READ").tail("/topics/news/tail")
+    tail.next_data()
+    admin.call("DELETE", "/users/leaver")
+    admin.write("/topics/news", ["secret"])
+    assert "log in again" in tail.next_data()["error"]["message"]
+
+
+def test_a_receipt_is_of_no_use_to_another_user(secure, admin):
+    admin.post("/queues", name="jobs")
+    admin.call("POST", "/queues/jobs/message", data="a")
+    ack = f"/queues/jobs/held/{admin.post('/queues/jobs/take?wait_ms=60000')['message']['receipt']}/ack"
+    user(secure, admin, "other", jobs="READ").refusal(404, "POST", ack)
+    admin.post(ack)
+
+
+def test_a_writer_above_the_quota_is_told_to_wait(secure, admin):
+    admin.post("/topics", name="bulk")
+    loader = user(secure, admin, "loader", bulk="WRITE")
+    admin.post("/quotas", user="loader", produce_bytes_per_second=10_000)
+    loader.write("/topics/bulk", ["x" * 500_000])
+    refused = loader.send("POST", "/topics/bulk/record", data="a")
+    assert (refused.status_code, refused.headers["retry-after"]) == (429, "1")
+
+
+@pytest.mark.parametrize("headers", [
+    {"Sec-Fetch-Site": "cross-site"},
+    {"Sec-Fetch-Site": "same-site"},
+    {"Origin": "http://127.0.0.1:1"},
+    {"Origin": "null"},
+    {"Host": "127.0.0.1.example", "Origin": "http://127.0.0.1.example"},
+])
+def test_a_foreign_page_can_use_no_route(api, headers):
+    for method, path in all_routes(api):
+        api.refusal(403, method, path, headers=headers)
+
+
+def test_a_page_of_the_same_origin_is_served_but_no_response_can_be_embedded(api):
+    for headers in [{"Sec-Fetch-Site": "none"}, {"Host": "localhost:1", "Origin": "http://localhost:1"}, {"Host": "[::1]:1"}]:
+        response = api.send("GET", "/topics", headers=headers)
+        assert response.ok and "access-control-allow-origin" not in response.headers
+        assert response.headers["cross-origin-resource-policy"] == "same-origin"
+
+
+def test_only_browsers_need_a_known_name_for_the_metrics(node):
+    url, headers = f"http://{node.addresses[0]}/metrics", {"Host": "other.example"}
+    assert requests.get(url, headers=headers).ok
+    assert requests.get(url, headers={**headers, "Accept-Language": "en"}).status_code == 403
+
+
+def test_the_api_is_off_until_a_setting_switches_it_on(tmp_path):
+    listeners = [f"--listen-{name}=127.0.0.1:0" for name in ["grpc", "peer", "http"]]
+    serve = ["serve", "--node-id=1", "--data-dir", tmp_path / "data", "--log-format=text", *listeners]
+    with running(tmp_path, *serve) as node:
+        assert "http.api" in node.api().refusal(404, "GET", "/topics")
+    with running(tmp_path, *serve, "--http-api", "--http-hosts=broker") as node:
+        node.api(headers={"Host": "Broker:80"}).get("/topics")
+        assert "add other to its setting http.hosts" in node.api(headers={"Host": "other"}).refusal(403, "GET", "/topics")

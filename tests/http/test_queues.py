@@ -1,0 +1,56 @@
+"""Putting, taking and settling messages."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+from nodes import until
+
+
+def take(api, queue, options=""):
+    return api.post(f"{queue}/take?wait_ms=60000&{options}")["message"]
+
+
+def counts(api, queue):
+    described = api.get(queue)["queue"]
+    return int(described["waiting"]), int(described["held"])
+
+
+def test_a_message_is_held_until_it_is_acknowledged(api, queue):
+    api.call("POST", f"{queue}/message", data=b"\xff")
+    message = take(api, queue)
+    assert (message["body_base64"], message["is_redelivered"]) == ("/w==", False)
+    assert api.post(f"{queue}/take") == api.post(f"{queue}/take?wait_ms=1") == {}
+    assert counts(api, queue) == (0, 1)
+    assert "node 91" in api.refusal(421, "POST", f"{queue}/held/9{message['receipt']}/ack")
+    api.post(f"{queue}/held/{message['receipt']}/ack")
+    assert counts(api, queue) == (0, 0)
+    assert "already has an outcome" in api.refusal(404, "POST", f"{queue}/held/{message['receipt']}/ack")
+
+
+def test_a_message_returns_if_its_taker_stays_silent(api, queue):
+    api.post(f"{queue}/messages", messages=[{"body": "task"}])
+    first, again = take(api, queue, "hold_ms=50"), take(api, queue)
+    assert (again["body"], again["is_redelivered"]) == ("task", True)
+    assert "hold_ms" in api.refusal(404, "POST", f"{queue}/held/{first['receipt']}/ack")
+
+
+def test_a_failed_message_is_tried_again_becomes_a_dead_letter_and_is_moved_back(api, queue):
+    api.post(f"{queue}/messages", messages=[{"body": "task", "headers": [{"key": "h", "value": "v"}]}])
+    api.post(f"{queue}/held/{take(api, queue)['receipt']}/requeue")
+    message = take(api, queue)
+    assert (message["returns"], message["headers"][0]) == (1, {"key": "h", "value": "v"})
+    api.post(f"{queue}/held/{message['receipt']}/reject", error="no paper")
+    assert api.get(queue, include_messages=True)["dead_letters"][0]["error"] == "no paper"
+    assert api.post(f"{queue}.dead/redrive")["moved"] == "1"
+    assert take(api, queue)["body"] == "task"
+
+
+def test_a_waiting_taker_gets_one_message_and_leaves_the_others_untouched(api, queue):
+    api.post(f"{queue}/bindings", exchange="events", routing_keys=["order.*"])
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(take, api, queue)
+        until(lambda: api.get(queue)["queue"]["consumers"])
+        api.post("/exchanges/events/messages", routing_key="order.paid", messages=[{"body": body} for body in "abcd"])
+        messages = [waiting.result(), take(api, queue)]
+    api.post(f"{queue}/held/{messages[0]['receipt']}/ack")
+    messages += [take(api, queue), take(api, queue)]
+    assert [(message["body"], message["is_redelivered"]) for message in messages] == [(body, False) for body in "abcd"]
