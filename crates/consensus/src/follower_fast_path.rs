@@ -140,7 +140,8 @@ impl FastPath {
             self.close(core).await?;
         }
         if let Some((vote, _)) = self.late_lease.take_if(|(_, end)| *end <= Instant::now()) {
-            // The lease would delay the election. A transfer from the leader to itself only ends its lease here.
+            // The lease would delay the election. A transfer from the leader to itself switches the core's lease off
+            // for this term, and `RaftGroup::has_granted_lease` takes its place.
             let transfer = convert::raft_transfer_leader(&TransferLeader { vote, to: vote.node, last: None });
             let _ = core.handle_transfer_leader(transfer).await.map_err(|fatal| fatal_error(&fatal))?;
         }

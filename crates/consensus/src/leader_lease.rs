@@ -79,6 +79,13 @@ impl RaftGroup {
         is_live.then_some(leader)
     }
 
+    /// Returns whether this follower has acknowledged its leader within the lease. The core's own check may be off for
+    /// this term (`follower_fast_path.rs`). The result stays false for as long as the caller holds `inbound`.
+    pub(crate) fn has_granted_lease(&self) -> bool {
+        let heard = self.shared.heard_leader.lock().filter(|heard| heard.at.elapsed() < LEASE);
+        heard.zip(self.log().vote()).is_some_and(|(heard, vote)| heard.term == vote.term)
+    }
+
     /// Returns whether the leader is alive and has not restarted since it last contacted this replica.
     pub(crate) fn has_live_leader(&self, status: &RaftGroupStatus) -> bool {
         if mutant!(PromiseIgnored) {

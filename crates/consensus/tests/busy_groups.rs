@@ -3,11 +3,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use highwater_types::{NodeId, Offset};
+use highwater_consensus::{NodeProcess, PeerReply, PeerRequest, VoteRequest};
+use highwater_storage::Vote;
+use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
 use tokio::time::{Instant, sleep};
 
-use crate::support::cluster::Cluster;
-use crate::support::{NODES, expected, other_than};
+use crate::support::cluster::{Cluster, group_id};
+use crate::support::{NODES, expected, other_than, until};
 
 const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
@@ -92,4 +94,24 @@ async fn a_series_does_not_delay_the_election_after_its_leaders_death() {
     cluster.leader_among(|node| node != leader).await;
     // The promises last 600 ms. A lease that began only then would add 450 ms.
     assert!(died.elapsed() < ms(800), "{:?}", died.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_has_campaigned_after_a_series_still_honors_later_leases() {
+    let (cluster, leader) = parked().await;
+    let follower = other_than(leader);
+    write(&cluster, leader, 0..10, ms(10)).await;
+    cluster.isolate(follower);
+    sleep(Duration::from_secs(2)).await;
+    cluster.heal();
+    until(|| cluster.values(follower) == expected(0..10)).await;
+    write(&cluster, leader, 10..11, ms(10)).await;
+    // No promise stands against the leader's own node, so only the lease can refuse this vote.
+    let log = cluster.group(follower).log().clone();
+    let vote = Vote { term: Term(log.vote().unwrap().term.0 + 1), node: leader, committed: false };
+    let request = PeerRequest::Vote(VoteRequest { vote, last: log.bounds().1, is_leadership_transfer: false });
+    let from = NodeProcess { node: leader, epoch: ProcessEpoch(1) };
+    let reply =
+        cluster.host(follower).receive(from, cluster.member(follower).incarnation, group_id(), request).await;
+    assert!(matches!(&reply, Ok(PeerReply::Vote(reply)) if !reply.is_granted), "{reply:?}");
 }

@@ -70,9 +70,12 @@ pub(super) async fn stand(
         let waiting = Priority { lacks_majority: !has_majority, elections, rank, stood_at: state.stood_at };
         return ActiveGroup { waiting: Some(waiting), ..state };
     }
-    if let Some(core) = group.informed_core_if_idle().await {
-        // Start with a pre-vote. A replica that cannot win then does not disrupt the others. While the old
-        // leader's lease is still valid on this replica, the call has no effect.
+    // No append may be acknowledged between the check of the lease and the campaign. A later one ends the campaign.
+    if let Ok(_turn) = group.shared.inbound.try_lock()
+        && !group.has_granted_lease()
+        && let Some(core) = group.informed_core_if_idle().await
+    {
+        // Start with a pre-vote. A replica that cannot win then does not disrupt the others.
         let _ = core.trigger().elect(true).await;
     }
     // Count only elections that could have succeeded. During the old leader's lease or without a live majority,

@@ -25,6 +25,8 @@ impl RaftHost {
         candidate: NodeId,
         request: VoteRequest,
     ) -> Result<PeerReply, RefusedRequest> {
+        // No append may be acknowledged between the check and the vote.
+        let _turn = group.shared.inbound.lock().await;
         let core = group.informed_core().await?;
         let is_promised = !request.is_leadership_transfer && self.is_promised(group, candidate);
         if is_promised || !group.shared.identity.may_vote_for(request.last) {
@@ -59,7 +61,7 @@ impl RaftHost {
         let status = group.status();
         let leads = status.is_leader && status.is_serving;
         let follows = status.leader != Some(candidate) && group.has_live_leader(&status);
-        leads || follows || !self.liveness().may_vote()
+        leads || follows || group.has_granted_lease() || !self.liveness().may_vote()
     }
 }
 
