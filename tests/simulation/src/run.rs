@@ -92,12 +92,21 @@ pub(crate) fn run(options: &Options) -> Outcome {
     trace.note_at(Duration::ZERO, format_args!("seed {seed}: {:?} {schedule:?}", shared.load));
     let length = schedule.length;
     let mut simulator = build(options, &shared, certificates.as_ref(), schedule, &trace);
-    if let Err((violation, what)) = run_phases(&mut simulator, &shared, &phase, length) {
+    // With `tokio_unstable`, turmoil passes on the panic of a task. The hook has recorded it.
+    let ended =
+        panic::catch_unwind(panic::AssertUnwindSafe(|| run_phases(&mut simulator, &shared, &phase, length)));
+    let has_panicked = ended.is_err();
+    if let Ok(Err((violation, what))) = ended {
         shared.history.lock().add(violation, what);
     }
     let simulated = simulator.now();
     trace.note_at(simulated, summarize_disks(&simulator.machines));
-    drop(simulator);
+    // After a panic, the destructors of the remaining tasks can panic too, which would abort the process.
+    if has_panicked {
+        std::mem::forget(simulator)
+    } else {
+        drop(simulator)
+    }
     let history = shared.history.lock();
     let examples = history.report().examples();
     let mut violations: Vec<String> =
@@ -299,7 +308,7 @@ fn summarize_disks(machines: &[Arc<Machine>]) -> String {
     machines.iter().map(one).collect::<Vec<_>>().join("; ")
 }
 
-/// Starts collecting the messages of all panics. Otherwise, panics in tasks would go unreported, because the
+/// Starts collecting the messages of all panics. Otherwise, panics in tasks could go unreported, because the
 /// async runtime catches them.
 fn collect_panics(trace: &Arc<Trace>) -> Arc<Mutex<Vec<String>>> {
     let panics = Arc::new(Mutex::new(Vec::new()));
