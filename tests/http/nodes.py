@@ -13,6 +13,8 @@ import requests
 OPTIONS = {name: os.environ.pop(name) for name in list(os.environ) if name.startswith("HIGHWATER_")}
 BINARY = OPTIONS["HIGHWATER_BINARY"]
 PATIENCE_SECONDS = 90
+# In the banner of `dev`, and in the log of `serve`.
+HTTP_ADDRESS = re.compile(r"http(?:://|=)([\d.]+:\d+)(?:/\w+z| )")
 
 
 def until(condition):
@@ -32,7 +34,7 @@ def running(folder, *arguments):
     log = folder / "log"
     with log.open("w") as output, subprocess.Popen([BINARY, *arguments], stdout=output, stderr=output) as process:
         try:
-            until(lambda: "http://" in log.read_text() or process.poll() is not None)
+            until(lambda: HTTP_ADDRESS.search(log.read_text()) or process.poll() is not None)
             assert process.poll() is None, log.read_text()
             yield Nodes(folder / "data", log.read_text())
         finally:
@@ -44,7 +46,7 @@ def running(folder, *arguments):
 class Nodes:
     def __init__(self, data, banner):
         self.data = data
-        self.addresses = re.findall(r"http://([\d.:]+)/\w+z", banner)
+        self.addresses = HTTP_ADDRESS.findall(banner)
         self.grpc = re.search(r"127\.0\.0\.1:\d+", banner)[0]
 
     def api(self, node=1, scheme="http", **options):

@@ -107,7 +107,10 @@ impl From<Status> for Failure {
         match (ErrorDetail::from_status(&status), status.code()) {
             (Some(detail), _) => detail.into(),
             // The gRPC library itself refuses a message above the limit of its service.
-            (None, Code::OutOfRange) => Self::new(ErrorCode::MessageTooLarge, status.message()),
+            (None, Code::OutOfRange) => Self::new(
+                ErrorCode::MessageTooLarge,
+                format!("the request is too large, so split it ({})", status.message()),
+            ),
             (None, _) => Self::new(ErrorCode::Internal, status.message()),
         }
     }
