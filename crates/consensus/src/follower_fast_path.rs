@@ -38,6 +38,8 @@ type Core = Raft<Types, StateMachine>;
 pub(crate) struct FastPath {
     /// `None` while the path is closed.
     open: Option<Series>,
+    /// The highest commit index that the core has been given.
+    committed: Option<LogId>,
     /// The core starts a leader's lease when it learns of the entries. This is the time at which it should end.
     late_lease: Option<(Vote, Instant)>,
     /// Each [`InformedCore`] has a clone.
@@ -106,11 +108,16 @@ impl RaftGroup {
         if !matches!(reply, AppendReply::HigherVote(_)) {
             path.late_lease = None;
         }
-        if may_open && matches!(reply, AppendReply::Stored) && last == self.log().bounds().1 {
+        // A commit index can overtake its entries. The leader does not send it again, so the core must see those entries.
+        path.committed = path.committed.max(committed);
+        if may_open
+            && matches!(reply, AppendReply::Stored)
+            && path.committed <= last
+            && last == self.log().bounds().1
+        {
             path.open = last.filter(|last| last.term == vote.term).map(|last| Series {
                 vote,
-                // A follower that catches up gets entries that are already committed. The core has to apply them.
-                committed: committed.min(Some(last)),
+                committed,
                 known_to_core: last,
                 last,
                 heard_at: Instant::now(),

@@ -96,3 +96,23 @@ async fn a_follower_with_a_full_disk_refuses_entries_and_catches_up_when_there_i
     until(|| cluster.values(follower) == expected(0..VALUES)).await;
     assert_eq!(host.failed().now_or_never(), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_entry_that_arrives_after_its_commit_index_is_applied_without_another_request() {
+    let (cluster, leader, follower) = led(83).await;
+    until(|| cluster.values(follower) == expected(0..1)).await;
+    cluster.isolate(follower);
+    let (host, log) = (cluster.host(follower), cluster.group(follower).log().clone());
+    let (vote, last) = (log.vote().unwrap(), log.bounds().1.unwrap());
+    let id = LogId { index: last.index.next(), ..last };
+    let entry = Entry { id, payload: Payload::Batch(batch(1).stamp(Offset(1), id.term.into())) };
+    let (from, here) =
+        (NodeProcess { node: leader, epoch: ProcessEpoch(1) }, cluster.member(follower).incarnation);
+    for (entries, committed) in [(vec![], id), (vec![], last), (vec![entry], last)] {
+        let append = AppendEntries { vote, previous: Some(last), entries, committed: Some(committed) };
+        host.receive(from, here, group_id(), PeerRequest::AppendEntries(append)).await.unwrap();
+    }
+    // Later, a campaign would tell the core of the entry.
+    sleep(Duration::from_millis(10)).await;
+    assert_eq!(cluster.values(follower), expected(0..2));
+}
