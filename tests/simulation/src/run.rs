@@ -8,7 +8,6 @@ use std::time::{Duration, SystemTime};
 
 use highwater_promises::{QueueStats, RecordStats, Violation};
 use highwater_types::NodeId;
-use parking_lot::Mutex;
 use tokio::sync::watch;
 use turmoil::Builder;
 
@@ -60,7 +59,7 @@ pub(crate) struct Outcome {
     pub(crate) queue: QueueStats,
     pub(crate) simulated: Duration,
     pub(crate) trace_hash: u64,
-    /// Broken promises and panics.
+    /// Broken promises.
     pub(crate) violations: Vec<String>,
     /// Last lines of the trace.
     pub(crate) trace_tail: Vec<String>,
@@ -68,7 +67,7 @@ pub(crate) struct Outcome {
 
 pub(crate) fn run(options: &Options) -> Outcome {
     let trace = Arc::new(Trace::new(options.prints_trace));
-    let panics = collect_panics(&trace);
+    exit_on_panic(Arc::clone(&trace));
     let seed = options.seed;
     let (phase, phases) = watch::channel(Phase::Prepare);
     let mut schedule = Schedule::draw(seed, &options.faults);
@@ -92,26 +91,16 @@ pub(crate) fn run(options: &Options) -> Outcome {
     trace.note_at(Duration::ZERO, format_args!("seed {seed}: {:?} {schedule:?}", shared.load));
     let length = schedule.length;
     let mut simulator = build(options, &shared, certificates.as_ref(), schedule, &trace);
-    // With `tokio_unstable`, turmoil passes on the panic of a task. The hook has recorded it.
-    let ended =
-        panic::catch_unwind(panic::AssertUnwindSafe(|| run_phases(&mut simulator, &shared, &phase, length)));
-    let has_panicked = ended.is_err();
-    if let Ok(Err((violation, what))) = ended {
+    if let Err((violation, what)) = run_phases(&mut simulator, &shared, &phase, length) {
         shared.history.lock().add(violation, what);
     }
     let simulated = simulator.now();
     trace.note_at(simulated, summarize_disks(&simulator.machines));
-    // After a panic, the destructors of the remaining tasks can panic too, which would abort the process.
-    if has_panicked {
-        std::mem::forget(simulator)
-    } else {
-        drop(simulator)
-    }
+    drop(simulator);
     let history = shared.history.lock();
     let examples = history.report().examples();
-    let mut violations: Vec<String> =
-        examples.map(|(violation, what)| format!("{violation}: {what}")).collect();
-    violations.extend(panics.lock().drain(..).map(|panic| format!("panic: {panic}")));
+    let violations = examples.map(|(violation, what)| format!("{violation}: {what}")).collect();
+
     Outcome {
         records: history.stats(),
         queue: shared.queue.stats(),
@@ -308,14 +297,12 @@ fn summarize_disks(machines: &[Arc<Machine>]) -> String {
     machines.iter().map(one).collect::<Vec<_>>().join("; ")
 }
 
-/// Starts collecting the messages of all panics. Otherwise, panics in tasks could go unreported, because the
-/// async runtime catches them.
-fn collect_panics(trace: &Arc<Trace>) -> Arc<Mutex<Vec<String>>> {
-    let panics = Arc::new(Mutex::new(Vec::new()));
-    let (collected, trace) = (Arc::clone(&panics), Arc::clone(trace));
+/// Makes the first panic end the seed. The async runtime would either catch it, or abort without a report.
+#[allow(clippy::print_stdout, reason = "a program for the terminal")]
+fn exit_on_panic(trace: Arc<Trace>) {
     panic::set_hook(Box::new(move |info| {
-        trace.note_at(Duration::ZERO, format_args!("panic: {info}"));
-        collected.lock().push(info.to_string());
+        trace.tail(TRACE_LINES).iter().for_each(|line| println!("  {line}"));
+        println!("  BROKEN panic: {}", info.to_string().replace('\n', " "));
+        std::process::exit(1);
     }));
-    panics
 }
