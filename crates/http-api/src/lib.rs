@@ -132,7 +132,8 @@ impl HttpApi {
             Some(header) => access.log_in(header, &connection.logins, connection.peer).await?,
             None => access.rights_of(&connection.owner, connection.peer),
         };
-        rights.check_login()?;
+        // A token can expire while its connection stays open. HTTP clients renew theirs after 401, not after 503.
+        rights.check_login().map_err(|error| Failure::new(ErrorCode::Unauthenticated, error.message))?;
         Ok(rights)
     }
 }

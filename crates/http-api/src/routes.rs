@@ -239,7 +239,7 @@ mod tests {
         without.retain(|name| !["Produce", "Fetch", "PutMessages", "PublishMessages"].contains(name));
         assert_eq!(
             without,
-            ["JoinGroup", "Heartbeat", "LeaveGroup", "InitProducer", "InitTransactions", "EndTransaction"]
+            ["InitProducer", "InitTransactions", "EndTransaction", "JoinGroup", "Heartbeat", "LeaveGroup"]
         );
     }
 
