@@ -111,6 +111,8 @@ def test_only_browsers_need_a_known_name_for_the_metrics(node):
 
 
 def test_the_api_is_off_until_a_setting_switches_it_on(tmp_path):
+    with dev(tmp_path):
+        pass  # `serve` would wait for somebody to found a cluster.
     listeners = [f"--listen-{name}=127.0.0.1:0" for name in ["grpc", "peer", "http"]]
     serve = ["serve", "--node-id=1", "--data-dir", tmp_path / "data", "--log-format=text", *listeners]
     with running(tmp_path, *serve) as node:

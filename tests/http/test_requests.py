@@ -74,7 +74,7 @@ def try_operation(api, operation):
     checks = schemathesis.checks.CHECKS.get_by_names(names)
     examples = int(OPTIONS.get("HIGHWATER_EXAMPLES", "10"))
 
-    @settings(max_examples=examples, deadline=None, database=None, suppress_health_check=list(HealthCheck))
+    @settings(max_examples=examples, deadline=None, database=None, derandomize=False, suppress_health_check=list(HealthCheck))
     @given(operation.as_strategy() | operation.as_strategy(generation_mode=schemathesis.GenerationMode.NEGATIVE))
     def try_case(case):
         # These fields would make the node wait, or start thousands of partitions.
