@@ -81,7 +81,7 @@ impl RaftGroup {
             .append(entries, move |result| drop(done.send(result)))
             .map_err(|error| ConsensusError::Failed { reason: error.to_string() })?;
         if !matches!(stored.await, Ok(Ok(()))) {
-            // The journal has failed or is closed. The core must not take these entries for durable when they come again.
+            // The journal has failed or is closed. Stop the core, so that it cannot acknowledge these entries later.
             path.open = None;
             let _ = self.core()?.shutdown().await;
             return Err(ConsensusError::Stopped.into());

@@ -143,7 +143,7 @@ impl HttpPort {
                 None => HttpApi::disabled(),
             };
         }
-        // The metrics name the topics. Without the API, the port answers to every name, as it did in earlier versions.
+        // The metrics name the topics. Only nodes with the API check the host, so that other configurations keep working.
         let needs_no_login = self.login == Login::NotRequired || !client.owner.is_encrypted();
         let guards_names = self.api.is_some() && needs_no_login;
         if guards_names && let Some(refusal) = refuse_rebound_browser(request.headers(), &self.hosts) {

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 /// The follower keeps a step in memory, for each of its partitions.
 const STEP_BYTES_MAX: usize = 32 << 10;
-/// The heartbeat after the last write can take as long.
+/// Equals the longest delay of the heartbeat after the last write (`write_activity.rs`).
 const STEP_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The commit index that the requests of one replication stream carry.

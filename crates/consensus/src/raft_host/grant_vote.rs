@@ -3,6 +3,7 @@
 //! openraft checks the candidate's term and log. In addition, a replica on this node denies its vote in these
 //! cases:
 //! - The replica follows a leader that this node supports, or is itself a leader with majority support (R14).
+//! - The replica has acknowledged its leader within the lease.
 //! - The replica may have lost acknowledged entries in a power loss, and they may be missing from the
 //!   candidate's log too (R20).
 //! - The replica has no log (R16).
