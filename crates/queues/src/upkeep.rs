@@ -304,14 +304,17 @@ impl QueueUpkeep {
         dead_letters: &mut DeadLetters,
         withdrawal: &mut Withdrawal,
     ) -> Result<(), BrokerError> {
+        // The coordinator applies a new limit at once, but this task is replaced only a moment later. With its own
+        // settings, it would delete messages whose dead-letter exchange was set together with that limit.
+        let queue = self.broker.queues().refreshed(&self.queue);
         let (mut bytes, now) = (0, self.broker.clock().now());
         while let Some(Message { record, held, .. }) = withdrawal.next().await? {
             bytes += record.value.as_ref().map_or(0, |body| body.len());
             let published_at = timestamp_ms(&record);
             let message = read_stored(&record, &self.queue.name);
-            let expires_at = expires_at(&self.queue, &message.content.properties, published_at);
+            let expires_at = expires_at(&queue, &message.content.properties, published_at);
             let death = if expires_at.is_some_and(|at| at <= now) { Death::Expired } else { Death::MaxLength };
-            dead_letters.add(&self.queue, message, Some(held), death).await?;
+            dead_letters.add(&queue, message, Some(held), death).await?;
             if bytes > IN_FLIGHT_BYTES_MAX {
                 dead_letters.flush().await?;
                 bytes = 0;

@@ -301,6 +301,29 @@ async fn changed_settings_apply_to_waiting_messages_and_to_connected_consumers()
 }
 
 #[tokio::test]
+async fn a_limit_that_is_set_together_with_a_dead_letter_queue_loses_no_message() {
+    let node = TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_amqp).await;
+    let mut queues = queues(&node).await;
+    create(&mut queues, "failed", "").await;
+    let names: Vec<String> = (0..10).map(|number| format!("jobs-{number}")).collect();
+    for name in &names {
+        // With priorities, the upkeep looks at each new message at once.
+        let request =
+            v1::CreateQueueRequest { name: name.clone(), max_priority: Some(1), ..Default::default() };
+        queues.create_queue(request).await.expect("created");
+        put(&mut queues, name, &["old"]).await;
+    }
+    for name in &names {
+        let (dead_letter_queue, max_messages) = (Some("failed".to_owned()), Some(1));
+        let change =
+            v1::AlterQueueRequest { name: name.clone(), dead_letter_queue, max_messages, ..Default::default() };
+        queues.alter_queue(change).await.expect("changed");
+        put(&mut queues, name, &["new"]).await;
+    }
+    until_length(&mut queues, "failed", 10, 0).await;
+}
+
+#[tokio::test]
 async fn every_node_serves_every_queue() {
     let nodes = three_nodes().await;
     until_healthy(&nodes[0], 3).await;
