@@ -104,6 +104,12 @@ pub(crate) async fn shake_hands<R: AsyncRead + Unpin>(
     let Method::ConnectionOpen(open) = next_method(frames).await? else { return Err(out_of_order()) };
     check_virtual_host(&open)?;
     info.logins.set_known();
+    info.logins.set_user(rights.user());
+    if let Some(Value::LongString(name)) =
+        ["connection_name", "product"].into_iter().find_map(|key| login.client_properties.get(key))
+    {
+        info.set_client_name(name);
+    }
     outbox.method(ChannelNumber::CONNECTION, ConnectionOpenOk::default());
     let heartbeat = (tuned.heartbeat > 0).then(|| Duration::from_secs(tuned.heartbeat.into()));
     let knows_blocking = match login.client_properties.get("capabilities") {

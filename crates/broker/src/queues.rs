@@ -243,6 +243,12 @@ impl Queues {
         self.routing().policies().cloned().collect()
     }
 
+    /// Returns the bindings that lead to a queue.
+    pub fn bindings_of(&self, queue: &str) -> Vec<Arc<Binding>> {
+        let queue = Destination::Queue(queue.into());
+        self.routing().bindings().filter(|binding| binding.destination == queue).cloned().collect()
+    }
+
     /// Returns a queue with its current settings. If it was deleted, returns it as it was.
     pub fn refreshed(&self, queue: &Arc<Queue>) -> Arc<Queue> {
         let current = self.routing().queue_of_topic(queue.topic).cloned();

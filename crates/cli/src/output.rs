@@ -1,15 +1,12 @@
 //! Prints results to stdout, as text or JSON, and everything else to stderr.
 
 mod abbreviate;
-mod escape;
 mod live_line;
-mod name_list;
 mod progress_bar;
 mod screen;
 mod status_line;
 mod stdout_watch;
 mod table;
-mod units;
 
 use std::io::{self, Write};
 
@@ -18,15 +15,13 @@ use serde::Serialize;
 use crate::error::CliError;
 
 pub use abbreviate::abbreviated;
-pub use escape::{escaped, escaped_bytes, escaped_lines};
+pub use highwater_types::wording::{bytes, counted, escaped, escaped_bytes, escaped_lines, name_list, span};
 pub use live_line::{StderrAboveLiveLine, clear_live_line, print_above};
-pub use name_list::name_list;
 pub use progress_bar::ProgressBar;
 pub use screen::{Screen, Tone};
 pub use status_line::StatusLine;
 pub use stdout_watch::StdoutWatch;
 pub use table::{Cell, Table};
-pub use units::{bytes, counted, span};
 
 /// Prints a result as indented JSON, followed by a newline.
 pub fn print_json(value: &impl Serialize) -> Result<(), CliError> {

@@ -16,11 +16,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_broker::{Broker, BrokerError, KnownNodes, LeaderHint, Location};
+use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
 use highwater_proto::internal::v1::share_group_service_client::ShareGroupServiceClient;
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
+use highwater_proto::v1::monitor_service_client::MonitorServiceClient;
 use highwater_types::topic_name::DELAYED_TOPIC;
 use highwater_types::{ErrorCode, NodeId, PartitionIndex, limits};
 use http::HeaderValue;
@@ -167,6 +169,25 @@ impl Forwarding {
     ) -> Result<PooledClient<AdminServiceClient<Channel>>, BrokerError> {
         let (channel, slot) = self.pool.channel(&leader.address)?;
         let client = AdminServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        Ok(PooledClient { client, slot })
+    }
+
+    pub(crate) fn cluster(
+        &self,
+        node: &LeaderHint,
+    ) -> Result<PooledClient<ClusterServiceClient<Channel>>, BrokerError> {
+        let (channel, slot) = self.pool.channel(&node.address)?;
+        Ok(PooledClient { client: ClusterServiceClient::new(channel), slot })
+    }
+
+    /// Returns a client for `MonitorService` calls.
+    pub fn monitor(
+        &self,
+        node: &LeaderHint,
+    ) -> Result<PooledClient<MonitorServiceClient<Channel>>, BrokerError> {
+        let (channel, slot) = self.pool.channel(&node.address)?;
+        let client =
+            MonitorServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         Ok(PooledClient { client, slot })
     }
 

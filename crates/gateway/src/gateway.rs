@@ -6,6 +6,7 @@ use highwater_broker::Broker;
 use highwater_types::{Clock, Random};
 
 use crate::access::{Access, Rights};
+use crate::browser_logins::{BrowserLogins, IssuedLogins};
 use crate::forward::{Forwarding, Origin};
 use crate::{ClusterView, Session};
 
@@ -17,17 +18,18 @@ struct Shared {
     broker: Arc<Broker>,
     access: Access,
     forwarding: Forwarding,
+    issued: IssuedLogins,
 }
 
 impl Gateway {
     /// Puts a gateway in front of a broker.
     pub fn new(broker: Arc<Broker>, access: Access, forwarding: Forwarding) -> Self {
-        Self(Arc::new(Shared { broker, access, forwarding }))
+        Self(Arc::new(Shared { broker, access, forwarding, issued: IssuedLogins::default() }))
     }
 
     /// Opens a session for a sender with these rights. This is cheap enough to do for each request.
     pub fn session(&self, rights: Rights, origin: Origin) -> Session {
-        let Shared { broker, access, forwarding } = &*self.0;
+        let Shared { broker, access, forwarding, .. } = &*self.0;
         let (forwarding, quotas) = (forwarding.on_behalf_of(&rights), access.quotas().clone());
         Session { broker: Arc::clone(broker), forwarding, quotas, rights, origin }
     }
@@ -35,6 +37,12 @@ impl Gateway {
     /// Returns the part that checks logins.
     pub fn access(&self) -> &Access {
         &self.0.access
+    }
+
+    /// Returns the part that keeps browsers logged in.
+    pub fn browser_logins(&self) -> BrowserLogins<'_> {
+        let Shared { broker, access, forwarding, issued } = &*self.0;
+        BrowserLogins { broker, access, forwarding, issued }
     }
 
     /// Returns what every client may know about the cluster.

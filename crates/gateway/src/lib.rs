@@ -12,6 +12,7 @@
 //! crate, so it has no way around a [`Session`]. The public functions that check nothing take the broker as an argument.
 
 pub mod access;
+mod browser_logins;
 pub mod calls;
 mod cluster_view;
 pub mod convert;
@@ -29,6 +30,7 @@ pub mod request_id;
 mod session;
 
 pub use access::required_rights::{Action, to};
+pub use browser_logins::{BrowserLogins, Carrier};
 pub use cluster_view::ClusterView;
 pub use gateway::Gateway;
 pub use grant::{Addition, Grant};

@@ -4,7 +4,7 @@ mod quotas;
 
 use highwater_access::{ADMIN, AccessRule, Operation, Pattern, Permission, ResourceKind, RuleUser};
 use highwater_gateway::convert::broker_error::status;
-use highwater_gateway::{BrokerError, to};
+use highwater_gateway::{BrokerError, Carrier, to};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_proto::v1;
 use highwater_proto::v1::access_service_server::AccessService;
@@ -117,6 +117,22 @@ impl AccessService for Api {
             metadata_version,
             issued_before_ms: issued_before.0,
         }))
+    }
+
+    async fn create_console_link(
+        &self,
+        request: Request<v1::CreateConsoleLinkRequest>,
+    ) -> Result<Response<v1::CreateConsoleLinkResponse>, Status> {
+        let Some(mut url) = self.console_url.as_deref().map(str::to_owned) else {
+            let message = "the console is off on this node: start it with the setting http.api = true";
+            return Err(status(BrokerError::invalid_request(message)));
+        };
+        let rights = self.session(&request).rights().clone();
+        if rights.user().is_some() {
+            // Browsers keep the fragment to themselves, so the secret is in no log.
+            url += &format!("#/login/{}", self.gateway.browser_logins().issue(rights, Carrier::Link));
+        }
+        Ok(Response::new(v1::CreateConsoleLinkResponse { url }))
     }
 }
 

@@ -12,6 +12,7 @@ mod group_service;
 mod group_session;
 mod log_service;
 mod login_layer;
+mod monitor_service;
 mod queue_service;
 mod response_stream;
 pub mod starting_node;
@@ -31,11 +32,13 @@ use highwater_gateway::forward::Origin;
 use highwater_gateway::{BrokerError, ByteBudget, Gateway, Session, convert};
 use highwater_listener::slow_readers::BudgetExhausted;
 use highwater_listener::{Budgets, ClientConnection};
+use highwater_monitor::Monitor;
 use highwater_proto::DESCRIPTORS;
 use highwater_proto::v1::access_service_server::AccessServiceServer;
 use highwater_proto::v1::admin_service_server::AdminServiceServer;
 use highwater_proto::v1::group_service_server::GroupServiceServer;
 use highwater_proto::v1::log_service_server::LogServiceServer;
+use highwater_proto::v1::monitor_service_server::MonitorServiceServer;
 use highwater_proto::v1::queue_service_server::QueueServiceServer;
 use highwater_proto::v1::transaction_service_server::TransactionServiceServer;
 use highwater_queues::QueueEngine;
@@ -93,11 +96,25 @@ pub struct Grpc {
     stopping: CancellationToken,
 }
 
+/// The parts of a node that execute calls.
+pub struct Backends {
+    /// For topics, groups and the cluster.
+    pub gateway: Gateway,
+    /// For queues.
+    pub engine: QueueEngine,
+    /// For recent metrics and connections.
+    pub monitor: Arc<Monitor>,
+    /// `None` if the console is off.
+    pub console_url: Option<Arc<str>>,
+}
+
 /// Implements the services of the public API. Clones share the state.
 #[derive(Clone)]
 struct Api {
     gateway: Gateway,
     engine: QueueEngine,
+    monitor: Arc<Monitor>,
+    console_url: Option<Arc<str>>,
     /// Memory budget for responses that clients have not received yet.
     outbound: ByteBudget,
     stopping: CancellationToken,
@@ -118,6 +135,7 @@ impl Api {
             .add_service(log)
             .add_service(groups)
             .add_service(queues)
+            .add_service(MonitorServiceServer::new(self.clone()))
             .add_service(TransactionServiceServer::new(self.clone()))
             .add_service(AccessServiceServer::new(self.clone()))
             .add_service(AdminServiceServer::new(self.clone()))
@@ -134,8 +152,7 @@ impl Api {
 impl Grpc {
     /// Adds the public services to `for_nodes`. Cancelling `stopping` ends their streams.
     pub fn build(
-        gateway: Gateway,
-        engine: QueueEngine,
+        Backends { gateway, engine, monitor, console_url }: Backends,
         for_nodes: Routes,
         budgets: Budgets,
         calls: Arc<CallStats>,
@@ -158,7 +175,7 @@ impl Grpc {
             tokio::spawn(report_stop(reporter, stopping.clone(), stopped.clone()));
 
             let (Budgets { inbound, outbound }, access) = (budgets, gateway.access().clone());
-            let api = Api { gateway, engine, outbound, stopping: stopping.clone() };
+            let api = Api { gateway, engine, monitor, console_url, outbound, stopping: stopping.clone() };
             let calls = CallLayer::new(calls, inbound, stopped);
             let in_process = calls.layer(api.add_services(Routes::default()).prepare());
             let router = Server::builder()
@@ -206,12 +223,13 @@ impl Grpc {
 }
 
 /// Services with a health status. The empty name represents the whole node.
-const SERVICES: [&str; 7] = [
+const SERVICES: [&str; 8] = [
     "",
     AccessServiceServer::<Api>::NAME,
     LogServiceServer::<Api>::NAME,
     AdminServiceServer::<Api>::NAME,
     GroupServiceServer::<Api>::NAME,
+    MonitorServiceServer::<Api>::NAME,
     QueueServiceServer::<Api>::NAME,
     TransactionServiceServer::<Api>::NAME,
 ];

@@ -93,6 +93,11 @@ where
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
+        if let Some(agent) = request.headers().get(http::header::USER_AGENT)
+            && let Some(connection) = request.extensions().get::<ConnectionInfo>()
+        {
+            connection.set_client_name(agent.as_bytes());
+        }
         if self.layer.login == Login::NotRequired {
             return match self.layer.admit_without_login(&mut request) {
                 Ok(()) => Either::Left(self.inner.call(request)),

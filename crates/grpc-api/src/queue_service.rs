@@ -200,4 +200,18 @@ impl QueueService for Api {
         let policies = self.queues(&request).policies().map_err(status)?;
         Ok(Response::new(v1::ListPoliciesResponse { policies }))
     }
+
+    async fn browse_queue(
+        &self,
+        request: Request<v1::BrowseQueueRequest>,
+    ) -> Result<Response<v1::BrowseQueueResponse>, Status> {
+        self.queues(&request).browse(request.into_inner()).await.map(Response::new).map_err(status)
+    }
+
+    async fn list_bindings(
+        &self,
+        request: Request<v1::ListBindingsRequest>,
+    ) -> Result<Response<v1::ListBindingsResponse>, Status> {
+        self.queues(&request).bindings(&request.get_ref().name).await.map(Response::new).map_err(status)
+    }
 }

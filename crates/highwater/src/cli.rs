@@ -77,6 +77,8 @@ pub(crate) enum Command {
     Dev(commands::dev::DevArgs),
     /// Run a node as a service, configured by a file, environment variables and flags
     Serve(commands::serve::ServeArgs),
+    /// Print a link to the web console that logs you in. It works once, within five minutes
+    Console,
     /// Create, list, describe, change and delete topics
     #[command(subcommand)]
     Topic(commands::topic::TopicCommand),

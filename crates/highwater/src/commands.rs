@@ -3,6 +3,7 @@
 pub(crate) mod acl;
 pub(crate) mod cluster;
 pub(crate) mod completions;
+mod console;
 pub(crate) mod dev;
 pub(crate) mod group;
 pub(crate) mod health;
@@ -48,6 +49,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
             None => block_on_node(dev::run(args)),
         },
         Command::Tour => block_on(tour::run()),
+        Command::Console => block_on(async { console::run(&connect(&global)?).await }),
         Command::Topic(command) => {
             block_on(async { topic::run(command, &connect(&global)?, global.output).await })
         }
@@ -113,6 +115,7 @@ fn check_json_support(command: &Command) -> Result<(), CliError> {
         }
         Command::Dev(_) => ("dev", None),
         Command::Tour => ("tour", None),
+        Command::Console => ("console", None),
         Command::Health(_) => ("health", None),
         Command::Completions(_) => ("completions", None),
         Command::Produce(args) if args.print_acks => return Ok(()),

@@ -8,7 +8,6 @@ mod configs;
 mod group;
 mod group_member;
 mod group_partition;
-mod health;
 mod node;
 mod node_progress;
 mod partition;
@@ -21,12 +20,13 @@ mod stop_check;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use cluster_status::ClusterStatus;
+pub(crate) use cluster_status::render_status;
 pub(crate) use configs::{config_table, configs_json};
 pub(crate) use group::{GroupProtocolView, GroupStateView, GroupView, LagView, lag_table};
 pub(crate) use group_partition::GroupPartitionView;
 pub(crate) use highwater_cli::args::PartitionName;
-pub(crate) use node::{NodeMode, NodeView, node_table};
+pub(crate) use highwater_health::{ClusterStatus, NodeMode, NodeView};
+pub(crate) use node::{node_table, render_node};
 pub(crate) use node_progress::NodeProgress;
 pub(crate) use partition::{PartitionView, partition_table};
 pub(crate) use plan::Plan;
@@ -38,16 +38,4 @@ pub(crate) use stop_check::{StopCheck, stuck_lines};
 /// Formats node ids for tables: `1,2,3`.
 fn ids(nodes: &[u64]) -> String {
     nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(",")
-}
-
-/// Formats node ids for sentences: `node 1` or `nodes 1, 2 and 3`.
-fn named_nodes(nodes: &[u64]) -> String {
-    match nodes {
-        [] => "no node".to_owned(),
-        [node] => format!("node {node}"),
-        [first @ .., last] => {
-            let first: Vec<String> = first.iter().map(u64::to_string).collect();
-            format!("nodes {} and {last}", first.join(", "))
-        }
-    }
 }

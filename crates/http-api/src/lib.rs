@@ -1,4 +1,4 @@
-//! The front end for HTTP and JSON, below `/v1`.
+//! The front end for HTTP and JSON, below `/v1`, and the files of the console.
 //!
 //! ```text
 //! request ─▶ browser_guard ─▶ login ─▶ routes ─▶ binding ─┬─────────────────────▶ caller ─▶ the gRPC services
@@ -11,8 +11,11 @@
 mod binding;
 mod browser_guard;
 mod caller;
+mod cluster;
+mod console;
 mod content;
 mod failure;
+mod login;
 mod openapi;
 mod queues;
 mod records;
@@ -25,12 +28,12 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_gateway::Gateway;
-use highwater_gateway::access::{Login, Rights};
+use highwater_gateway::access::Login;
 use highwater_listener::Budgets;
 use highwater_listener::connection::ConnectionInfo;
 use highwater_types::ErrorCode;
-use http::header::AUTHORIZATION;
-use http::{HeaderMap, Method, Request};
+use http::header::WWW_AUTHENTICATE;
+use http::{Method, Request};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
@@ -75,15 +78,17 @@ impl HttpApi {
         })
     }
 
-    /// Returns whether a path belongs to the API.
+    /// Returns whether a path belongs to the API or the console.
     pub fn serves(path: &str) -> bool {
-        path == "/v1" || path.starts_with("/v1/")
+        ["/", "/v1", login::PATH].contains(&path) || path.starts_with("/v1/") || path.starts_with("/console/")
     }
 
     /// Returns the response of a node whose API is switched off.
     pub fn disabled() -> Response {
-        Failure::not_found("the HTTP API is off on this node: start it with the setting http.api = true")
-            .into_response()
+        Failure::not_found(
+            "the console and the HTTP API are off on this node: start it with the setting http.api = true",
+        )
+        .into_response()
     }
 
     /// Returns the response of a node whose API does not exist yet.
@@ -98,7 +103,15 @@ impl HttpApi {
         request: Request<Body>,
         connection: ConnectionInfo,
     ) -> BoxFuture<'static, Response> {
-        Box::pin(async move { self.execute(request, connection).await.unwrap_or_else(Failure::into_response) })
+        Box::pin(async move {
+            let is_of_script = request.headers().contains_key("x-requested-with");
+            let mut response = self.execute(request, connection).await.unwrap_or_else(Failure::into_response);
+            if is_of_script {
+                // The browser would ask for a password itself, and keep it after the user has logged out.
+                response.headers_mut().remove(WWW_AUTHENTICATE);
+            }
+            response
+        })
     }
 
     async fn execute(
@@ -107,12 +120,20 @@ impl HttpApi {
         connection: ConnectionInfo,
     ) -> Result<Response, Failure> {
         let (head, body) = request.into_parts();
+        if matches!(head.method, Method::GET | Method::HEAD)
+            && let Some(file) = console::file(head.uri.path())
+        {
+            return Ok(file);
+        }
         browser_guard::check_origin(&head.headers)?;
         if self.gateway.access().login() == Login::NotRequired {
             browser_guard::check_host(&head.headers, &self.hosts)?;
         }
         if head.uri.path() == openapi::PATH && matches!(head.method, Method::GET | Method::HEAD) {
             return Ok(response::with_json(openapi::document()));
+        }
+        if head.uri.path() == login::PATH {
+            return self.serve_login(&head.method, &head.headers, &connection).await;
         }
         let rights = self.log_in(&head.headers, &connection).await?;
         let route = routes::find(&head.method, head.uri.path())?;
@@ -123,17 +144,5 @@ impl HttpApi {
         let last_event_id =
             head.headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
         route.execute(Caller { api: self, rights, connection, last_event_id }, message).await
-    }
-
-    /// Unlike the metrics, the API makes no exception for this machine, because a reverse proxy connects from there.
-    async fn log_in(&self, headers: &HeaderMap, connection: &ConnectionInfo) -> Result<Rights, Failure> {
-        let access = self.gateway.access();
-        let rights = match headers.get(AUTHORIZATION).filter(|_| access.login() == Login::Required) {
-            Some(header) => access.log_in(header, &connection.logins, connection.peer).await?,
-            None => access.rights_of(&connection.owner, connection.peer),
-        };
-        // A token can expire while its connection stays open. HTTP clients renew theirs after 401, not after 503.
-        rights.check_login().map_err(|error| Failure::new(ErrorCode::Unauthenticated, error.message))?;
-        Ok(rights)
     }
 }

@@ -11,7 +11,7 @@ use self::Input::{Json, JsonOf, Query, Raw};
 use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::response::{self, Response};
-use crate::{openapi, queues, records, schema};
+use crate::{cluster, openapi, queues, records, schema};
 
 /// One method on one path.
 pub(crate) struct Route {
@@ -94,7 +94,9 @@ pub(crate) static ROUTES: &[Route] = &[
     route("DELETE", "/v1/queues/{queue}", "DeleteQueue", Query),
     route("POST", "/v1/queues/{queue}/purge", "PurgeQueue", Query),
     route("POST", "/v1/queues/{queue}/redrive", "RedriveQueue", Query),
+    route("GET", "/v1/queues/{queue}/bindings", "ListBindings", Query),
     route("POST", "/v1/queues/{queue}/bindings", "SubscribeQueue", Json),
+    route("GET", "/v1/queues/{queue}/messages", "BrowseQueue", Query),
     route("POST", "/v1/queues/{queue}/messages", "EnqueueMessages", Json)
         .by(own!(queues::put -> PutMessagesResponse)),
     route("POST", "/v1/queues/{queue}/message", "EnqueueMessage", Raw)
@@ -117,6 +119,7 @@ pub(crate) static ROUTES: &[Route] = &[
     route("POST", "/v1/transactions/{transactional_id}/abort", "AbortTransaction", Json),
     route("GET", "/v1/cluster", "DescribeCluster", Query),
     route("GET", "/v1/cluster/status", "GetClusterStatus", Query),
+    route("GET", "/v1/cluster/health", "GetHealth", Query).by(own!(cluster::health -> ClusterHealth)),
     route("GET", "/v1/cluster/settings", "DescribeClusterSettings", Query),
     route("PATCH", "/v1/cluster/settings", "AlterClusterSettings", Json),
     route("GET", "/v1/nodes/{node_id}", "DescribeNode", Query),
@@ -128,6 +131,10 @@ pub(crate) static ROUTES: &[Route] = &[
     route("POST", "/v1/reassignments/plan", "PlanReassignment", Json),
     route("POST", "/v1/reassignments/cancel", "CancelReassignments", Json),
     route("POST", "/v1/reassignments/unpin", "UnpinPartitions", Json),
+    route("POST", "/v1/metric-history", "GetMetricHistory", Json),
+    route("POST", "/v1/lags", "ListLags", Json),
+    route("GET", "/v1/connections", "ListConnections", Query),
+    route("GET", "/v1/rights", "GetRights", Query).by(own!(cluster::rights -> ClientRights)),
     route("GET", "/v1/users", "ListUsers", Query),
     route("PUT", "/v1/users/{user}", "SetUser", Json),
     route("DELETE", "/v1/users/{user}", "DeleteUser", Query),
@@ -237,6 +244,8 @@ mod tests {
             unary.filter(|name| ROUTES.iter().all(|route| route.operation != *name)).collect();
         // These have routes with text instead of bytes.
         without.retain(|name| !["Produce", "Fetch", "PutMessages", "PublishMessages"].contains(name));
+        // With a link, a stolen cookie could renew itself forever.
+        assert_eq!(without.extract_if(.., |name| *name == "CreateConsoleLink").count(), 1);
         assert_eq!(
             without,
             ["InitProducer", "InitTransactions", "EndTransaction", "JoinGroup", "Heartbeat", "LeaveGroup"]

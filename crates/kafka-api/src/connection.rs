@@ -360,6 +360,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
         self.is_refused = answer.error_code != 0;
         if let Some(principal) = principal.filter(|_| !self.is_refused) {
             self.user = principal.user().map(str::to_owned);
+            self.info.logins.set_user(principal.user());
             self.info.logins.set_known();
             self.rights = Some(self.handler.gateway.access().rights(principal, self.caller.host));
             self.is_bare_login = false;
@@ -385,6 +386,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
     fn caller_of(&mut self, header: &RequestHeader) -> Arc<Caller> {
         let client_id = header.client_id.as_deref().unwrap_or_default();
         if self.caller.client_id != client_id {
+            self.info.set_client_name(client_id.as_bytes());
             self.caller = Arc::new(Caller { client_id: client_id.to_owned(), ..Caller::clone(&self.caller) });
         }
         Arc::clone(&self.caller)

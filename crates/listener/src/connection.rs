@@ -11,11 +11,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
 use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use highwater_gateway::access::logins::Logins;
-use highwater_tls::{Application, PeerOwner, ServerStream, Sniffed};
+use highwater_tls::{Application, CertificateOwner, PeerOwner, ServerStream, Sniffed};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::OwnedSemaphorePermit;
@@ -24,6 +25,10 @@ use tonic::transport::server::Connected;
 
 use self::join_data_frames::DataFrameJoiner;
 use self::page_cache_sender::{MappedSlice, PageCacheSender};
+use crate::open_connections::{Listing, OpenConnections};
+
+/// A client can send a name of many kilobytes. This is enough to recognize it.
+const CLIENT_NAME_BYTES_MAX: usize = 200;
 
 /// A byte stream from a client.
 pub trait ClientStream: AsyncRead + AsyncWrite + Unpin + Send + 'static {
@@ -194,6 +199,7 @@ pub struct ConnectionInfo {
     pub logins: Logins,
     /// Port or socket on which the connection was accepted.
     pub entrance: Entrance,
+    client_name: Arc<OnceLock<String>>,
     disconnected: CancellationToken,
 }
 
@@ -207,6 +213,26 @@ impl ConnectionInfo {
     /// returns whether it has sent a request.
     pub(crate) fn is_known(&self) -> bool {
         self.owner.certified().is_some() || self.logins.is_known()
+    }
+
+    /// Returns the user who has logged in, in any way.
+    pub fn user(&self) -> Option<String> {
+        self.logins.user().or_else(|| match self.owner.certified()? {
+            CertificateOwner::User(user) => Some(user.clone()),
+            CertificateOwner::Node(_) => None,
+        })
+    }
+
+    /// Notes what the client calls itself. Only its first name counts.
+    pub fn set_client_name(&self, name: &[u8]) {
+        self.client_name.get_or_init(|| {
+            String::from_utf8_lossy(&name[..name.len().min(CLIENT_NAME_BYTES_MAX)]).into_owned()
+        });
+    }
+
+    /// Returns what the client calls itself, which may be nothing.
+    pub fn client_name(&self) -> &str {
+        self.client_name.get().map_or("", String::as_str)
     }
 
     /// Closes the connection and all of its streams immediately.
@@ -246,6 +272,7 @@ pub struct Connection<IO> {
     silent_until: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
     frames: DataFrameJoiner,
     page_cache: PageCacheSender,
+    _listing: Option<Listing>,
     _slot: OwnedSemaphorePermit,
 }
 
@@ -257,11 +284,19 @@ impl<IO: ClientStream> Connection<IO> {
             owner: io.owner(),
             logins: Logins::default(),
             entrance: Entrance::Clients,
+            client_name: Arc::default(),
             disconnected: disconnected.clone(),
         };
         let disconnected = Box::pin(disconnected.cancelled_owned());
         let (frames, page_cache) = (DataFrameJoiner::new(), PageCacheSender::default());
-        Self { io, info, disconnected, silent_until: None, frames, page_cache, _slot: slot }
+        Self { io, info, disconnected, silent_until: None, frames, page_cache, _listing: None, _slot: slot }
+    }
+
+    /// Shows the connection in a list while it is open.
+    #[must_use]
+    pub fn listed(mut self, list: &OpenConnections, protocol: &'static str) -> Self {
+        self._listing = Some(list.add(protocol, self.info()));
+        self
     }
 
     /// Returns who is connected, and the means to close the connection.

@@ -5,6 +5,7 @@
 
 pub mod connection;
 pub mod connection_limit;
+pub mod open_connections;
 pub mod slow_readers;
 pub mod strangers;
 pub mod vectored_write;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     "highwater/internal/v1/cluster_service.proto",
     "highwater/internal/v1/share_group_service.proto",
     "highwater/v1/access_service.proto",
@@ -16,6 +16,7 @@ const FILES: [&str; 11] = [
     "highwater/v1/group_service.proto",
     "highwater/v1/http_api.proto",
     "highwater/v1/log_service.proto",
+    "highwater/v1/monitor_service.proto",
     "highwater/v1/queue_service.proto",
     "highwater/v1/records.proto",
     "highwater/v1/transaction_service.proto",

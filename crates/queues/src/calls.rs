@@ -2,6 +2,8 @@
 //!
 //! Calls are not forwarded as a whole: the engine reaches every queue from every node.
 
+mod bindings;
+mod browse;
 mod create;
 mod describe;
 mod policies;

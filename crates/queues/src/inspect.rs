@@ -12,7 +12,7 @@ pub(crate) struct Inspected {
     pub(crate) backlog: ShareBacklog,
     /// Timestamp of the oldest message. `None` if the queue is empty.
     pub(crate) oldest: Option<TimestampMs>,
-    log: PartitionLog,
+    pub(crate) log: PartitionLog,
 }
 
 impl QueueEngine {

@@ -39,7 +39,7 @@ pub(crate) fn check_found_queue(
 
 /// Returns the name of a queue's topic. If this node does not know the queue, returns the name that the topic normally
 /// gets.
-fn topic_of_queue(broker: &Broker, queue: &str) -> String {
+pub(crate) fn topic_of_queue(broker: &Broker, queue: &str) -> String {
     let known = broker.queues().route(DEFAULT_EXCHANGE, [queue], &|_| None).unwrap_or_default();
     let known = known.queues.into_iter().map(|queue| queue.topic_name);
     let usual = topic_names_of_queue(queue, TopicId(uuid::Uuid::nil()));

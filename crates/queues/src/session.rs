@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
 use crate::consumer::{Consumer, ConsumerOptions};
+use crate::rights::topic_of_queue;
 use crate::rights::{check_found_queue, check_queue};
 use crate::{Message, QueueEngine, QueueTopic};
 
@@ -63,6 +64,11 @@ impl QueueEngine {
 }
 
 impl QueueSession {
+    /// Returns whether the client sees this queue in a list. Logs nothing.
+    pub fn lists_queue(&self, name: &str) -> bool {
+        self.rights().lists_topic(&topic_of_queue(&self.broker, name))
+    }
+
     /// Returns the client's rights.
     pub fn rights(&self) -> &Rights {
         self.session.rights()

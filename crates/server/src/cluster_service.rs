@@ -7,6 +7,7 @@ use std::sync::Arc;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use highwater_broker::{Broker, BrokerError, LeadersUpdate};
+use highwater_gateway::Gateway;
 use highwater_gateway::convert;
 use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::convert::node_report::{full_report, read_location, topic_bytes, write_location};
@@ -25,6 +26,8 @@ use crate::bootstrap::Bootstrap;
 pub(crate) struct Cluster {
     /// `None` while the node is starting. It then only says who it is, and accepts a cluster assignment.
     pub(crate) broker: Option<Arc<Broker>>,
+    /// `None` for the same time.
+    pub(crate) gateway: Option<Gateway>,
     pub(crate) bootstrap: Arc<Bootstrap>,
     pub(crate) stopping: CancellationToken,
 }
@@ -130,6 +133,14 @@ impl ClusterService for Cluster {
         let answer =
             self.broker()?.transactions().serve_call(request.into_inner().call).await.map_err(status)?;
         Ok(Response::new(v1::CallCoordinatorResponse { answer }))
+    }
+
+    async fn use_browser_login(
+        &self,
+        request: Request<v1::UseBrowserLoginRequest>,
+    ) -> Result<Response<v1::UseBrowserLoginResponse>, Status> {
+        let gateway = self.gateway.as_ref().ok_or_else(|| status(self.bootstrap.unavailable()))?;
+        gateway.browser_logins().use_here(request.into_inner()).map(Response::new).map_err(status)
     }
 
     async fn write_markers(

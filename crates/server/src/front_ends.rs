@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use highwater_broker::{Broker, KafkaListener};
 use highwater_gateway::Gateway;
-use highwater_gateway::access::Access;
-use highwater_gateway::forward::Forwarding;
-use highwater_grpc_api::{CallStats, Grpc};
+use highwater_gateway::access::{Access, Rights};
+use highwater_gateway::forward::{Forwarding, Origin};
+use highwater_grpc_api::{Backends, CallStats, Grpc};
 use highwater_http_api::HttpApi;
 use highwater_kafka_api::{KafkaOptions, NodeSettings, RequestStats};
 use highwater_listener::connection_limit::Slots;
+use highwater_listener::open_connections::OpenConnections;
 use highwater_listener::{Budgets, Incoming};
+use highwater_monitor::Monitor;
 use highwater_queues::{QueueEngine, add_coordinator_service};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -28,6 +30,7 @@ pub(crate) struct FrontEnds {
     broker: Arc<Broker>,
     pub(crate) gateway: Gateway,
     pub(crate) engine: QueueEngine,
+    monitor: Arc<Monitor>,
     budgets: Budgets,
     grpc_stats: Arc<CallStats>,
     kafka_stats: Arc<RequestStats>,
@@ -38,24 +41,54 @@ impl FrontEnds {
     pub(crate) fn new(
         broker: Arc<Broker>,
         forwarding: Forwarding,
+        connections: OpenConnections,
         config: &NodeConfig,
         stopping: CancellationToken,
     ) -> Self {
         let (oidc, audience_claim) = (config.oidc.clone(), config.oidc_audience_claim.clone());
         let access = Access::new(Arc::clone(&broker), config.login(), oidc, audience_claim, stopping.clone());
         let gateway = Gateway::new(Arc::clone(&broker), access, forwarding.clone());
-        let engine = QueueEngine::new(Arc::clone(&broker), gateway.clone(), forwarding, stopping.clone());
+        let engine =
+            QueueEngine::new(Arc::clone(&broker), gateway.clone(), forwarding.clone(), stopping.clone());
+        let monitor = Monitor::new(Arc::clone(&broker), engine.clone(), forwarding, connections);
+        if config.http_api {
+            monitor.start_sampling(gateway.session(Rights::of_node(), Origin::Client), stopping.clone());
+        }
         let (grpc_stats, kafka_stats) = (CallStats::new(config.node, config.slow_call), Arc::default());
-        Self { broker, gateway, engine, budgets: Budgets::default(), grpc_stats, kafka_stats, stopping }
+        Self {
+            broker,
+            gateway,
+            engine,
+            monitor,
+            budgets: Budgets::default(),
+            grpc_stats,
+            kafka_stats,
+            stopping,
+        }
     }
 
     /// Builds the gRPC server, with the services for clients and for other nodes.
-    pub(crate) async fn grpc(&self, bootstrap: Arc<Bootstrap>) -> Result<Grpc, StartError> {
+    pub(crate) async fn grpc(
+        &self,
+        bootstrap: Arc<Bootstrap>,
+        console_url: Option<Arc<str>>,
+    ) -> Result<Grpc, StartError> {
         let Self { broker, gateway, engine, budgets, grpc_stats, stopping, .. } = self;
-        let cluster = Cluster { broker: Some(Arc::clone(broker)), bootstrap, stopping: stopping.clone() };
+        let cluster = Cluster {
+            broker: Some(Arc::clone(broker)),
+            gateway: Some(gateway.clone()),
+            bootstrap,
+            stopping: stopping.clone(),
+        };
         let for_nodes = add_coordinator_service(cluster.into_routes(), Arc::clone(broker));
         let (stats, stopping) = (Arc::clone(grpc_stats), stopping.clone());
-        Ok(Grpc::build(gateway.clone(), engine.clone(), for_nodes, budgets.clone(), stats, stopping).await?)
+        let backends = Backends {
+            gateway: gateway.clone(),
+            engine: engine.clone(),
+            monitor: Arc::clone(&self.monitor),
+            console_url,
+        };
+        Ok(Grpc::build(backends, for_nodes, budgets.clone(), stats, stopping).await?)
     }
 
     pub(crate) fn http_api(&self, config: &NodeConfig, grpc: &Grpc) -> Arc<HttpApi> {

@@ -1,8 +1,9 @@
 //! The HTTP listener. `/healthz` responds as long as the process is running. `/readyz` reports whether the
 //! node is serving requests and, if not, why. `/metrics` returns the metrics in Prometheus text format.
-//! The paths below `/v1` belong to the [`HttpApi`].
+//! The console and the paths below `/v1` belong to the [`HttpApi`].
 
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use highwater_gateway::to;
 use highwater_http_api::{HttpApi, refuse_rebound_browser};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_listener::{ClientConnection, serve_each};
-use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT, WWW_AUTHENTICATE};
 use http::{Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -136,6 +137,9 @@ impl HttpPort {
     }
 
     async fn route(self: Arc<Self>, request: Request<Incoming>, client: ConnectionInfo) -> Response<Body> {
+        if let Some(agent) = request.headers().get(USER_AGENT) {
+            client.set_client_name(agent.as_bytes());
+        }
         if HttpApi::serves(request.uri().path()) {
             return match self.api.as_ref().map(OnceLock::get) {
                 Some(Some(api)) => Arc::clone(api).respond(request.map(Body::new), client).await,
@@ -147,12 +151,27 @@ impl HttpPort {
         let needs_no_login = self.login == Login::NotRequired || !client.owner.is_encrypted();
         let guards_names = self.api.is_some() && needs_no_login;
         if guards_names && let Some(refusal) = refuse_rebound_browser(request.headers(), &self.hosts) {
-            return refusal;
+            return match request.uri().path() {
+                "/metrics" => refusal,
+                _ => respond(&request, &self.readiness, false).await.map(Body::new),
+            };
         }
         let sees_all =
             self.login == Login::NotRequired || may_see_all(&request, &self.readiness, &client).await;
         respond(&request, &self.readiness, sees_all).await.map(Body::new)
     }
+}
+
+/// Returns the address of the console, if it is on.
+pub(crate) fn console_url(config: &NodeConfig, listening: SocketAddr) -> Option<Arc<str>> {
+    // This machine needs no TLS, which spares its browser the cluster's authority.
+    let is_local = listening.ip().is_loopback();
+    let scheme = if is_local || config.tls.certificate.is_none() { "http" } else { "https" };
+    let advertised =
+        config.advertised_grpc.as_deref().filter(|_| !is_local).and_then(|address| address.rsplit_once(':'));
+    let address =
+        advertised.map_or_else(|| listening.to_string(), |(host, _)| format!("{host}:{}", listening.port()));
+    config.http_api.then(|| format!("{scheme}://{address}/").into())
 }
 
 async fn serve_connection(connection: ClientConnection, port: Arc<HttpPort>, stopping: CancellationToken) {

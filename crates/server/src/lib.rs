@@ -71,7 +71,8 @@ pub async fn serve_grpc<IO: ClientStream>(
     let (bootstrap, _) = bootstrap::Bootstrap::new(&config, String::new(), &SystemRandom);
     bootstrap.set_stage(bootstrap::Stage::InCluster { cluster, founder: true, is_member: true });
     let forwarding = Forwarding::new(node, Arc::new(|endpoint| endpoint.connect_lazy()), KnownNodes::new());
-    let grpc = FrontEnds::new(broker, forwarding, &config, stopping).grpc(bootstrap).await?;
+    let grpc =
+        FrontEnds::new(broker, forwarding, Default::default(), &config, stopping).grpc(bootstrap, None).await?;
     let incoming = incoming.map(|accepted| accepted.map(|io| Box::new(io) as Box<dyn ClientStream>));
     let incoming = limited(incoming, Slots::new(connections_max), CancellationToken::new());
     if let Err(error) = grpc.serve(incoming.boxed()).await {

@@ -5,6 +5,7 @@
 
 mod become_ready;
 mod bootstrap_or_join;
+mod client_ports;
 mod discard_damaged_data;
 pub(crate) mod environment;
 mod members;
@@ -29,7 +30,6 @@ use highwater_gateway::access::Rights;
 use highwater_gateway::forward::{Forwarding, Origin};
 use highwater_listener::connection::Entrance;
 use highwater_listener::connection_limit::Slots;
-use highwater_listener::strangers::closing_strangers;
 use highwater_storage::directory::{self, DataDirectory, Shutdown};
 use highwater_storage::disk::{Disk, blocking};
 use highwater_tls::{CredentialsError, NodeTls, Reloaded};
@@ -39,6 +39,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use self::bootstrap_or_join::ClusterJoin;
+use self::client_ports::ClientPorts;
 use self::peer_server::PeerServer;
 use self::start::{Addresses, NodeStart, StartedNode};
 use crate::bootstrap::{Bootstrap, Stage};
@@ -46,7 +47,7 @@ use crate::cluster_client::Channels;
 use crate::config::{NodeConfig, TlsConfig};
 use crate::error::{NodeFailure, ShutdownError, StartError};
 use crate::front_ends::FrontEnds;
-use crate::http::{HttpPort, Readiness};
+use crate::http::{HttpPort, Readiness, console_url};
 use crate::listener::admin_socket::{self, AdminSocket};
 use crate::listener::peer_port::PeerPort;
 use crate::listener::removed_nodes::closing_removed_nodes;
@@ -134,15 +135,8 @@ impl Node {
         let readiness = Readiness::default();
         let (login, tls) = (config.login(), environment.tls);
         let connections_max = connections_max(&config, &environment.data);
-        let [grpc_slots, http_slots, kafka_slots, amqp_slots] = [(); 4].map(|()| Slots::new(connections_max));
-        let mut connections = vec![("grpc", grpc_slots.clone()), ("http", http_slots.clone())];
-        connections.extend(kafka.map(|_| ("kafka", kafka_slots.clone())));
-        connections.extend(amqp.map(|_| ("amqp", amqp_slots.clone())));
-        let accept = |listener: Listener, slots: Slots| {
-            let strangers = slots.strangers();
-            closing_strangers(listener.limited(slots, cut.clone()), login, strangers).boxed()
-        };
-        let incoming = accept(environment.http, http_slots);
+        let mut ports = ClientPorts::new(connections_max, login, cut.clone());
+        let incoming = ports.accept("http", environment.http);
         let http_port = HttpPort::new(&config, readiness.clone());
         let http_task = tokio::spawn(Arc::clone(&http_port).serve(incoming, stopping.clone()));
         let stop_http = stopping.clone().drop_guard();
@@ -159,7 +153,7 @@ impl Node {
         let calls = calls.limited(Slots::new(connections_max), cut.clone());
         let calls = calls.map(|accepted| accepted.map(|connection| connection.entered_by(Entrance::Nodes)));
         let calls = closing_removed_nodes(calls, Arc::clone(&members));
-        let mut incoming = stream::select(accept(environment.grpc, grpc_slots), calls).boxed();
+        let mut incoming = stream::select(ports.accept("grpc", environment.grpc), calls).boxed();
         let starting = NodeStart {
             config: &config,
             addresses: Addresses { grpc, peer, kafka, kafka_external },
@@ -193,13 +187,13 @@ impl Node {
         if directory.shutdown() == Shutdown::PowerLost {
             broker.warn_of_power_loss();
         }
-        let front_ends = FrontEnds::new(Arc::clone(&broker), forwarding, &config, stopping.clone());
+        let front_ends =
+            FrontEnds::new(Arc::clone(&broker), forwarding, ports.open.clone(), &config, stopping.clone());
         readiness.set_access(front_ends.gateway.access().clone());
-        let server = front_ends.grpc(bootstrap).await?;
+        let server = front_ends.grpc(bootstrap, console_url(&config, http)).await?;
         http_port.set_api(front_ends.http_api(&config, &server));
         front_ends.engine.start_upkeep();
-        let amqp_task = environment.amqp.map(|listener| front_ends.serve_amqp(accept(listener, amqp_slots)));
-        publish_metrics(&broker, &front_ends, front_ends.stats(connections), tls.clone(), &readiness);
+        let amqp_task = environment.amqp.map(|listener| front_ends.serve_amqp(ports.accept("amqp", listener)));
         if let Some(tls) = &tls {
             report_tls(&broker, tls.clone());
         }
@@ -217,9 +211,10 @@ impl Node {
         let kafka_listeners =
             [(KafkaListener::Usual, environment.kafka), (KafkaListener::External, external_listener)];
         let kafka_tasks = kafka_listeners.into_iter().filter_map(|(kind, listener)| {
-            Some(front_ends.serve_kafka(&config, kind, kafka?, accept(listener?, kafka_slots.clone())))
+            Some(front_ends.serve_kafka(&config, kind, kafka?, ports.accept("kafka", listener?)))
         });
         let listeners = [grpc_task, http_task].into_iter().chain(kafka_tasks).chain(amqp_task).collect();
+        publish_metrics(&broker, &front_ends, front_ends.stats(ports.slots), tls.clone(), &readiness);
         watch(&broker, directory.disk(), &report, &stopping);
         become_ready::become_ready(&broker, &readiness, &stopping);
         undo.disarm();

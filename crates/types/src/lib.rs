@@ -22,6 +22,7 @@ pub mod text_file;
 pub mod topic_config;
 pub mod topic_name;
 mod transaction;
+pub mod wording;
 
 pub use backoff::Backoff;
 pub use clock::{Clock, SystemClock, TimestampMs};

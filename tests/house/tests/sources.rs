@@ -164,7 +164,9 @@ fn no_layer_below_the_front_ends_hands_out_the_broker() {
         ["Admin", "Broker", "Cluster", "ConsumerGroups", "Partitions", "ProducerIds", "Queues", "Topics"];
     let (mut wrong, mut items) = (Vec::new(), 0);
     for (path, text) in sources() {
-        if !["gateway", "listener", "queues"].iter().any(|name| path.starts_with(format!("crates/{name}/src")))
+        if !["gateway", "listener", "monitor", "queues"]
+            .iter()
+            .any(|name| path.starts_with(format!("crates/{name}/src")))
         {
             continue;
         }

@@ -9,6 +9,12 @@ use super::Admin;
 use crate::node_report::NodeReport;
 
 impl Admin {
+    /// Returns how full this node's disk is, or 0 if that is unknown.
+    pub async fn disk_used_percent(&self) -> f64 {
+        let disk = self.replicas.disk_use().await;
+        100.0 * disk.used_bytes as f64 / disk.total_bytes.max(1) as f64
+    }
+
     /// Creates the status report of this node.
     pub async fn node_report(&self) -> NodeReport {
         let groups = self.replicas.groups();

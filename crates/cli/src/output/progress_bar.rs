@@ -5,7 +5,7 @@ use std::io;
 
 use indicatif::{ProgressDrawTarget, ProgressStyle};
 
-use super::escape::escaped;
+use super::escaped;
 use super::live_line;
 use super::screen::width_of;
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal as _};
 
-use super::escape::escaped;
+use super::escaped;
 
 /// Severity of printed text, shown as its color. Colors may be disabled, so the words must also make the
 /// severity clear.

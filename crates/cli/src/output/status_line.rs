@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::escape::escaped_lines;
+use super::escaped_lines;
 use super::progress_bar::ProgressBar;
 
 const LINE_INTERVAL: Duration = Duration::from_secs(5);

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use super::escape::escaped;
+use super::escaped;
 use super::screen::{Screen, Tone};
 
 const GAP: usize = 2;

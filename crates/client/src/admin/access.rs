@@ -1,8 +1,8 @@
 //! Administration of users, their certificates and access rules. All calls are safe to retry.
 
 use highwater_proto::v1::{
-    AccessRule, ChangeAccessRulesRequest, DeleteUserRequest, ListAccessRulesRequest, ListUsersRequest,
-    RevokeCertificatesRequest, SetUserRequest,
+    AccessRule, ChangeAccessRulesRequest, CreateConsoleLinkRequest, DeleteUserRequest, ListAccessRulesRequest,
+    ListUsersRequest, RevokeCertificatesRequest, SetUserRequest,
 };
 use highwater_types::TimestampMs;
 
@@ -11,6 +11,17 @@ use crate::connections::Server;
 use crate::error::ClientError;
 
 impl Admin {
+    /// Returns a link to the web console that logs a browser in as this client's user. It works once, within five minutes.
+    ///
+    /// # Errors
+    /// Returns an error if the console is off, or if the cluster is unreachable.
+    pub async fn console_link(&self) -> Result<String, ClientError> {
+        let call = |server: Server| async move {
+            server.access().create_console_link(CreateConsoleLinkRequest {}).await
+        };
+        Ok(self.cluster.connections.read_any(call).await?.url)
+    }
+
     /// Creates a user, or replaces the password of an existing one. Logins with another password end.
     ///
     /// Not cancel-safe: if the future is dropped, the change may still be applied.

@@ -21,6 +21,7 @@ struct State {
     last: Mutex<Option<(HeaderValue, Rights)>>,
     turn: tokio::sync::Mutex<()>,
     is_known: AtomicBool,
+    user: Mutex<Option<String>>,
 }
 
 impl Logins {
@@ -34,8 +35,19 @@ impl Logins {
 
     /// Stores a header that was checked successfully.
     pub(crate) fn add(&self, header: HeaderValue, rights: Rights) {
+        self.set_user(rights.user());
         *self.0.last.lock() = Some((header, rights));
         self.set_known();
+    }
+
+    /// Notes who has logged in, for the list of connections.
+    pub fn set_user(&self, user: Option<&str>) {
+        *self.0.user.lock() = user.map(str::to_owned);
+    }
+
+    /// Returns who has logged in last.
+    pub fn user(&self) -> Option<String> {
+        self.0.user.lock().clone()
     }
 
     /// Marks the client as known: it has logged in or, if it needs no login, has sent a request.

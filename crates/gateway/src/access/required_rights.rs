@@ -27,6 +27,9 @@ macro_rules! actions {
                 pub struct $action;
             )*
         }
+        const ACTIONS: &[(&str, Operation, ResourceKind)] =
+            &[$((stringify!($action), Operation::$operation, ResourceKind::$kind)),*];
+
         $(impl Action for to::$action {
             const OPERATION: Operation = Operation::$operation;
             const KIND: ResourceKind = ResourceKind::$kind;
@@ -67,6 +70,22 @@ impl Rights {
     /// Returns whether an action is allowed. Logs nothing.
     pub fn may<A: Action>(&self, _: A, name: &str) -> bool {
         self.permits(A::OPERATION, resource(A::KIND, name))
+    }
+
+    /// Names the actions that are allowed on a topic, a group and the cluster. Without a name, any rule for that kind of
+    /// resource counts. Logs nothing.
+    pub fn allowed_actions(&self, topic: &str, group: &str) -> Vec<&'static str> {
+        let allowed = ACTIONS.iter().filter(|&&(_, operation, kind)| {
+            let name = match kind {
+                ResourceKind::Topic => topic,
+                ResourceKind::Group => group,
+                ResourceKind::Cluster => return self.permits(operation, Resource::CLUSTER),
+                ResourceKind::TransactionalId => "",
+            };
+            let resource = Resource { kind, name };
+            self.permits(operation, resource) || (name.is_empty() && self.allows_any(operation, resource))
+        });
+        allowed.map(|(action, ..)| *action).collect()
     }
 
     /// Checks that an action is allowed. Writes a denial or an administrative change to the audit log. `name` is that of

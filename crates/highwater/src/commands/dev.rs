@@ -3,6 +3,7 @@
 //! A single node runs in this process. With `--nodes`, each node runs in a child process, and commands such as
 //! `dev kill` inject faults into them.
 
+mod demo;
 mod faults;
 mod layout;
 mod local_cluster;
@@ -30,12 +31,15 @@ const NODE_DATA: &str = "highwater-data";
 const CLUSTER_DATA: &str = "highwater-cluster";
 /// Default directory of a cluster with TLS and logins.
 const SECURE_DATA: &str = "highwater-secure";
+/// Default directory of the demo, which must not write into the user's own topics.
+const DEMO_DATA: &str = "highwater-demo";
 
 /// Arguments: either the nodes to run, or a fault to inject into running nodes.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 #[command(after_help = examples!(
     "highwater dev                                            # one node, its data in highwater-data",
+    "highwater dev --demo                                     # with a live workload to look at in the console",
     "highwater dev --nodes 3                                  # a cluster, in highwater-cluster",
     "highwater dev kill 3                                     # kills a node of that cluster",
     "highwater dev --secure                                   # with TLS and logins, as in production",
@@ -57,8 +61,11 @@ struct RunArgs {
     /// Use TLS and logins, as in production. The administrator's profile is written into the data directory
     #[arg(long)]
     secure: bool,
+    /// Run the workload of a small shop: topics, a group that lags, and a queue with dead letters
+    #[arg(long, conflicts_with = "secure")]
+    demo: bool,
     /// Data directory, created if it does not exist [default: highwater-data, highwater-cluster for multiple
-    /// nodes, or highwater-secure with --secure]
+    /// nodes, highwater-secure with --secure, or highwater-demo with --demo]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// First port on 127.0.0.1; 0 chooses free ports. Node 1 uses PORT for gRPC, PORT+2 for HTTP, PORT+3 for
@@ -93,15 +100,16 @@ impl DevArgs {
 
 /// Runs nodes until the process receives a stop signal.
 pub(crate) async fn run(args: DevArgs) -> Result<(), CliError> {
-    let RunArgs { nodes, secure, data, port, grpc_port, kafka_port, amqp_port, http_port } = args.run;
+    let RunArgs { nodes, secure, demo, data, port, grpc_port, kafka_port, amqp_port, http_port } = args.run;
+    let data = data.or_else(|| demo.then(|| PathBuf::from(DEMO_DATA)));
     if secure || data.as_deref().is_some_and(layout::is_secure) {
         let layout = Layout::open(data.unwrap_or_else(|| PathBuf::from(SECURE_DATA)), nodes, port)?;
         layout.secure()?;
-        return run_cluster::run(layout).await;
+        return run_cluster::run(layout, demo).await;
     }
     if nodes > 1 {
         let data = data.unwrap_or_else(|| PathBuf::from(CLUSTER_DATA));
-        return run_cluster::run(Layout::open(data, nodes, port)?).await;
+        return run_cluster::run(Layout::open(data, nodes, port)?, demo).await;
     }
     let data = data.unwrap_or_else(|| PathBuf::from(NODE_DATA));
     if let Some(layout) = Layout::read(&data)? {
@@ -113,7 +121,7 @@ pub(crate) async fn run(args: DevArgs) -> Result<(), CliError> {
         amqp: amqp_port.or(port.map(layout::amqp_port)),
         http: http_port.or(port.map(layout::http_port)),
     };
-    single_node::run(data, ports).await
+    single_node::run(data, ports, demo).await
 }
 
 /// Returns a command that sends a record through the Kafka listener. It is shown in the list of commands to

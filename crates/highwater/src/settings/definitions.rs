@@ -315,7 +315,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
         kind: Kind::Switch,
         default: Is("false"),
         example: "true",
-        documentation: "The HTTP port also serves the API below /v1. Clients can then read and change there \
+        documentation: "The HTTP port also serves the console and the API. Clients can then read and change there \
                         all that they can over gRPC, so check who reaches that port.",
         store: |config, value| config.node.http_api = value.switch(),
     },

@@ -18,7 +18,6 @@ use highwater_cli::output::Screen;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::cluster_status::ClusterStatus;
 use super::group::{GroupView, lag_table};
 use super::node::node_table;
 use super::node_progress::NodeProgress;
@@ -27,6 +26,7 @@ use super::plan::Plan;
 use super::queue::{QueueView, queue_table};
 use super::reassignment::{ReassignmentView, reassignment_table};
 use super::reset_plan::ResetPlan;
+use super::{ClusterStatus, render_node, render_status};
 
 fn play<View: DeserializeOwned>(name: &str, base: &str, show: impl Fn(View, &Screen) -> String) {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/views/scenarios");
@@ -64,13 +64,13 @@ fn play<View: DeserializeOwned>(name: &str, base: &str, show: impl Fn(View, &Scr
 
 #[test]
 fn status_shows_problems_first_with_what_to_do() {
-    play("status", "status", |status: ClusterStatus, screen| status.with_findings().render(screen));
+    play("status", "status", |status: ClusterStatus, screen| render_status(&status.with_findings(), screen));
 }
 
 #[test]
 fn nodes_are_listed_and_described() {
     play("nodes", "status", |status: ClusterStatus, screen| {
-        let described: Vec<String> = status.nodes.iter().map(|node| node.render(screen)).collect();
+        let described: Vec<String> = status.nodes.iter().map(|node| render_node(node, screen)).collect();
         format!("{}\n{}", node_table(&status.nodes).render_on(screen), described.last().expect("a node"))
     });
 }

@@ -303,6 +303,26 @@ pub struct NodeLocation {
     #[prost(string, tag = "3")]
     pub peer_address: ::prost::alloc::string::String,
 }
+/// Names a browser's login.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UseBrowserLoginRequest {
+    /// From the cookie or the link.
+    #[prost(string, tag = "1")]
+    pub secret: ::prost::alloc::string::String,
+    /// What to do.
+    #[prost(enumeration = "LoginUse", tag = "2")]
+    pub purpose: i32,
+}
+/// The login was valid.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UseBrowserLoginResponse {
+    /// Its user.
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+    /// For the cookie.
+    #[prost(string, tag = "2")]
+    pub secret: ::prost::alloc::string::String,
+}
 /// Startup state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -341,6 +361,39 @@ impl NodeState {
             "NODE_STATE_UNBORN" => Some(Self::Unborn),
             "NODE_STATE_AWAITING" => Some(Self::Awaiting),
             "NODE_STATE_MEMBER" => Some(Self::Member),
+            _ => None,
+        }
+    }
+}
+/// What to do with a browser's login.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum LoginUse {
+    /// Only check it.
+    Unspecified = 0,
+    /// Exchange the secret of a link for that of a cookie.
+    Redeem = 1,
+    /// Log out.
+    End = 2,
+}
+impl LoginUse {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "LOGIN_USE_UNSPECIFIED",
+            Self::Redeem => "LOGIN_USE_REDEEM",
+            Self::End => "LOGIN_USE_END",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "LOGIN_USE_UNSPECIFIED" => Some(Self::Unspecified),
+            "LOGIN_USE_REDEEM" => Some(Self::Redeem),
+            "LOGIN_USE_END" => Some(Self::End),
             _ => None,
         }
     }
@@ -753,6 +806,36 @@ pub mod cluster_service_client {
                 );
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Uses a browser's login that this node has issued.
+        pub async fn use_browser_login(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UseBrowserLoginRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UseBrowserLoginResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.internal.v1.ClusterService/UseBrowserLogin",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.internal.v1.ClusterService",
+                        "UseBrowserLogin",
+                    ),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
     }
 }
 /// Generated server implementations.
@@ -861,6 +944,14 @@ pub mod cluster_service_server {
             request: tonic::Request<super::WriteMarkersRequest>,
         ) -> std::result::Result<
             tonic::Response<super::WriteMarkersResponse>,
+            tonic::Status,
+        >;
+        /// Uses a browser's login that this node has issued.
+        async fn use_browser_login(
+            &self,
+            request: tonic::Request<super::UseBrowserLoginRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UseBrowserLoginResponse>,
             tonic::Status,
         >;
     }
@@ -1426,6 +1517,52 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = WriteMarkersSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.internal.v1.ClusterService/UseBrowserLogin" => {
+                    #[allow(non_camel_case_types)]
+                    struct UseBrowserLoginSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::UseBrowserLoginRequest>
+                    for UseBrowserLoginSvc<T> {
+                        type Response = super::UseBrowserLoginResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UseBrowserLoginRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::use_browser_login(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UseBrowserLoginSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

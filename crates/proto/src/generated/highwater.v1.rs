@@ -3928,6 +3928,16 @@ pub struct RevokeCertificatesResponse {
     #[prost(int64, tag = "2")]
     pub issued_before_ms: i64,
 }
+/// Asks for a link to the console of the node that answers.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateConsoleLinkRequest {}
+/// A link to the console.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateConsoleLinkResponse {
+    /// The link. Keep it as secret as a password.
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+}
 /// An operation on a resource. The operations have Kafka's names and meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -4340,6 +4350,33 @@ pub mod access_service_client {
                 );
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Returns a link to the console that logs a browser in as the caller. It works once, within five minutes.
+        pub async fn create_console_link(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateConsoleLinkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateConsoleLinkResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.AccessService/CreateConsoleLink",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.AccessService", "CreateConsoleLink"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
     }
 }
 /// Generated server implementations.
@@ -4415,6 +4452,14 @@ pub mod access_service_server {
             request: tonic::Request<super::RevokeCertificatesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RevokeCertificatesResponse>,
+            tonic::Status,
+        >;
+        /// Returns a link to the console that logs a browser in as the caller. It works once, within five minutes.
+        async fn create_console_link(
+            &self,
+            request: tonic::Request<super::CreateConsoleLinkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateConsoleLinkResponse>,
             tonic::Status,
         >;
     }
@@ -4846,6 +4891,52 @@ pub mod access_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RevokeCertificatesSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.AccessService/CreateConsoleLink" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateConsoleLinkSvc<T: AccessService>(pub Arc<T>);
+                    impl<
+                        T: AccessService,
+                    > tonic::server::UnaryService<super::CreateConsoleLinkRequest>
+                    for CreateConsoleLinkSvc<T> {
+                        type Response = super::CreateConsoleLinkResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateConsoleLinkRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AccessService>::create_console_link(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateConsoleLinkSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -9679,6 +9770,710 @@ pub struct RejectMessageRequest {
 /// The outcome is stored on a majority of the replicas.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredOutcome {}
+/// Tells what is wrong with the cluster and what to do, like "highwater cluster status".
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetHealthRequest {}
+/// The health of a cluster.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterHealth {
+    /// The most serious first. The cluster is healthy if there are none.
+    #[prost(message, repeated, tag = "1")]
+    pub problems: ::prost::alloc::vec::Vec<HealthFinding>,
+    /// Operations in progress, and what may become a problem.
+    #[prost(message, repeated, tag = "2")]
+    pub notices: ::prost::alloc::vec::Vec<HealthFinding>,
+    /// The facts behind them.
+    #[prost(message, optional, tag = "3")]
+    pub status: ::core::option::Option<GetClusterStatusResponse>,
+}
+/// A problem or notice.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HealthFinding {
+    /// What is the case.
+    #[prost(string, tag = "1")]
+    pub message: ::prost::alloc::string::String,
+    /// What to do, or what the cluster does by itself. Commands are in backticks.
+    #[prost(string, tag = "2")]
+    pub next: ::prost::alloc::string::String,
+}
+/// Tells what the client may do, without an entry in the audit log. For a kind of resource without a name, tells what
+/// some rule allows.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetRightsRequest {
+    /// Name of a topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Name of a group.
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+}
+/// What a client may do.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClientRights {
+    /// Such as "Consume", "DeleteTopic" and "DescribeCluster".
+    #[prost(string, repeated, tag = "1")]
+    pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Selects series, at most 1000: each of the metrics for each of the names.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetMetricHistoryRequest {
+    /// The metrics.
+    #[prost(enumeration = "Metric", repeated, tag = "1")]
+    pub metrics: ::prost::alloc::vec::Vec<i32>,
+    /// Topics, groups or queues. The empty name stands for the cluster, and needs the right to describe it.
+    #[prost(string, repeated, tag = "2")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A day in steps of five minutes, instead of ten minutes in steps of five seconds.
+    #[prost(bool, tag = "3")]
+    pub whole_day: bool,
+}
+/// The selected series.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetMetricHistoryResponse {
+    /// The series.
+    #[prost(message, repeated, tag = "1")]
+    pub series: ::prost::alloc::vec::Vec<MetricSeries>,
+    /// Start of the last step, in milliseconds since the Unix epoch.
+    #[prost(int64, tag = "2")]
+    pub end_ms: i64,
+    /// Length of a step, in milliseconds.
+    #[prost(uint32, tag = "3")]
+    pub step_ms: u32,
+    /// Why nodes are missing from the result.
+    #[prost(message, repeated, tag = "4")]
+    pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
+}
+/// The values of one metric over time.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MetricSeries {
+    /// The metric.
+    #[prost(enumeration = "Metric", tag = "1")]
+    pub metric: i32,
+    /// The topic, group or queue. Empty for the cluster.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// One for each step up to the last. They begin later if the nodes have not run for the whole period.
+    #[prost(float, repeated, tag = "3")]
+    pub values: ::prost::alloc::vec::Vec<f32>,
+}
+/// Selects groups and topics.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListLagsRequest {
+    /// Only these topics. All by default.
+    #[prost(string, repeated, tag = "1")]
+    pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The lags that the client may see.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListLagsResponse {
+    /// The highest 1000.
+    #[prost(message, repeated, tag = "1")]
+    pub lags: ::prost::alloc::vec::Vec<TopicLag>,
+    /// Number of all that were selected.
+    #[prost(uint32, tag = "2")]
+    pub total: u32,
+    /// Why nodes are missing from the result.
+    #[prost(message, repeated, tag = "3")]
+    pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
+}
+/// The lag of one group in one topic.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TopicLag {
+    /// Name of the group.
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    /// Name of the topic.
+    #[prost(string, tag = "2")]
+    pub topic: ::prost::alloc::string::String,
+    /// Records that the group has not committed.
+    #[prost(uint64, tag = "3")]
+    pub lag: u64,
+}
+/// Selects connections.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListConnectionsRequest {
+    /// Only connections with this text in their protocol, address, user or client.
+    #[prost(string, tag = "1")]
+    pub contains: ::prost::alloc::string::String,
+}
+/// The open connections.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListConnectionsResponse {
+    /// The oldest 1000.
+    #[prost(message, repeated, tag = "1")]
+    pub connections: ::prost::alloc::vec::Vec<OpenConnection>,
+    /// Number of all that were selected.
+    #[prost(uint32, tag = "2")]
+    pub total: u32,
+    /// Why nodes are missing from the result.
+    #[prost(message, repeated, tag = "3")]
+    pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
+}
+/// The connection of a client.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OpenConnection {
+    /// The node that has accepted it.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// "grpc", "kafka", "amqp" or "http".
+    #[prost(string, tag = "2")]
+    pub protocol: ::prost::alloc::string::String,
+    /// Address of the client.
+    #[prost(string, tag = "3")]
+    pub address: ::prost::alloc::string::String,
+    /// Empty without a login.
+    #[prost(string, tag = "4")]
+    pub user: ::prost::alloc::string::String,
+    /// What the client calls itself: its client id, connection name or user agent.
+    #[prost(string, tag = "5")]
+    pub client: ::prost::alloc::string::String,
+    /// Whether it uses TLS.
+    #[prost(bool, tag = "6")]
+    pub is_encrypted: bool,
+    /// Time since it was accepted, in milliseconds.
+    #[prost(uint64, tag = "7")]
+    pub age_ms: u64,
+}
+/// What a series measures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Metric {
+    /// Not used.
+    Unspecified = 0,
+    /// Records written per second, to a topic or to all topics and queues.
+    ProducedRecords = 1,
+    /// Records read per second.
+    ConsumedRecords = 2,
+    /// Bytes written per second, as stored.
+    ProducedBytes = 3,
+    /// Bytes read per second.
+    ConsumedBytes = 4,
+    /// Records that a group, or all groups, have not committed.
+    Lag = 5,
+    /// Messages that wait in a queue, or in all queues.
+    WaitingMessages = 6,
+    /// Messages that consumers hold.
+    HeldMessages = 7,
+    /// Age of the oldest message that waits.
+    OldestMessageMs = 8,
+    /// Median time to commit a batch, on the slowest node. 0 without writes. Only for the cluster.
+    ProduceP50Ms = 9,
+    /// The 99th percentile of that time.
+    ProduceP99Ms = 10,
+    /// Size of all replicas of topics and queues. Only for the cluster.
+    StoredBytes = 11,
+    /// How full the fullest disk is. Only for the cluster.
+    DiskUsedPercent = 12,
+}
+impl Metric {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "METRIC_UNSPECIFIED",
+            Self::ProducedRecords => "METRIC_PRODUCED_RECORDS",
+            Self::ConsumedRecords => "METRIC_CONSUMED_RECORDS",
+            Self::ProducedBytes => "METRIC_PRODUCED_BYTES",
+            Self::ConsumedBytes => "METRIC_CONSUMED_BYTES",
+            Self::Lag => "METRIC_LAG",
+            Self::WaitingMessages => "METRIC_WAITING_MESSAGES",
+            Self::HeldMessages => "METRIC_HELD_MESSAGES",
+            Self::OldestMessageMs => "METRIC_OLDEST_MESSAGE_MS",
+            Self::ProduceP50Ms => "METRIC_PRODUCE_P50_MS",
+            Self::ProduceP99Ms => "METRIC_PRODUCE_P99_MS",
+            Self::StoredBytes => "METRIC_STORED_BYTES",
+            Self::DiskUsedPercent => "METRIC_DISK_USED_PERCENT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "METRIC_UNSPECIFIED" => Some(Self::Unspecified),
+            "METRIC_PRODUCED_RECORDS" => Some(Self::ProducedRecords),
+            "METRIC_CONSUMED_RECORDS" => Some(Self::ConsumedRecords),
+            "METRIC_PRODUCED_BYTES" => Some(Self::ProducedBytes),
+            "METRIC_CONSUMED_BYTES" => Some(Self::ConsumedBytes),
+            "METRIC_LAG" => Some(Self::Lag),
+            "METRIC_WAITING_MESSAGES" => Some(Self::WaitingMessages),
+            "METRIC_HELD_MESSAGES" => Some(Self::HeldMessages),
+            "METRIC_OLDEST_MESSAGE_MS" => Some(Self::OldestMessageMs),
+            "METRIC_PRODUCE_P50_MS" => Some(Self::ProduceP50Ms),
+            "METRIC_PRODUCE_P99_MS" => Some(Self::ProduceP99Ms),
+            "METRIC_STORED_BYTES" => Some(Self::StoredBytes),
+            "METRIC_DISK_USED_PERCENT" => Some(Self::DiskUsedPercent),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod monitor_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Any node answers for the whole cluster. Only nodes with the setting "http.api" take samples, and a node forgets its
+    /// samples when it stops.
+    #[derive(Debug, Clone)]
+    pub struct MonitorServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl MonitorServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> MonitorServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> MonitorServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            MonitorServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns metrics of the last ten minutes or the last day. Leaves out what the client may not see.
+        pub async fn get_metric_history(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetMetricHistoryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetMetricHistoryResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.MonitorService/GetMetricHistory",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.MonitorService", "GetMetricHistory"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists the lag of groups in their topics at the last sample, the highest first.
+        pub async fn list_lags(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListLagsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListLagsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.MonitorService/ListLags",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.MonitorService", "ListLags"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists the connections of clients, the oldest first. Needs the right to describe the cluster.
+        pub async fn list_connections(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListConnectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListConnectionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.MonitorService/ListConnections",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.MonitorService", "ListConnections"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+    }
+}
+/// Generated server implementations.
+pub mod monitor_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with MonitorServiceServer.
+    #[async_trait]
+    pub trait MonitorService: std::marker::Send + std::marker::Sync + 'static {
+        /// Returns metrics of the last ten minutes or the last day. Leaves out what the client may not see.
+        async fn get_metric_history(
+            &self,
+            request: tonic::Request<super::GetMetricHistoryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetMetricHistoryResponse>,
+            tonic::Status,
+        >;
+        /// Lists the lag of groups in their topics at the last sample, the highest first.
+        async fn list_lags(
+            &self,
+            request: tonic::Request<super::ListLagsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListLagsResponse>,
+            tonic::Status,
+        >;
+        /// Lists the connections of clients, the oldest first. Needs the right to describe the cluster.
+        async fn list_connections(
+            &self,
+            request: tonic::Request<super::ListConnectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListConnectionsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Any node answers for the whole cluster. Only nodes with the setting "http.api" take samples, and a node forgets its
+    /// samples when it stops.
+    #[derive(Debug)]
+    pub struct MonitorServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> MonitorServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for MonitorServiceServer<T>
+    where
+        T: MonitorService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/highwater.v1.MonitorService/GetMetricHistory" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetMetricHistorySvc<T: MonitorService>(pub Arc<T>);
+                    impl<
+                        T: MonitorService,
+                    > tonic::server::UnaryService<super::GetMetricHistoryRequest>
+                    for GetMetricHistorySvc<T> {
+                        type Response = super::GetMetricHistoryResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetMetricHistoryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MonitorService>::get_metric_history(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetMetricHistorySvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.MonitorService/ListLags" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListLagsSvc<T: MonitorService>(pub Arc<T>);
+                    impl<
+                        T: MonitorService,
+                    > tonic::server::UnaryService<super::ListLagsRequest>
+                    for ListLagsSvc<T> {
+                        type Response = super::ListLagsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListLagsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MonitorService>::list_lags(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListLagsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.MonitorService/ListConnections" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListConnectionsSvc<T: MonitorService>(pub Arc<T>);
+                    impl<
+                        T: MonitorService,
+                    > tonic::server::UnaryService<super::ListConnectionsRequest>
+                    for ListConnectionsSvc<T> {
+                        type Response = super::ListConnectionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListConnectionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MonitorService>::list_connections(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListConnectionsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for MonitorServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "highwater.v1.MonitorService";
+    impl<T> tonic::server::NamedService for MonitorServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// A new queue.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateQueueRequest {
@@ -10299,6 +11094,78 @@ pub struct ListPoliciesResponse {
     #[prost(message, repeated, tag = "1")]
     pub policies: ::prost::alloc::vec::Vec<QueuePolicy>,
 }
+/// Selects messages of a queue.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BrowseQueueRequest {
+    /// Name of the queue.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Leaves out the messages before this offset.
+    #[prost(uint64, tag = "2")]
+    pub from_offset: u64,
+}
+/// Up to 50 messages, or about 1 MiB of them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BrowseQueueResponse {
+    /// The messages.
+    #[prost(message, repeated, tag = "1")]
+    pub messages: ::prost::alloc::vec::Vec<BrowsedMessage>,
+    /// Where the next page begins. Absent on the last page.
+    #[prost(int64, optional, tag = "2")]
+    pub next_offset: ::core::option::Option<i64>,
+}
+/// A message in a queue.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BrowsedMessage {
+    /// Offset in the topic of the queue.
+    #[prost(int64, tag = "1")]
+    pub offset: i64,
+    /// Time at which it was put, in milliseconds since the Unix epoch.
+    #[prost(int64, optional, tag = "2")]
+    pub timestamp_ms: ::core::option::Option<i64>,
+    /// The content.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub body: ::prost::bytes::Bytes,
+    /// Headers and properties, as a consumer gets them.
+    #[prost(message, repeated, tag = "4")]
+    pub headers: ::prost::alloc::vec::Vec<Header>,
+    /// Why it left another queue, if it is a dead letter.
+    #[prost(message, optional, tag = "5")]
+    pub dead_letter: ::core::option::Option<DeadLetter>,
+}
+/// Names a queue.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListBindingsRequest {
+    /// Name of the queue.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// The bindings of a queue.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListBindingsResponse {
+    /// The first 1000.
+    #[prost(message, repeated, tag = "1")]
+    pub bindings: ::prost::alloc::vec::Vec<QueueBinding>,
+    /// Number of all of them.
+    #[prost(uint32, tag = "2")]
+    pub total: u32,
+}
+/// A way from an exchange to a queue.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QueueBinding {
+    /// Name of the exchange.
+    #[prost(string, tag = "1")]
+    pub exchange: ::prost::alloc::string::String,
+    /// Routing key or pattern.
+    #[prost(string, tag = "2")]
+    pub routing_key: ::prost::alloc::string::String,
+    /// Arguments as text. An exchange of the kind "headers" compares them with headers.
+    #[prost(map = "string, string", tag = "3")]
+    pub arguments: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
 /// What happens when a queue has more messages than allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -10877,6 +11744,56 @@ pub mod queue_service_client {
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "ListPolicies"));
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Returns the messages that wait or are held, the oldest first, without delivering them. Needs the right to read.
+        pub async fn browse_queue(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BrowseQueueRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BrowseQueueResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.QueueService/BrowseQueue",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.QueueService", "BrowseQueue"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists the bindings that lead to a queue, from the exchanges that the client may see.
+        pub async fn list_bindings(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListBindingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBindingsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.QueueService/ListBindings",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.QueueService", "ListBindings"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
     }
 }
 /// Generated server implementations.
@@ -11041,6 +11958,22 @@ pub mod queue_service_server {
             request: tonic::Request<super::ListPoliciesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListPoliciesResponse>,
+            tonic::Status,
+        >;
+        /// Returns the messages that wait or are held, the oldest first, without delivering them. Needs the right to read.
+        async fn browse_queue(
+            &self,
+            request: tonic::Request<super::BrowseQueueRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BrowseQueueResponse>,
+            tonic::Status,
+        >;
+        /// Lists the bindings that lead to a queue, from the exchanges that the client may see.
+        async fn list_bindings(
+            &self,
+            request: tonic::Request<super::ListBindingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBindingsResponse>,
             tonic::Status,
         >;
     }
@@ -11797,6 +12730,96 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListPoliciesSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.QueueService/BrowseQueue" => {
+                    #[allow(non_camel_case_types)]
+                    struct BrowseQueueSvc<T: QueueService>(pub Arc<T>);
+                    impl<
+                        T: QueueService,
+                    > tonic::server::UnaryService<super::BrowseQueueRequest>
+                    for BrowseQueueSvc<T> {
+                        type Response = super::BrowseQueueResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BrowseQueueRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueueService>::browse_queue(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BrowseQueueSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.QueueService/ListBindings" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListBindingsSvc<T: QueueService>(pub Arc<T>);
+                    impl<
+                        T: QueueService,
+                    > tonic::server::UnaryService<super::ListBindingsRequest>
+                    for ListBindingsSvc<T> {
+                        type Response = super::ListBindingsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListBindingsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueueService>::list_bindings(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListBindingsSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

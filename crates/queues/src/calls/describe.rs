@@ -124,7 +124,7 @@ impl QueueSession {
     }
 
     /// Counts the messages of a queue. Retries while the queue has no leader or coordinator.
-    async fn inspect(&self, topic: &QueueTopic) -> Result<Inspected, BrokerError> {
+    pub(super) async fn inspect(&self, topic: &QueueTopic) -> Result<Inspected, BrokerError> {
         let deadline = Instant::now() + INSPECT_TIMEOUT;
         loop {
             let inspected = timeout_at(deadline, self.engine.inspect(topic)).await.unwrap_or_else(|_| {
@@ -196,17 +196,22 @@ impl QueueSession {
                 if !open.iter().any(|range| range.contains(&Offset(offset))) {
                     continue;
                 }
-                letters.extend(last_removal(&record).map(|removal| v1::DeadLetter {
-                    queue: queue.queue.name.to_string(),
-                    offset,
-                    from_queue: removal.queue,
-                    reason: removal.reason,
-                    error: removal.error,
-                    count: removal.count,
-                    removed_ms: removal.at.0,
-                }));
+                letters.extend(dead_letter(&queue.queue.name, &record));
             }
         }
         Ok(letters)
     }
+}
+
+/// Describes a message of a queue, if it is a dead letter.
+pub(super) fn dead_letter(queue: &str, record: &v1::Record) -> Option<v1::DeadLetter> {
+    last_removal(record).map(|removal| v1::DeadLetter {
+        queue: queue.to_owned(),
+        offset: record.offset.unwrap_or_default(),
+        from_queue: removal.queue,
+        reason: removal.reason,
+        error: removal.error,
+        count: removal.count,
+        removed_ms: removal.at.0,
+    })
 }

@@ -9,7 +9,7 @@ use highwater_cli::examples;
 use highwater_cli::output::{Screen, print_json, print_text};
 use highwater_client::Client;
 
-use crate::views::ClusterStatus;
+use crate::views::{ClusterStatus, render_status};
 use crate::wait::{PollResult, Wait};
 
 /// The status must not be slow just when a node hangs.
@@ -108,6 +108,6 @@ fn show(status: &ClusterStatus, format: OutputFormat) -> Result<(), CliError> {
 fn print(status: &ClusterStatus, format: OutputFormat) -> Result<(), CliError> {
     match format {
         OutputFormat::Json => print_json(status),
-        OutputFormat::Table => print_text(&status.render(&Screen::stdout())),
+        OutputFormat::Table => print_text(&render_status(status, &Screen::stdout())),
     }
 }

@@ -7,14 +7,14 @@ use highwater_cli::error::{CliError, INTERRUPTED};
 use highwater_cli::output::{Table, print_text, say};
 use tokio::net::UnixStream;
 
-use super::kcat;
 use super::layout::Layout;
 use super::local_cluster::{EndedNode, LocalCluster};
 use super::start_socket::{StartRequest, StartSocket};
 use super::status_line::StatusLine;
+use super::{demo, kcat};
 use crate::commands::run_node::{StopOn, StopSignals};
 
-pub(super) async fn run(layout: Layout) -> Result<(), CliError> {
+pub(super) async fn run(layout: Layout, has_demo: bool) -> Result<(), CliError> {
     let mut signals = StopSignals::new(StopOn::Signal).map_err(CliError::Start)?;
     let mut cluster = LocalCluster::lock(layout)?;
     let data = cluster.layout().data().to_path_buf();
@@ -29,7 +29,11 @@ pub(super) async fn run(layout: Layout) -> Result<(), CliError> {
         Ok(true) => {
             let layout = cluster.layout();
             let _status = StatusLine::show(layout.ids().map(|node| layout.http(node)).collect());
-            supervise(&mut cluster, &socket, &mut signals).await
+            let demo = demo::run(has_demo, layout.servers());
+            tokio::select! {
+                ended = supervise(&mut cluster, &socket, &mut signals) => ended,
+                never = demo => match never {},
+            }
         }
         Ok(false) => Ok(()),
         Err(error) => Err(error),
@@ -123,7 +127,8 @@ fn banner(cluster: &LocalCluster) -> String {
         Some(secrets) => (
             format!("HIGHWATER_PROFILE={}/admin.toml", absolute(&secrets).unwrap_or(secrets).display()),
             "\n  highwater user create ada --read first --write first --out ada.toml\
-             \n  echo 'hello, log' | highwater produce first --profile ada.toml"
+             \n  echo 'hello, log' | highwater produce first --profile ada.toml\
+             \n  highwater console"
                 .to_owned(),
         ),
         None => (format!("HIGHWATER_SERVER={}", layout.servers().join(",")), kcat()),
@@ -139,6 +144,7 @@ fn banner(cluster: &LocalCluster) -> String {
     };
     format!(
         "highwater {} runs {running}\n\n{}\n\
+         Open the console: http://{}/\n\n\
          Try, in another terminal:\n\
          \n  export {access}\
          \n  highwater topic create first --partitions 4 --replication-factor {replicas}\
@@ -146,5 +152,6 @@ fn banner(cluster: &LocalCluster) -> String {
          \n  highwater cluster status{kill_one}\n",
         env!("CARGO_PKG_VERSION"),
         nodes.render(),
+        layout.http(1),
     )
 }

@@ -7,8 +7,8 @@ use highwater_cli::error::CliError;
 use highwater_cli::output::print_text;
 use highwater_server::{AMQP_PORT, GRPC_PORT, HTTP_PORT, KAFKA_PORT, Node, NodeConfig, StartError};
 
-use super::kcat;
 use super::status_line::StatusLine;
+use super::{demo, kcat};
 use crate::commands::run_node::{self, Notices, StopOn};
 
 /// Ports chosen by the user. `None` means the default port.
@@ -20,7 +20,7 @@ pub(super) struct Ports {
 }
 
 /// Runs a node until the process receives a stop signal or the node fails.
-pub(super) async fn run(data: PathBuf, ports: Ports) -> Result<(), CliError> {
+pub(super) async fn run(data: PathBuf, ports: Ports, has_demo: bool) -> Result<(), CliError> {
     let mut config = NodeConfig::local(data);
     config.grpc.set_port(ports.grpc.unwrap_or(GRPC_PORT));
     config.http.set_port(ports.http.unwrap_or(HTTP_PORT));
@@ -32,7 +32,7 @@ pub(super) async fn run(data: PathBuf, ports: Ports) -> Result<(), CliError> {
     // processes to run concurrently.
     config.peer.set_port(0);
     loop {
-        match serve(config.clone()).await {
+        match serve(config.clone(), has_demo).await {
             // Another process, such as a Kafka broker, RabbitMQ or another `dev`, already uses a default port.
             // Run the node without the listener for this port.
             Err(CliError::NodeStart(error))
@@ -54,14 +54,15 @@ pub(super) async fn run(data: PathBuf, ports: Ports) -> Result<(), CliError> {
     }
 }
 
-async fn serve(config: NodeConfig) -> Result<(), CliError> {
+async fn serve(config: NodeConfig, has_demo: bool) -> Result<(), CliError> {
     let mut status = None;
     let announce = |node: &Node| {
         print_text(&banner(node))?;
         status = StatusLine::show(vec![node.http_address()]);
         Ok(())
     };
-    run_node::run(config, Notices::Text, StopOn::Signal, announce, async |_| std::future::pending().await).await
+    let demo = async |node: &Node| demo::run(has_demo, vec![node.grpc_address().to_string()]).await;
+    run_node::run(config, Notices::Text, StopOn::Signal, announce, demo).await
 }
 
 /// Lists the node's addresses, followed by commands to try next.
@@ -86,6 +87,7 @@ fn banner(node: &Node) -> String {
          \n  AMQP  {amqp}\
          \n  HTTP  http://{http}/healthz\
          \n  data  {data}\n\
+         \nOpen the console: http://{http}/\n\
          \nTry, in another terminal:\n\
          \n  highwater topic create first --partitions 4{server}\
          \n  echo 'hello, log' | highwater produce first{server}\

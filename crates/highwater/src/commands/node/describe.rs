@@ -8,7 +8,7 @@ use highwater_client::Client;
 use serde::Serialize;
 
 use super::{NodeDetails, fetch_node};
-use crate::views::{NodeProgress, NodeView, reassignment_table};
+use crate::views::{NodeProgress, NodeView, reassignment_table, render_node};
 
 /// Output of `node describe --output json`.
 #[derive(Debug, Serialize)]
@@ -24,7 +24,7 @@ pub(super) async fn run(node: u64, client: &Client, format: OutputFormat) -> Res
         return print_json(&DescribedNode { node, progress });
     }
     let screen = Screen::stdout();
-    let mut text = node.render(&screen);
+    let mut text = render_node(&node, &screen);
     if !progress.is_done {
         text.push_str(&format!("{:<13}  {}\n", "to do", progress.summary()));
     }

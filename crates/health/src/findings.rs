@@ -13,14 +13,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use highwater_cli::output::{bytes, counted, escaped, name_list, span};
-use highwater_client::v1::{TransactionState, TransactionSummary};
+use highwater_proto::v1::{TransactionState, TransactionSummary};
 use highwater_types::limits::{DISK_RESERVE_BYTES, TRANSACTION_NOTICE_MS};
-use serde::Serialize;
+use highwater_types::wording::{bytes, counted, escaped, name_list, span};
+use serde::{Deserialize, Serialize};
 
-use super::cluster_status::{ClusterStatus, PartitionSet};
-use super::named_nodes;
-use super::node::{NodeMode, NodeView};
+use crate::cluster_status::{ClusterStatus, PartitionSet};
+use crate::node::{NodeMode, NodeView};
 
 /// Free disk space below which a notice is shown, in percent.
 const DISK_LOW_PERCENT: u64 = 10;
@@ -30,10 +29,9 @@ const CERTIFICATE_LOW: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 const NAMED_MAX: usize = 5;
 
 /// Machine-readable kind of a finding.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(serde::Deserialize))]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum FindingKind {
+pub enum FindingKind {
     /// The metadata group has no leader, so topics and nodes cannot be changed.
     NoMetadataLeader,
     /// Some partitions have no leader, so they accept no reads or writes.
@@ -63,14 +61,13 @@ pub(crate) enum FindingKind {
 }
 
 /// A problem or notice.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(serde::Deserialize))]
-pub(crate) struct Finding {
-    pub(crate) kind: FindingKind,
-    pub(crate) node_id: Option<u64>,
-    pub(crate) message: String,
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    pub kind: FindingKind,
+    pub node_id: Option<u64>,
+    pub message: String,
     /// What happens next: either advice for the user, or what the cluster does automatically.
-    pub(crate) next: String,
+    pub next: String,
 }
 
 pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
@@ -92,7 +89,7 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
         ["has a damaged replica", "have a damaged replica"],
         |first| format!("damaged data is repaired from the other replicas: {}", describe(first)),
     ));
-    found.extend(status.awaited_voters());
+    found.extend(awaited_voters(status));
     for node in status.nodes.iter().filter(|node| !node.is_vacated) {
         found.extend((!node.is_reachable).then(|| unreachable(node)));
         found.extend(read_only(node));
@@ -194,6 +191,31 @@ fn unavailable(status: &ClusterStatus) -> impl Iterator<Item = Finding> {
         },
     );
     lost.into_iter().chain(waiting)
+}
+
+/// Returns up to two problems. One is about initial voters that have not joined the cluster yet, the other
+/// about nodes that are not yet voters in its metadata group.
+fn awaited_voters(status: &ClusterStatus) -> impl Iterator<Item = Finding> {
+    let finding = |nodes: &[u64], [one, more]: [&str; 2], next: &str| {
+        (!nodes.is_empty()).then(|| Finding {
+            kind: FindingKind::NodesAwaited,
+            node_id: None,
+            message: format!("{} {}", named_nodes(nodes), if nodes.len() == 1 { one } else { more }),
+            next: next.to_owned(),
+        })
+    };
+    let missing = finding(
+        &status.awaited_node_ids,
+        ["has not joined the cluster yet", "have not joined the cluster yet"],
+        "they join by themselves when they are started; remove nodes that never will from cluster.first_voters",
+    );
+    let joining = finding(
+        &status.joining_node_ids,
+        ["is not a metadata voter yet", "are not metadata voters yet"],
+        "they become voters automatically within seconds; until then, the loss of a voter can stop the \
+             cluster",
+    );
+    missing.into_iter().chain(joining)
 }
 
 fn vacated(node: &NodeView) -> Finding {
@@ -352,7 +374,7 @@ fn mode_notice(node: &NodeView) -> Option<Finding> {
 
 impl ClusterStatus {
     /// Adds a notice for the oldest transactions.
-    pub(crate) fn note_transactions(&mut self, mut unfinished: Vec<TransactionSummary>) {
+    pub fn note_transactions(&mut self, mut unfinished: Vec<TransactionSummary>) {
         unfinished.retain(|transaction| transaction.age_ms() >= TRANSACTION_NOTICE_MS);
         unfinished.sort_by_key(|transaction| std::cmp::Reverse(transaction.age_ms));
         let time = |ms| span(Duration::from_millis(ms));
@@ -372,5 +394,17 @@ impl ClusterStatus {
                 _ => "it ends when all its partitions have a leader with disk space".to_owned(),
             },
         }));
+    }
+}
+
+/// Formats node ids for sentences: `node 1` or `nodes 1, 2 and 3`.
+fn named_nodes(nodes: &[u64]) -> String {
+    match nodes {
+        [] => "no node".to_owned(),
+        [node] => format!("node {node}"),
+        [first @ .., last] => {
+            let first: Vec<String> = first.iter().map(u64::to_string).collect();
+            format!("nodes {} and {last}", first.join(", "))
+        }
     }
 }

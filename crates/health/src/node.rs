@@ -1,0 +1,133 @@
+//! A node, with its mode, health and data.
+
+use highwater_proto::v1;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeMode {
+    Active,
+    /// The node transfers all leadership to other nodes before a restart.
+    Maintenance,
+    /// The node's replicas are moved to other nodes before its removal.
+    Draining,
+    /// A mode that this program does not recognize, reported by nodes running a newer version.
+    Unknown,
+}
+
+/// Role of a node in the metadata Raft group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MetadataRole {
+    Voter,
+    Learner,
+    /// The node is not a member of the group yet.
+    Missing,
+    /// The role is unknown, because the group has no leader.
+    Unknown,
+}
+
+/// A node in the cluster. If it did not respond, the fields that only the node itself can report are `None`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeView {
+    pub node_id: u64,
+    pub is_reachable: bool,
+    pub mode: NodeMode,
+    /// Time at which the mode was set, in milliseconds since 1970. `None` if the mode has never changed.
+    pub mode_since_ms: Option<i64>,
+    pub metadata_role: MetadataRole,
+    pub leaders: Option<u32>,
+    pub replicas: u32,
+    pub preferred_leaders: u32,
+    /// Number of partitions that have no other replica.
+    pub only_replicas: u32,
+    /// Whether the node is dead or its disk is full, and the cluster no longer relies on it.
+    pub is_vacated: bool,
+    /// Number of replicas that are out of service because their data is corrupt.
+    pub quarantined: Option<u32>,
+    /// Why the node is read-only. `None` if the node accepts writes.
+    pub read_only_reason: Option<String>,
+    /// Remaining validity of the node's certificate. `None` for a node without a certificate.
+    pub certificate_valid_for_ms: Option<u64>,
+    /// Number of connections without TLS. `None` if the node has no certificate.
+    pub plain_connections: Option<u32>,
+    pub disk_total_bytes: Option<u64>,
+    pub disk_free_bytes: Option<u64>,
+    /// Disk space used by the node's journal and segments.
+    pub data_bytes: Option<u64>,
+    pub server_version: Option<String>,
+    pub uptime_ms: Option<u64>,
+    pub metadata_version: Option<u64>,
+    /// Time since the node that answered the request last heard from this node.
+    pub last_seen_ms: Option<u64>,
+    pub error: Option<String>,
+    pub rack: Option<String>,
+    pub address: String,
+    pub peer_address: String,
+    pub kafka_address: Option<String>,
+    pub incarnation: String,
+    pub feature_level_supported: u32,
+}
+
+impl From<v1::NodeMode> for NodeMode {
+    fn from(mode: v1::NodeMode) -> Self {
+        match mode {
+            v1::NodeMode::Active => Self::Active,
+            v1::NodeMode::Maintenance => Self::Maintenance,
+            v1::NodeMode::Draining => Self::Draining,
+            v1::NodeMode::Unspecified => Self::Unknown,
+        }
+    }
+}
+
+impl From<v1::NodeStatus> for NodeView {
+    fn from(node: v1::NodeStatus) -> Self {
+        let (mode, metadata_role) = (node.mode().into(), node.metadata_role());
+        let report = node.report.as_ref();
+        let told = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+        Self {
+            node_id: node.node_id,
+            is_reachable: report.is_some(),
+            mode,
+            mode_since_ms: node.mode_since_ms,
+            metadata_role: match metadata_role {
+                v1::MetadataRole::Voter => MetadataRole::Voter,
+                v1::MetadataRole::Learner => MetadataRole::Learner,
+                v1::MetadataRole::Missing => MetadataRole::Missing,
+                v1::MetadataRole::Unspecified => MetadataRole::Unknown,
+            },
+            leaders: report.map(|report| report.leaders),
+            replicas: node.replicas,
+            preferred_leaders: node.preferred_leaders,
+            only_replicas: node.only_replicas,
+            is_vacated: node.is_vacated,
+            quarantined: report.map(|report| report.quarantined),
+            read_only_reason: report.and_then(|report| told(&report.read_only_reason)),
+            certificate_valid_for_ms: report.and_then(|report| report.certificate_valid_for_ms),
+            plain_connections: report
+                .filter(|report| report.certificate_valid_for_ms.is_some())
+                .map(|report| report.plain_connections),
+            disk_total_bytes: report.map(|report| report.disk_total_bytes),
+            disk_free_bytes: report.map(|report| report.disk_free_bytes),
+            data_bytes: report.map(|report| report.data_bytes),
+            server_version: report.and_then(|report| told(&report.server_version)),
+            uptime_ms: report.map(|report| report.uptime_ms),
+            metadata_version: report.map(|report| report.metadata_version),
+            last_seen_ms: node.last_seen_ms,
+            error: node.error.as_ref().map(|error| error.message.clone()),
+            rack: told(&node.rack),
+            address: node.address.clone(),
+            peer_address: node.peer_address.clone(),
+            kafka_address: told(&node.kafka_address),
+            incarnation: node.incarnation.clone(),
+            feature_level_supported: node.feature_level_supported,
+        }
+    }
+}
+
+impl NodeView {
+    pub fn disk_free_percent(&self) -> Option<u64> {
+        let (free, total) = (self.disk_free_bytes?, self.disk_total_bytes.filter(|total| *total > 0)?);
+        u64::try_from(u128::from(free) * 100 / u128::from(total)).ok()
+    }
+}

@@ -1,0 +1,116 @@
+// Calls the HTTP API. The types in `Api` are generated from the .proto files for the type checker.
+
+import { here, url } from "./location.js";
+
+/** @import { Query } from "./location.js" */
+
+/** Longer than the node waits for other nodes, so that its own error arrives first. */
+const READ_TIMEOUT_MS = 15_000;
+const CHANGE_TIMEOUT_MS = 90_000;
+/** The names of one page must fit into the head of a request. */
+const PAGE_SIZE = 40;
+
+export class Failure extends Error {
+  /** @param {number} status - 0 without a response. @param {string} message */
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+    this.isTransient = [0, 429, 502, 503, 504].includes(status);
+  }
+}
+
+/** Returns the failure that the user should see. Throws a bug of the console again. @param {unknown} error */
+export function asFailure(error) {
+  if (error instanceof Failure) return error;
+  throw error;
+}
+
+/** @param {string} target @param {RequestInit} options @returns {Promise<any>} */
+async function request(target, options = {}, timeout = READ_TIMEOUT_MS) {
+  const headers = { "X-Requested-With": "console", ...options.headers };
+  const signal = AbortSignal.any([AbortSignal.timeout(timeout), ...(options.signal ? [options.signal] : [])]);
+  const response = await fetch(target, { ...options, headers, signal }).catch(() => undefined);
+  const body = await response?.json().catch(() => undefined);
+  if (response?.ok && body) return body;
+  if (response && body?.error?.message) throw new Failure(response.status, body.error.message);
+  const status = response && !response.ok ? ` (status ${response.status})` : "";
+  throw new Failure(0, `The node at ${location.host} does not answer${status}`);
+}
+
+/** @param {string[]} path @param {Query} [query] @param {AbortSignal} [signal] */
+const get = (path, query, signal) => request(url(["v1", ...path], query), { signal });
+/** Reads with a selection that is too long for a URL. @param {string[]} path @param {object} body */
+const select = (path, body) => request(url(["v1", ...path]), { method: "POST", body: JSON.stringify(body) });
+/** @param {string} kind */
+const page = (kind, { prefix, after } = here().query) =>
+  get([kind], { name_prefix: prefix, page_token: after, page_size: PAGE_SIZE });
+
+/** Makes a change. @param {string} method @param {string[]} path @param {object} body @param {Query} [query] */
+export function send(method, path, body = {}, query) {
+  return request(url(["v1", ...path], query), { method, body: JSON.stringify(body) }, CHANGE_TIMEOUT_MS);
+}
+
+/** @typedef {{is_required: boolean, accepts_tokens: boolean, user: string | null}} Login */
+/** @type {() => Promise<Login>} */
+export const login = () => request("login");
+/** @param {string} Authorization */
+export const logIn = (Authorization) => request("login", { method: "POST", headers: { Authorization } });
+export const logOut = () => request("login", { method: "DELETE" });
+/**
+ * Pages ask first, because each denied request would leave an entry in the audit log.
+ * @param {{topic?: string, group?: string}} [of] @returns {Promise<Set<string>>}
+ */
+export const rights = async (of) => new Set((await get(["rights"], of)).actions);
+
+/** @type {() => Promise<Api.ClusterHealth>} */
+export const health = () => get(["cluster", "health"]);
+/** @type {() => Promise<Api.ListReassignmentsResponse>} */
+export const moves = () => get(["reassignments"]);
+/** @type {(metrics: Api.Metric[], names: string[]) => Promise<Api.GetMetricHistoryResponse>} */
+export const history = (metrics, names) =>
+  select(["metric-history"], { metrics, names, whole_day: here().query.period === "day" });
+/** @type {(topics: string[]) => Promise<Api.ListLagsResponse>} */
+export const lags = (topics) => select(["lags"], { topics });
+/** @type {(contains?: string) => Promise<Api.ListConnectionsResponse>} */
+export const connections = (contains) => get(["connections"], { contains });
+
+/** @type {() => Promise<Api.ListTopicsResponse>} */
+export const topics = () => page("topics");
+/** @type {() => Promise<Api.ListDeletedTopicsResponse>} */
+export const deletedTopics = () => get(["deleted-topics"]);
+/** @type {(names: string[]) => Promise<Api.DescribeTopicsResponse>} */
+export const describeTopics = (names) => get(["topic-descriptions"], { names: names.join(), include_offsets: true });
+/** @type {(name: string) => Promise<Api.TopicDescription>} */
+export const topic = (name) => get(["topics", name]);
+/** @type {(name: string, query: Query, signal: AbortSignal) => Promise<Api.RecordPage>} */
+export const records = (name, query, signal) => get(["topics", name, "records"], query, signal);
+/** @type {(name: string, queries: Api.OffsetQuery[]) => Promise<Api.ListOffsetsResponse>} */
+export const offsets = (name, queries) => select(["topics", name, "offsets"], { queries });
+
+/** @type {() => Promise<Api.ListGroupsResponse>} */
+export const groups = () => page("groups");
+/** @type {(name: string) => Promise<Api.DescribeGroupResponse>} */
+export const group = (name) => get(["groups", name], { include_lag: true });
+
+/** @type {() => Promise<Api.ListQueuesResponse>} */
+export const queues = () => page("queues");
+/** @type {(name: string) => Promise<Api.DescribeQueueResponse & {queue: Api.Queue}>} */
+export const queue = (name) => get(["queues", name], { include_messages: true });
+/** @type {(name: string, from_offset?: string) => Promise<Api.BrowseQueueResponse>} */
+export const messages = (name, from_offset) => get(["queues", name, "messages"], { from_offset });
+/** @type {(name: string) => Promise<Api.ListBindingsResponse>} */
+export const bindings = (name) => get(["queues", name, "bindings"]);
+/** @type {() => Promise<Api.ListPoliciesResponse>} */
+export const policies = () => get(["policies"]);
+
+/** @type {(page_token?: string) => Promise<Api.ListTransactionsResponse>} */
+export const transactions = (page_token) => get(["transactions"], { page_token });
+/** @type {(id: string) => Promise<Api.DescribeTransactionResponse & {transaction: Api.TransactionSummary}>} */
+export const transaction = (id) => get(["transactions", id]);
+
+/** @type {() => Promise<Api.ListUsersResponse>} */
+export const users = () => get(["users"]);
+/** @type {() => Promise<Api.ListAccessRulesResponse>} */
+export const rules = () => get(["access-rules"]);
+/** @type {() => Promise<Api.ListQuotasResponse>} */
+export const quotas = () => get(["quotas"]);

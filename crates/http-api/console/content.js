@@ -1,0 +1,109 @@
+// Shows keys, values and headers: JSON with indentation and colors, other text as it is, and binary data as hex.
+// JSON is never formatted from its parsed value, because that would round large numbers.
+
+import { div, h, span } from "./dom.js";
+import { download } from "./export.js";
+import { bytes, time } from "./format.js";
+import { button, copy } from "./widgets.js";
+
+/** @import { Child } from "./dom.js" */
+/** @typedef {{data: Uint8Array<ArrayBuffer>, text?: string}} Content - Binary data has no text. */
+
+/** More would make the page slow. The rest can be downloaded. */
+const SHOWN_CHARACTERS_MAX = 100_000;
+const SHOWN_BYTES_MAX = 4096;
+const SHOWN_HEADERS_MAX = 200;
+const INDENT_MAX = 20;
+const LINE_CHARACTERS_MAX = 200;
+const JSON_TOKEN = /"(?:[^"\\]|\\.)*"(?:\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\],]+/g;
+
+/** @param {string | undefined} text @param {string | undefined} base64 @returns {Content | undefined} */
+export function content(text, base64) {
+  if (text === undefined && base64 === undefined) return undefined;
+  const data = base64 ? Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0)) : new TextEncoder().encode(text);
+  const decoded = text ?? new TextDecoder().decode(data);
+  const isBinary = /(?![\t\n\r])\p{Cc}/u.test(decoded) || (text === undefined && decoded.includes("\ufffd"));
+  return { data, text: isBinary ? undefined : decoded };
+}
+
+/** One line. @param {Content | undefined} shown */
+export function summary(shown, ifAbsent = "none", length = LINE_CHARACTERS_MAX) {
+  if (!shown?.data.length) return h("i", { class: "muted" }, shown ? "empty" : ifAbsent);
+  const text = shown.text ?? hex(shown.data.subarray(0, length));
+  return h("code", { class: shown.text ? "" : "json-literal" }, text.slice(0, length), text.length > length && "…");
+}
+
+/** The titles above `entry`. @param {string[]} titles */
+export const entryTitles = (...titles) => div("entry-titles", titles.map((title) => span("", title)));
+
+/**
+ * A record or message as one line, which opens to show all of it.
+ * @param {string} position @param {string | undefined} timestamp @param {Node[]} cells @param {() => Child} details
+ */
+export function entry(position, timestamp, cells, details) {
+  const ontoggle = () => void (element.children.length === 1 && element.append(div("details", details())));
+  /** @type {HTMLDetailsElement} */
+  const element = h("details", { class: "entry", ontoggle },
+    h("summary", {}, span("", position), span("muted", time(timestamp)), cells));
+  return element;
+}
+
+/** @param {{key: string, value: Content | undefined}[]} headers */
+export function headerList(headers) {
+  const rows = headers.slice(0, SHOWN_HEADERS_MAX).map(({ key, value }) =>
+    div("", h("dt", {}, key), h("dd", {}, summary(value, "none", SHOWN_BYTES_MAX))));
+  const title = rows.length < headers.length ? `The first ${rows.length} headers` : "Headers";
+  return rows.length > 0 && div("", h("h3", {}, title), h("dl", { class: "facts" }, rows));
+}
+
+/** @param {string} title @param {Content | undefined} shown */
+export function whole(title, shown) {
+  if (!shown) return false;
+  const { data, text } = shown;
+  const isCut = text === undefined ? data.length > SHOWN_BYTES_MAX : text.length > SHOWN_CHARACTERS_MAX;
+  const json = text && !isCut && isJson(text) && formatted(text);
+  const kind = text === undefined ? "binary" : json ? "JSON" : "text";
+  return div("",
+    div("bar",
+      h("h3", {}, title, span("muted", ` ${kind}, ${bytes(data.length)}${isCut ? ", of which this is the start" : ""}`)),
+      text && button("Copy", () => copy(text), "small"),
+      button("Download", () => download(`${title.toLowerCase()}.bin`, [data]), "small")),
+    h("pre", { class: kind, tabindex: 0 }, json || (text?.slice(0, SHOWN_CHARACTERS_MAX) ?? dump(data))));
+}
+
+/** @param {string} text */
+function isJson(text) {
+  try {
+    return typeof JSON.parse(text) === "object";
+  } catch {
+    return false;
+  }
+}
+
+/** @param {string} json */
+function formatted(json) {
+  let depth = 0;
+  /** @param {number} change */
+  const newLine = (change) => `\n${"  ".repeat(Math.min((depth += change), INDENT_MAX))}`;
+  return [...json.matchAll(JSON_TOKEN)].map(([token]) => {
+    if (token === "{" || token === "[") return token + newLine(1);
+    if (token === "}" || token === "]") return newLine(-1) + token;
+    if (token === ",") return token + newLine(0);
+    if (token.endsWith(":")) return span("json-name", `${token} `);
+    return span(token.startsWith('"') ? "json-string" : "json-literal", token);
+  });
+}
+
+/** @param {Uint8Array} data */
+const hex = (data) => Array.from(data, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
+
+/** @param {Uint8Array} data */
+function dump(data) {
+  const rows = [];
+  for (let start = 0; start < Math.min(data.length, SHOWN_BYTES_MAX); start += 16) {
+    const row = data.subarray(start, start + 16);
+    const letters = String.fromCharCode(...row).replace(/[^ -~]/g, ".");
+    rows.push(`${start.toString(16).padStart(4, "0")}  ${hex(row).padEnd(47)}  ${letters}`);
+  }
+  return rows.join("\n");
+}

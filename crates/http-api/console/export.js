@@ -1,0 +1,40 @@
+// Saves records as files.
+
+import { h } from "./dom.js";
+import { time } from "./format.js";
+
+/** @param {string} name @param {BlobPart[]} parts */
+export function download(name, parts) {
+  const href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
+  h("a", { href, download: name }).click();
+  URL.revokeObjectURL(href);
+}
+
+/** Exact, and readable by `highwater produce --format json`. @param {Api.HttpRecord[]} records */
+export function jsonLines(records) {
+  return records.map(({ partition, offset, timestamp_ms, headers, ...rest }) => {
+    const json = JSON.stringify({ ...withValue(rest), headers: headers.map(withValue) });
+    // These are digits, which a detour through a JavaScript number could round.
+    return `{"partition":${partition},"offset":${offset},"timestamp":${timestamp_ms ?? null},${json.slice(1)}\n`;
+  });
+}
+
+/** For spreadsheets, which recognize UTF-8 by its byte order mark. @param {Api.HttpRecord[]} records */
+export function csv(records) {
+  const rows = records.map(({ partition, offset, timestamp_ms, key, key_base64, value, value_base64, headers }) =>
+    [String(partition), offset, time(timestamp_ms), key, value, JSON.stringify(headers), key_base64, value_base64]);
+  const titles = "\ufeffpartition,offset,time,key,value,headers,key_base64,value_base64\r\n";
+  return [titles, ...rows.map((row) => `${row.map(cell).join()}\r\n`)];
+}
+
+/** @param {{value?: string, value_base64?: string}} fields */
+const withValue = (fields) => (fields.value_base64 ? fields : { ...fields, value: fields.value ?? null });
+
+/**
+ * An apostrophe keeps a spreadsheet from running the text, or rounding a long number. In many countries it splits at
+ * semicolons and then overlooks the quotes, so a cell can also begin after such a separator.
+ */
+function cell(text = "") {
+  const harmless = text.replace(/(^|[;\t\r\n])(?=(?:[^\S\t\r\n]|")*[=+\-@＝＋－＠])|^(?=\d{16})/g, "$&'");
+  return `"${harmless.replaceAll('"', '""')}"`;
+}

@@ -1,0 +1,111 @@
+// Who may do what: users, access rules and quotas.
+
+import * as api from "../api.js";
+import { action } from "../change.js";
+import { div, h } from "../dom.js";
+import { bytes, command, word } from "../format.js";
+import { badge, callout, card, choice, field, filter, heading, table } from "../widgets.js";
+
+/** @import { Change, Values } from "../change.js" */
+
+const OPERATIONS = ["read", "write", "create", "delete", "alter", "describe", "describe-configs", "alter-configs", "all"];
+const RESOURCES = ["topic", "group", "transactional-id", "cluster"];
+
+/** @type {import("../main.js").Page} */
+export async function accessPage({ may, login, query: { prefix = "" } }) {
+  const [{ names }, { rules }, { quotas }] = await Promise.all([api.users(), api.rules(), api.quotas()]);
+  const mayChange = may.has("AlterCluster");
+  /** @param {string | undefined} limit */
+  const perSecond = (limit) => (limit ? `${bytes(limit)}/s` : "no limit");
+  return [
+    heading("Users and rules", filter("prefix", "User starts with"),
+      mayChange && action("Set a password", setPassword), mayChange && action("Add a rule", addRule, "primary")),
+    !login.is_required && callout("plain", "This cluster has no logins",
+      ["Every client may do all that no rule denies. To try logins, run ", h("code", {}, "highwater dev --secure"), "."]),
+    card("Rules", table(rules.filter(({ user }) => user === "*" || user.startsWith(prefix)), [
+      ["User", ({ user }) => (user === "*" ? h("i", {}, "everyone") : user)],
+      ["Operation", ({ deny, operation }) => badge(deny ? "bad" : "good", `${deny ? "deny" : "allow"} ${word(operation)}`)],
+      ["On", (rule) => [`${word(rule.resource)} `, h("code", {}, pattern(rule))]],
+      ["From", (rule) => hostOf(rule) || "anywhere"],
+      ["", (rule) => mayChange && action("Remove", () => removeRule(rule), "small danger"), "number"],
+    ])),
+    div("pair",
+      card("Users with a password", table(names.filter((name) => name.startsWith(prefix)), [
+        ["User", (name) => name],
+        ["", (name) => mayChange && action("Delete", () => deleteUser(name), "small danger"), "number"],
+      ])),
+      card("Quotas", table(quotas, [
+        ["For", ({ user, client_id }) => (user === undefined ? `client ${client_id}` : `user ${user}`)],
+        ["Write", (quota) => perSecond(quota.produce_bytes_per_second), "number"],
+        ["Read", (quota) => perSecond(quota.consume_bytes_per_second), "number"],
+      ]))),
+  ];
+}
+
+/** @param {Api.AccessRule} rule */
+const pattern = ({ resource, name, prefix }) => (resource === "RESOURCE_KIND_CLUSTER" ? "" : name + (prefix ? "*" : ""));
+/** @param {Api.AccessRule} rule */
+const hostOf = ({ host }) => (host === "*" ? "" : host);
+
+/** @param {string} verb @param {Api.AccessRule} rule */
+function ruleCommand(verb, rule) {
+  const options = { [word(rule.resource)]: pattern(rule) || true, host: hostOf(rule), deny: rule.deny };
+  return command(`acl ${verb}`, [rule.user || "USER", word(rule.operation)], options);
+}
+
+/** @param {Values} values */
+function ruleOf({ user, effect, operation, resource, name }) {
+  /** @param {string} text */
+  const constant = (text) => text.toUpperCase().replaceAll("-", "_");
+  const prefix = resource !== "cluster" && name.length > 1 && name.endsWith("*");
+  return /** @type {Api.AccessRule} */ ({
+    user, host: "", deny: effect === "deny", prefix, name: resource === "cluster" ? "" : prefix ? name.slice(0, -1) : name,
+    operation: `ACCESS_OPERATION_${constant(operation)}`, resource: `RESOURCE_KIND_${constant(resource)}`,
+  });
+}
+
+/** @returns {Change} */
+const addRule = () => ({
+  title: "Add rule",
+  effect: "It applies at once, also to open connections. A rule that denies overrides all that allow.",
+  fields: [
+    field("User", "user", { required: true, placeholder: "* for everyone" }),
+    choice("Effect", "effect", [["allow", "allow"], ["deny", "deny"]]),
+    choice("Operation", "operation", OPERATIONS.map((name) => [name, name])),
+    choice("Resource", "resource", RESOURCES.map((name) => [name, name])),
+    field("Name", "name", { placeholder: "orders, orders-* or *" }),
+  ],
+  command: (values) => ruleCommand("add", ruleOf(values)),
+  run: (values) => api.send("PATCH", ["access-rules"], { add: [ruleOf(values)] }).then(() => "Added the rule."),
+});
+
+/** @param {Api.AccessRule} rule @returns {Change} */
+const removeRule = (rule) => ({
+  title: "Remove rule",
+  effect: `This rule will no longer ${rule.deny ? "deny" : "allow"} "${word(rule.operation)}" on ` +
+    `${word(rule.resource)} ${pattern(rule)} for ${rule.user}. That applies at once, also to open connections.`,
+  isDestructive: true,
+  command: () => ruleCommand("remove", rule),
+  run: () => api.send("PATCH", ["access-rules"], { remove: [rule] }).then(() => "Removed the rule."),
+});
+
+/** @returns {Change} */
+const setPassword = () => ({
+  title: "Set password",
+  effect: "This creates the user. If it exists, all clients with its old password are logged out.",
+  fields: [
+    field("User", "name", { required: true }),
+    field("Password", "password", { required: true, type: "password", autocomplete: "new-password" }),
+  ],
+  command: ({ name }) => command("user create", [name || "NAME"], { "password-file": "password.txt" }),
+  run: ({ name, password }) => api.send("PUT", ["users", name], { password }).then(() => `Set the password of ${name}.`),
+});
+
+/** @param {string} name @returns {Change} */
+const deleteUser = (name) => ({
+  title: "Delete user",
+  effect: `The password of ${name} stops working, also on open connections.`,
+  isDestructive: true,
+  command: () => command("user delete", [name]),
+  run: () => api.send("DELETE", ["users", name]).then(() => `Deleted ${name}.`),
+});

@@ -1,0 +1,23 @@
+// Who is connected, in any protocol and to any node.
+
+import * as api from "../api.js";
+import { h, span } from "../dom.js";
+import { duration } from "../format.js";
+import { badge, card, filter, gaps, heading, omitted, table } from "../widgets.js";
+
+/** @type {import("../main.js").Page} */
+export async function connectionsPage({ query }) {
+  const listed = await api.connections(query.contains);
+  return [
+    heading("Connections", filter("contains", "Client, user or address")),
+    gaps(listed),
+    card("", table(listed.connections, [
+      ["Client", ({ client }) => (client ? h("span", { class: "clipped", title: client }, client) : span("muted", "unnamed"))],
+      ["User", ({ user }) => user || span("muted", "none")],
+      ["Protocol", ({ protocol, is_encrypted }) => [badge("plain", protocol), " ", is_encrypted && badge("good", "TLS")]],
+      ["Address", ({ address }) => address],
+      ["Node", ({ node_id }) => node_id, "number"],
+      ["Open for", ({ age_ms }) => duration(age_ms), "number"],
+    ], "No connection matches."), omitted(listed.connections, listed.total)),
+  ];
+}

@@ -1,0 +1,95 @@
+// Is the cluster healthy, and if not, what is to be done?
+
+import * as api from "../api.js";
+import { chart, charts, valuesIn } from "../chart.js";
+import { div, h, span } from "../dom.js";
+import { ago, bytes, compact, count, counted, duration, word } from "../format.js";
+import { badge, callout, card, gaps, heading, link, table } from "../widgets.js";
+import { noTopics } from "./topics.js";
+import { TRAFFIC, trafficCharts } from "./topic.js";
+
+const LAGS_SHOWN = 5;
+
+/** @type {import("../main.js").Page} */
+export async function overviewPage({ may }) {
+  if (!may.has("DescribeCluster")) {
+    const advice = "The health of the cluster and its nodes need the right to describe the cluster.";
+    return [heading("Overview"), callout("plain", "You see your own topics, groups and queues", advice), lagCard(await api.lags([]))];
+  }
+  const [health, history, lags] = await Promise.all([
+    api.health(),
+    api.history([
+      ...TRAFFIC, "METRIC_PRODUCE_P50_MS", "METRIC_PRODUCE_P99_MS", "METRIC_LAG",
+      "METRIC_WAITING_MESSAGES", "METRIC_HELD_MESSAGES", "METRIC_DISK_USED_PERCENT", "METRIC_STORED_BYTES",
+    ], [""]),
+    api.lags([]),
+  ]);
+  const status = /** @type {Api.GetClusterStatusResponse} */ (health.status);
+  const moves = status.reassignments ? (await api.moves()).reassignments : [];
+  const fullest = valuesIn(history, "METRIC_DISK_USED_PERCENT").at(-1);
+  const size = `${counted(status.partitions, "partition")} on ${counted(status.nodes.length, "node")}.`;
+  return [
+    heading("Overview"),
+    div("stack",
+      !health.problems.length && callout("good", "The cluster is healthy", status.partitions > 0 && `${size} All replicas are in sync.`),
+      health.problems.map(({ message, next }) => callout("bad", message, withCommands(next))),
+      health.notices.map(({ message, next }) => callout("warn", message, withCommands(next))),
+      status.balancing?.activities.map((activity) => callout("plain", "Balancer", withCommands(activity))),
+      gaps(history)),
+    !status.topics && card("", div("empty", noTopics())),
+    charts(
+      ...trafficCharts(history),
+      chart("Write latency", history, duration, { median: "METRIC_PRODUCE_P50_MS", p99: "METRIC_PRODUCE_P99_MS" }),
+      chart("Lag of all groups", history, compact, { records: "METRIC_LAG" }),
+      chart("Messages in queues", history, compact, { waiting: "METRIC_WAITING_MESSAGES", held: "METRIC_HELD_MESSAGES" }),
+      chart(`Disk${fullest ? `, the fullest at ${count(fullest)}%` : ""}`, history, bytes, { "in all replicas": "METRIC_STORED_BYTES" })),
+    nodeCard(status),
+    moves.length > 0 && moveCard(moves),
+    lagCard(lags),
+  ];
+}
+
+/** @param {string} advice - From the node, with commands in backticks. */
+const withCommands = (advice) => advice.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part));
+
+/** @param {Api.GetClusterStatusResponse} status */
+function nodeCard({ nodes, controller_node_id }) {
+  return card("Nodes", table(nodes, [
+    ["Node", ({ node_id }) => [h("b", {}, node_id), node_id === controller_node_id && span("muted", " controller")]],
+    ["State", nodeState],
+    ["Address", ({ address, rack }) => [address, rack && span("muted", ` ${rack}`)]],
+    ["Leads", ({ report }) => count(report?.leaders), "number"],
+    ["Replicas", ({ replicas }) => count(replicas), "number"],
+    ["Data", ({ report }) => bytes(report?.data_bytes), "number"],
+    ["Disk free", ({ report }) => bytes(report?.disk_free_bytes), "number"],
+    ["Version", ({ report }) => report?.server_version],
+    ["Up for", ({ report }) => duration(report?.uptime_ms), "number"],
+  ]));
+}
+
+/** @param {Api.NodeStatus} node */
+function nodeState({ report, mode }) {
+  if (!report || report.read_only_reason) return badge("bad", report ? "read only" : "unreachable");
+  return mode === "NODE_MODE_ACTIVE" ? badge("good", "up") : badge("warn", word(mode));
+}
+
+/** @param {Api.Reassignment[]} moves */
+function moveCard(moves) {
+  return card("Moves in progress", table(moves, [
+    ["Topic", ({ topic }) => link("topics", topic)],
+    ["Partition", ({ partition }) => partition, "number"],
+    ["Nodes", (move) => `${move.previous_node_ids.join(", ")} → ${move.replica_node_ids.join(", ")}`],
+    ["Size", ({ size_bytes }) => bytes(size_bytes), "number"],
+    ["Began", ({ started_at_ms }) => ago(started_at_ms), "number"],
+    ["Waits for", ({ waits_for }) => waits_for],
+  ]));
+}
+
+/** @param {Api.ListLagsResponse} listed */
+function lagCard({ lags }) {
+  return lags.length > 0 && card("Highest lags", table(lags.slice(0, LAGS_SHOWN), [
+    ["Group", ({ group }) => link("groups", group)],
+    ["Topic", ({ topic }) => link("topics", topic)],
+    ["Lag", ({ lag }) => count(lag), "number"],
+  ]));
+}

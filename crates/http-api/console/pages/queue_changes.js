@@ -1,0 +1,77 @@
+// The changes to queues.
+
+import * as api from "../api.js";
+import { lines, pairs } from "../change.js";
+import { command, counted, sum } from "../format.js";
+import { href } from "../location.js";
+import { field } from "../widgets.js";
+
+/** @import { Change } from "../change.js" */
+
+/** @returns {Change} */
+export const createQueue = () => ({
+  title: "Create queue",
+  effect: "Without a dead-letter queue, messages that fail are deleted.",
+  fields: [
+    field("Name", "name", { required: true }),
+    field("Dead-letter queue", "dead", { placeholder: "created if it does not exist" }),
+    field("Delivery limit", "limit", { type: "number", min: 0 }),
+  ],
+  command: ({ name, dead, limit }) => command("queue create", [name || "NAME"], { "dead-letter-queue": dead, "delivery-limit": limit }),
+  async run({ name, dead, limit }) {
+    /** @type {Api.CreateQueueResponse} */
+    const { is_new } = await api.send("POST", ["queues"], { name, dead_letter_queue: dead, delivery_limit: limit || undefined });
+    return is_new ? `Created ${name}.` : `${name} exists already.`;
+  },
+  next: ({ name }) => href(["queues", name]),
+});
+
+/** @param {string} name @returns {Change} */
+export const putMessage = (name) => ({
+  title: "Put message",
+  effect: `One consumer of ${name} will get it.`,
+  fields: [field("Body", "body", { rows: 5 }), field("Headers, one on each line", "headers", { rows: 2, placeholder: "name=value" })],
+  command: ({ body, headers }) => command("queue put", [name, body], { header: lines(headers) }),
+  async run({ body, headers }) {
+    await api.send("POST", ["queues", name, "messages"], { messages: [{ body, headers: pairs(headers) }] });
+    return "The message is stored.";
+  },
+});
+
+/** @param {string} name - The queue that holds the dead letters. @returns {Change} */
+export const redrive = (name) => ({
+  title: "Move back",
+  effect: `Each dead letter in ${name} returns to the queue in which it failed, and is delivered again.`,
+  command: () => command("queue redrive", [name]),
+  async run() {
+    // Messages that fail again at once would keep this going forever.
+    const waiting = Number((await api.queue(name)).queue.waiting);
+    for (let moved = 0; ; ) {
+      /** @type {Api.RedriveQueueResponse} */
+      const round = await api.send("POST", ["queues", name, "redrive"]);
+      moved += Number(round.moved);
+      const kept = Number(round.kept) ? ` ${counted(round.kept, "message")} had no queue to return to.` : "";
+      if (round.is_done || moved >= waiting) return `Moved ${counted(moved, "message")} back.${kept}`;
+    }
+  },
+});
+
+/** @param {Api.Queue} queue @returns {Change} */
+export const purgeQueue = ({ name, waiting, error }) => ({
+  title: "Purge queue",
+  effect: `This deletes all that waits in ${name} for good${error ? "" : `, now ${counted(waiting, "message")}`}. Held messages stay.`,
+  isDestructive: true,
+  command: () => command("queue purge", [name], { yes: true }),
+  run: () => api.send("POST", ["queues", name, "purge"]).then(({ purged }) => `Deleted ${counted(purged, "message")}.`),
+});
+
+/** @param {Api.Queue} queue @returns {Change} */
+export const deleteQueue = ({ name, waiting, held, error }) => ({
+  title: "Delete queue",
+  effect: `This deletes ${name} with its bindings and ${error ? "all messages" : counted(sum([waiting, held]), "message")}, ` +
+    "and cancels its consumers.",
+  isDestructive: true,
+  command: () => command("queue delete", [name]),
+  run: () => api.send("DELETE", ["queues", name]).then(() => `Deleted ${name}.`),
+  next: () => href(["queues"]),
+});

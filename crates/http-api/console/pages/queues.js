@@ -1,0 +1,154 @@
+// Queues: how long they are, who holds which message, and why messages failed.
+
+import * as api from "../api.js";
+import { action } from "../change.js";
+import { chart, charts, trend, valuesIn } from "../chart.js";
+import { content, entry, entryTitles, headerList, summary, whole } from "../content.js";
+import { div, h, span } from "../dom.js";
+import { ago, bytes, command, compact, count, duration, word } from "../format.js";
+import { href } from "../location.js";
+import { badge, callout, card, figures, filter, firstSteps, gaps, heading, link, omitted, pager, table, tabs } from "../widgets.js";
+import { createQueue, deleteQueue, purgeQueue, putMessage, redrive } from "./queue_changes.js";
+
+/** @type {import("../main.js").Page} */
+export async function queuesPage({ may }) {
+  const { queues, next_page_token } = await api.queues();
+  const [history, listed] = await Promise.all([
+    api.history(["METRIC_WAITING_MESSAGES"], queues.map(({ name }) => name)),
+    may.has("DescribeCluster") && api.policies(),
+  ]);
+  const none = firstSteps("No queues yet", "Declare one with any RabbitMQ client, or here:",
+    "highwater queue create jobs", "highwater queue put jobs 'first job'");
+  return [
+    heading("Queues", filter(), may.has("CreateTopic") && action("Create queue", createQueue, "primary")),
+    gaps(history),
+    card("", table(queues, [
+      ["Queue", ({ name, is_exclusive }) => [link("queues", name), " ", is_exclusive && badge("plain", "exclusive")]],
+      ["Waiting", ({ name, waiting, error }) =>
+        error ? badge("bad", "unavailable") : trend(valuesIn(history, "METRIC_WAITING_MESSAGES", name), count, Number(waiting)), "number"],
+      ["Held", ({ held, error }) => !error && count(held), "number"],
+      ["Consumers", ({ consumers, error }) => !error && count(consumers), "number"],
+      ["Oldest", ({ oldest_ms }) => ago(oldest_ms), "number"],
+      ["Dead letters go to", deadLetterTargets],
+      ["Policy", ({ policy }) => policy],
+    ], none), pager(next_page_token)),
+    listed && listed.policies.length > 0 && card("Policies", table(listed.policies, [
+      ["Policy", ({ name }) => name],
+      ["Queues", (policy) => h("code", {}, policy.queues)],
+      ["Priority", ({ priority }) => priority],
+      ["Sets", (policy) => figures({ ...limits(policy), "Dead letters go to": policy.dead_letter_queue }, "facts")],
+    ])),
+  ];
+}
+
+/** @type {import("../main.js").Page} */
+export async function queuePage({ name, tab, query }) {
+  const described = await api.queue(name);
+  const { queue } = described;
+  const may = await api.rights({ topic: queue.topic });
+  const mayRead = may.has("Consume") && !queue.is_exclusive;
+  const withLetters = described.dead_letters[0]?.queue;
+  return [
+    heading(name,
+      may.has("Produce") && action("Put a message", () => putMessage(name), "primary"),
+      mayRead && withLetters && action("Move dead letters back", () => redrive(withLetters)),
+      mayRead && action("Purge", () => purgeQueue(queue), "danger"),
+      may.has("DeleteTopic") && action("Delete", () => deleteQueue(queue), "danger")),
+    tabs({ "": "Summary", messages: mayRead && "Messages" }),
+    queue.error && callout("bad", queue.error.message),
+    tab === "messages" ? await messages(name, query.from) : await state(described),
+  ];
+}
+
+/** @param {Api.DescribeQueueResponse & {queue: Api.Queue}} described */
+async function state({ queue, consumers, held, returned, dead_letters }) {
+  const { name } = queue;
+  const [history, bindings] = await Promise.all([
+    api.history(["METRIC_WAITING_MESSAGES", "METRIC_HELD_MESSAGES", "METRIC_OLDEST_MESSAGE_MS"], [name]),
+    api.bindings(name),
+  ]);
+  return [
+    !queue.error && figures({ Waiting: count(queue.waiting), Held: count(queue.held), Consumers: queue.consumers, Oldest: ago(queue.oldest_ms) }),
+    gaps(history),
+    charts(
+      chart("Length", history, compact, { waiting: "METRIC_WAITING_MESSAGES", held: "METRIC_HELD_MESSAGES" }),
+      chart("Age", history, duration, { "oldest waiting message": "METRIC_OLDEST_MESSAGE_MS" })),
+    dead_letters.length > 0 && card("Newest dead letters", table(dead_letters, [
+      ["Message", (letter) => messageLink(letter.queue, letter.offset)],
+      ["Failed in", ({ from_queue }) => link("queues", from_queue)],
+      ["Why", ({ reason, error }) => span("list", badge("bad", reason), error)],
+      ["When", ({ removed_ms }) => ago(removed_ms), "number"],
+    ])),
+    div("pair",
+      card("Consumers", table(consumers, [
+        ["Client", ({ client }) => client],
+        ["Holds", (consumer) => `${count(consumer.held)} of ${count(consumer.capacity)}`, "number"],
+      ], "Nobody consumes this queue.")),
+      card("Held messages", table(held, [
+        ["Message", ({ offset }) => messageLink(name, offset)],
+        ["Held by", ({ client }) => client],
+        ["Taken", ({ since_ms }) => ago(since_ms), "number"],
+      ]))),
+    returned.length > 0 && card("Returned messages", table(returned, [
+      ["Message", ({ offset }) => messageLink(name, offset)],
+      ["Returns", ({ returns }) => returns, "number"],
+      ["Ready in", ({ ready_ms }) => duration(Number(ready_ms) - Date.now()), "number"],
+    ])),
+    div("pair", bindingCard(bindings), card("Settings", figures({
+      "Dead letters go to": deadLetterTargets(queue) || "nowhere, they are deleted",
+      ...limits(queue),
+      "Highest priority": queue.max_priority,
+      "Deleted if unused for": queue.expires_ms && duration(queue.expires_ms),
+      Policy: queue.policy,
+      "Stored in topic": link("topics", queue.topic),
+    }, "facts"))),
+  ];
+}
+
+/** @param {Api.ListBindingsResponse} listed */
+function bindingCard({ bindings, total }) {
+  return card("Bindings", table(bindings, [
+    ["Exchange", ({ exchange }) => exchange],
+    ["Routing key", ({ routing_key }) => h("code", {}, routing_key)],
+    ["Arguments", (binding) => Object.entries(binding.arguments).map((pair) => pair.join("=")).sort().join(", ")],
+  ], "None. Publishers reach this queue by its name."), omitted(bindings, total));
+}
+
+/** @param {string} name @param {string | undefined} from */
+async function messages(name, from) {
+  const page = await api.messages(name, from);
+  if (!page.messages.length && !from) {
+    return card("", div("empty", firstSteps("The queue is empty", "Put a message into it:", command("queue put", [name, "first job"]))));
+  }
+  const rows = page.messages.map(({ offset, timestamp_ms, body, headers, dead_letter: letter }) => {
+    const shown = content(undefined, body);
+    return entry(offset, timestamp_ms, [span("", letter && badge("bad", letter.reason)), summary(shown)], () => [
+      letter && callout("bad", `Failed in ${letter.from_queue} ${ago(letter.removed_ms)}: ${letter.reason}`, letter.error),
+      whole("Body", shown),
+      headerList(headers.map(({ key, value }) => ({ key, value: content(undefined, value) }))),
+    ]);
+  });
+  const isGone = from && page.messages[0]?.offset !== from;
+  return card("",
+    div("bar status", isGone ? `Message ${from} has left the queue.` : "The oldest come first. Looking at them does not take them."),
+    entryTitles("Message", "Time (UTC)", "Failure", "Body"), rows, pager(page.next_offset, "from"));
+}
+
+/** @param {string} queue @param {string} from */
+const messageLink = (queue, from) => h("a", { href: href(["queues", queue, "messages"], { from }) }, `#${from}`);
+
+/** @param {Api.Queue} queue */
+function deadLetterTargets({ dead_letter_queues: queues, dead_letter_exchange: exchange }) {
+  return queues.length ? span("list", queues.map((name) => link("queues", name))) : exchange && `exchange ${exchange}`;
+}
+
+/** @param {Api.Queue | Api.QueuePolicy} settings */
+function limits({ delivery_limit, message_ttl_ms, max_messages, max_bytes, overflow }) {
+  return {
+    "Delivery limit": delivery_limit,
+    "Messages expire after": message_ttl_ms && duration(message_ttl_ms),
+    "Maximum length": max_messages && count(max_messages),
+    "Maximum size": max_bytes && bytes(max_bytes),
+    "When full": (max_messages || max_bytes) && overflow !== "QUEUE_OVERFLOW_UNSPECIFIED" && word(overflow),
+  };
+}

@@ -1,0 +1,92 @@
+// Reads, searches or follows a topic, one request after the other. The node keeps no state for this, so stopping costs
+// nothing, and after an outage the cursor continues without a gap.
+
+import * as api from "../api.js";
+
+/** A reader stops after this many records, until the user asks for more. */
+export const PAGE_RECORDS = 100;
+/** Beyond these, the records that were read first are dropped. */
+const KEPT_RECORDS_MAX = 2000;
+const KEPT_CHARACTERS_MAX = 32 << 20;
+const LIVE_RECORDS_MAX = 500;
+const LIVE_WAIT_MS = 5000;
+/** Collects the records of a busy topic, so that the page is not drawn for each one. */
+const LIVE_PAUSE_MS = 250;
+const RETRY_PAUSE_MS = 1000;
+
+/** @typedef {"newest" | "forward" | "live"} Mode */
+
+export class RecordReader {
+  /** In the order in which they were read. @type {Api.HttpRecord[]} */
+  records = [];
+  scanned = 0;
+  remaining = 0;
+  dropped = 0;
+  isAtEnd = false;
+  problem = "";
+  /** @type {AbortController | undefined} */
+  running;
+  #cursor = "";
+  #characters = 0;
+
+  /** @param {string} topic @param {import("../location.js").Query} query @param {Mode} mode @param {() => void} changed */
+  constructor(topic, query, mode, changed) {
+    this.topic = topic;
+    this.query = query;
+    this.mode = mode;
+    this.changed = changed;
+  }
+
+  async start() {
+    const { signal } = (this.running = new AbortController());
+    const isLive = this.mode === "live";
+    let wanted = { newest: KEPT_RECORDS_MAX, forward: PAGE_RECORDS, live: Infinity }[this.mode];
+    while (!signal.aborted) {
+      this.changed();
+      try {
+        // The first request does not wait, so that a cursor marks the start at once.
+        const wait_ms = isLive && this.#cursor ? LIVE_WAIT_MS : 0;
+        const query = { ...this.query, cursor: this.#cursor, limit: Math.min(wanted, LIVE_RECORDS_MAX), wait_ms };
+        const page = await api.records(this.topic, query, signal);
+        if (signal.aborted) return;
+        this.#add(page);
+        wanted -= page.records.length;
+        if (!isLive && (wanted <= 0 || page.is_at_end || this.#characters > KEPT_CHARACTERS_MAX)) return this.stop();
+        if (isLive) await this.#pause(LIVE_PAUSE_MS);
+      } catch (error) {
+        const { message, isTransient } = api.asFailure(error);
+        if (signal.aborted) return;
+        this.problem = message;
+        if (!isTransient) return this.stop();
+        await this.#pause(RETRY_PAUSE_MS);
+      }
+    }
+  }
+
+  stop() {
+    this.running?.abort();
+    this.running = undefined;
+    this.changed();
+  }
+
+  /** @param {Api.RecordPage} page */
+  #add(page) {
+    const room = (this.mode === "live" ? LIVE_RECORDS_MAX : KEPT_RECORDS_MAX) - page.records.length;
+    while (page.records.length && (this.records.length > room || this.#characters > KEPT_CHARACTERS_MAX)) {
+      this.#characters -= JSON.stringify(this.records.shift()).length;
+      this.dropped += 1;
+    }
+    for (const record of page.records) {
+      this.records.push(record);
+      this.#characters += JSON.stringify(record).length;
+    }
+    [this.#cursor, this.isAtEnd, this.problem] = [page.cursor, page.is_at_end, page.errors[0]?.message ?? ""];
+    [this.scanned, this.remaining] = [this.scanned + Number(page.scanned), Number(page.remaining)];
+  }
+
+  /** @param {number} ms */
+  #pause(ms) {
+    this.changed();
+    return new Promise((resolve) => setTimeout(resolve, ms));
+  }
+}

@@ -1,0 +1,99 @@
+// The changes to topics. Those to an existing topic name its id, so they cannot hit a new one of the same name.
+
+import { send } from "../api.js";
+import { lines, pairs } from "../change.js";
+import { bytes, command, counted, quoted } from "../format.js";
+import { href } from "../location.js";
+import { field } from "../widgets.js";
+
+/** @import { Change } from "../change.js" */
+
+/** @returns {Change} */
+export const createTopic = () => ({
+  title: "Create topic",
+  effect: "Empty fields get the defaults of the cluster.",
+  fields: [
+    field("Name", "name", { required: true }),
+    field("Partitions", "partitions", { type: "number", min: 1 }),
+    field("Replicas", "replicas", { type: "number", min: 1 }),
+    field("Settings, one on each line", "settings", { rows: 2, placeholder: "cleanup.policy=compact" }),
+  ],
+  command: ({ name, partitions, replicas, settings }) =>
+    command("topic create", [name || "NAME"], { partitions, "replication-factor": replicas, config: lines(settings) }),
+  async run({ name, partitions, replicas, settings }) {
+    const configs = Object.fromEntries(pairs(settings).map(({ key, value }) => [key, value]));
+    await send("POST", ["topics"], { name, partitions: Number(partitions), replication_factor: Number(replicas), configs });
+    return `Created ${name}.`;
+  },
+  next: ({ name }) => href(["topics", name]),
+});
+
+/** @param {Api.TopicDescription} topic @param {bigint | undefined} size @returns {Change} */
+export const deleteTopic = ({ name, topic_id, partitions }, size) => ({
+  title: "Delete topic",
+  effect: `This deletes ${name} with its ${counted(partitions.length, "partition")} and all records` +
+    `${size ? ` (${bytes(size)})` : ""}. Its producers and consumers will fail.`,
+  isDestructive: true,
+  command: () => command("topic delete", [name], { yes: true }),
+  run: () => send("DELETE", ["topics", name], {}, { topic_id }).then(() => `Deleted ${name}.`),
+  next: () => href(["topics"]),
+});
+
+/** @param {Api.DeletedTopic} topic @returns {Change} */
+export const undeleteTopic = ({ name, topic_id }) => ({
+  title: "Restore topic",
+  effect: `This brings ${name} back with its records and settings.`,
+  command: () => command("topic undelete", [name], { id: topic_id }),
+  run: () => send("POST", ["deleted-topics", name, "undelete"], { topic_id }).then(() => `Restored ${name}.`),
+});
+
+/** @param {Api.TopicDescription} topic @returns {Change} */
+export const addPartitions = ({ name, topic_id, partitions: { length } }) => ({
+  title: "Add partitions",
+  effect: `${name} has ${counted(length, "partition")}. With more, a key can move to another partition, and its new ` +
+    "records can overtake its old ones. Partitions cannot be removed.",
+  isDestructive: true,
+  fields: [field("Partitions in total", "total", { type: "number", min: length + 1, value: length + 1, required: true })],
+  command: ({ total }) => command("topic add-partitions", [name], { total }),
+  async run({ total }) {
+    await send("POST", ["topics", name, "partitions"], { topic_id, total_partitions: Number(total) });
+    return `${name} has ${total} partitions.`;
+  },
+});
+
+/** @param {Api.TopicDescription} topic @param {Api.ConfigEntry} setting @returns {Change} */
+export function changeSetting({ name, topic_id }, { name: key, value }) {
+  const isDestructive = /retention|cleanup|compaction/.test(key);
+  const warning = isDestructive ? " Existing records that the new value does not keep are deleted for good." : "";
+  return {
+    title: "Change setting",
+    effect: `This applies to ${name} at once. An empty value restores the default.${warning}`,
+    isDestructive,
+    fields: [field(key, "value", { value })],
+    command: ({ value }) => command("topic alter", [name], value ? { set: `${key}=${value}` } : { reset: key }),
+    async run({ value }) {
+      await send("PATCH", ["topics", name, "configs"], { topic_id, ...(value ? { set: { [key]: value } } : { reset: [key] }) });
+      return `Changed ${key}.`;
+    },
+  };
+}
+
+/** @param {string} topic @returns {Change} */
+export const writeRecord = (topic) => ({
+  title: "Write record",
+  effect: `All consumers of ${topic} will get it.`,
+  fields: [
+    field("Key", "key", { placeholder: "none" }),
+    field("Value", "value", { rows: 5 }),
+    field("Headers, one on each line", "headers", { rows: 2, placeholder: "name=value" }),
+    field("Partition", "partition", { type: "number", min: 0, placeholder: "by the key" }),
+  ],
+  command: ({ key, value, headers, partition }) =>
+    `printf %s ${quoted(value)} | ${command("produce", [topic], { format: "raw", key, header: lines(headers), partition })}`,
+  async run({ key, value, headers, partition }) {
+    const record = { key: key || undefined, value, headers: pairs(headers), partition: partition || undefined };
+    /** @type {Api.WriteRecordsResponse} */
+    const { records: [written] } = await send("POST", ["topics", topic, "records"], { records: [record] });
+    return `Written to partition ${written.partition} at offset ${written.offset}.`;
+  },
+});

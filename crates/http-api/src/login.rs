@@ -1,0 +1,107 @@
+//! Decides who has sent a request, and gives the console a cookie, so that no script has to keep a password.
+
+use highwater_gateway::Carrier;
+use highwater_gateway::access::{Login, Rights};
+use highwater_listener::connection::ConnectionInfo;
+use highwater_types::ErrorCode;
+use http::header::{AUTHORIZATION, COOKIE, ORIGIN, SET_COOKIE};
+use http::{HeaderMap, Method, StatusCode};
+use serde_json::json;
+
+use crate::HttpApi;
+use crate::failure::Failure;
+use crate::response::{self, Response};
+
+/// Beside `/v1`, so that the cookie's default path covers the API, also below the prefix of a proxy.
+pub(crate) const PATH: &str = "/login";
+
+impl HttpApi {
+    /// Unlike the metrics, the API makes no exception for this machine, because a reverse proxy connects from there.
+    pub(crate) async fn log_in(
+        &self,
+        headers: &HeaderMap,
+        connection: &ConnectionInfo,
+    ) -> Result<Rights, Failure> {
+        let access = self.gateway.access();
+        let rights = match (access.login(), headers.get(AUTHORIZATION), self.cookie(headers)) {
+            (Login::Required, Some(header), _) => {
+                access.log_in(header, &connection.logins, connection.peer).await?
+            }
+            (Login::Required, None, Some(secret)) => {
+                let host = connection.peer.map(|peer| peer.ip().to_canonical());
+                let rights = self.gateway.browser_logins().check(secret, host).await?;
+                connection.logins.set_user(rights.user());
+                rights
+            }
+            _ => access.rights_of(&connection.owner, connection.peer),
+        };
+        // A token can expire while its connection stays open. HTTP clients renew theirs after 401, not after 503.
+        rights.check_login().map_err(|error| Failure::new(ErrorCode::Unauthenticated, error.message))?;
+        Ok(rights)
+    }
+
+    /// `GET` tells who is logged in, `POST` exchanges the `Authorization` header for a cookie, and `DELETE` logs out.
+    pub(crate) async fn serve_login(
+        &self,
+        method: &Method,
+        headers: &HeaderMap,
+        connection: &ConnectionInfo,
+    ) -> Result<Response, Failure> {
+        let (access, logins) = (self.gateway.access(), self.gateway.browser_logins());
+        let is_required = access.login() == Login::Required;
+        let value = match (method, headers.get(AUTHORIZATION)) {
+            (&Method::GET, _) => {
+                let rights = unless_logged_out(self.log_in(headers, connection).await)?;
+                let user = rights.as_ref().and_then(Rights::user);
+                let login = json!({ "is_required": is_required, "accepts_tokens": access.accepts_tokens(), "user": user });
+                return Ok(response::with_json(login.to_string().into()));
+            }
+            (&Method::POST, Some(header)) if is_required => {
+                match header.to_str().unwrap_or_default().strip_prefix("Link ") {
+                    Some(secret) => logins.redeem(secret).await?,
+                    None => logins.issue(self.log_in(headers, connection).await?, Carrier::Cookie),
+                }
+            }
+            (&Method::DELETE, _) => {
+                unless_logged_out(
+                    logins.end(self.cookie(headers).unwrap_or_default()).await.map_err(Failure::from),
+                )?;
+                "; Max-Age=0".to_owned()
+            }
+            _ => {
+                return Err(Failure::invalid(
+                    "a login is a POST with an Authorization header, to a cluster with users",
+                ));
+            }
+        };
+        // A proxy may have ended the browser's TLS.
+        let has_tls = headers
+            .get(ORIGIN)
+            .map_or(connection.owner.is_encrypted(), |origin| origin.as_bytes().starts_with(b"https:"));
+        let secure = if has_tls { "; Secure" } else { "" };
+        let cookie = format!("{}{value}; HttpOnly; SameSite=Strict{secure}", self.cookie_prefix());
+        let mut response = response::with_json("{}".into());
+        response
+            .headers_mut()
+            .insert(SET_COOKIE, cookie.try_into().map_err(|_| Failure::incomplete_response())?);
+        Ok(response)
+    }
+
+    fn cookie<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
+        let mut cookies =
+            headers.get_all(COOKIE).iter().flat_map(|header| header.as_bytes().split(|byte| *byte == b';'));
+        cookies.find_map(|cookie| str::from_utf8(cookie).ok()?.trim().strip_prefix(&self.cookie_prefix()))
+    }
+
+    /// All ports of a host share its cookies, and tunnels to several clusters end at `localhost`.
+    fn cookie_prefix(&self) -> String {
+        format!("highwater-{}=", self.gateway.cluster().identity().0)
+    }
+}
+
+fn unless_logged_out<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match result {
+        Err(failure) if failure.status == StatusCode::UNAUTHORIZED => Ok(None),
+        result => result.map(Some),
+    }
+}

@@ -1,0 +1,195 @@
+//! The calls of the `MonitorService`. Each merges the parts of all nodes, and returns only what its client may see.
+
+use std::cmp::Reverse;
+use std::collections::{HashMap, HashSet};
+
+use futures_util::future::BoxFuture;
+use highwater_gateway::forward::Origin;
+use highwater_gateway::{BrokerError, Session, to};
+use highwater_proto::v1::{self, ErrorDetail, Metric};
+use highwater_types::ErrorCode;
+use tokio::time::Instant;
+
+use crate::history::{TICK_MS, combine, ticks_per_step};
+use crate::{Monitor, Samples};
+
+/// Series, lags or connections in one response. Keeps it at about a megabyte.
+const LISTED_MAX: usize = 1000;
+
+impl Monitor {
+    /// Returns the requested series.
+    pub fn history(
+        &self,
+        session: Session,
+        origin: Origin,
+        request: v1::GetMetricHistoryRequest,
+    ) -> BoxFuture<'_, Result<v1::GetMetricHistoryResponse, BrokerError>> {
+        Box::pin(async move {
+            let count = request.metrics.len() * request.names.len();
+            if count > LISTED_MAX {
+                let message =
+                    format!("the request selects {count} series: ask for at most {LISTED_MAX} at a time");
+                return Err(BrokerError::invalid_request(message));
+            }
+            let mut sum = self.own_history(&session, &request);
+            let parts = self.ask_others(
+                origin,
+                &request,
+                |mut node, request| Box::pin(async move { node.get_metric_history(request).await }),
+                &mut sum.errors,
+            );
+            for part in parts.await {
+                sum.errors.extend(part.errors);
+                let by_id: HashMap<_, _> = part
+                    .series
+                    .iter()
+                    .map(|series| ((series.metric, series.name.as_str()), &series.values[..]))
+                    .collect();
+                for series in &mut sum.series {
+                    let values = by_id.get(&(series.metric, series.name.as_str())).copied();
+                    add_values(series.metric(), &mut series.values, values.unwrap_or_default());
+                }
+            }
+            Ok(sum)
+        })
+    }
+
+    fn own_history(
+        &self,
+        session: &Session,
+        request: &v1::GetMetricHistoryRequest,
+    ) -> v1::GetMetricHistoryResponse {
+        let (rights, queues) = (session.rights(), self.engine.session(session.clone()));
+        let is_visible = |(metric, name): &(Metric, &String)| match metric {
+            _ if name.is_empty() => rights.may(to::DescribeCluster, ""),
+            Metric::Lag => rights.may(to::DescribeGroup, name),
+            Metric::WaitingMessages | Metric::HeldMessages | Metric::OldestMessageMs => {
+                queues.lists_queue(name)
+            }
+            _ => rights.lists_topic(name),
+        };
+        let selected =
+            request.metrics().flat_map(|metric| request.names.iter().map(move |name| (metric, name)));
+        let empty = |(metric, name): (Metric, &String)| v1::MetricSeries {
+            metric: metric.into(),
+            name: name.clone(),
+            values: Vec::new(),
+        };
+        let mut series: Vec<_> = selected.filter(is_visible).map(empty).collect();
+        let (now, ticks) = (self.tick(), ticks_per_step(request.whole_day));
+        let errors = self.read_samples(|samples| {
+            for series in &mut series {
+                series.values =
+                    samples.history.read(&(series.metric(), series.name.clone()), request.whole_day, now);
+            }
+        });
+        let step_ms = ticks as u32 * TICK_MS;
+        v1::GetMetricHistoryResponse {
+            series,
+            end_ms: (now / ticks) as i64 * i64::from(step_ms),
+            step_ms,
+            errors,
+        }
+    }
+
+    /// Returns the lags of the last sample.
+    pub fn lags(
+        &self,
+        session: Session,
+        origin: Origin,
+        request: v1::ListLagsRequest,
+    ) -> BoxFuture<'_, v1::ListLagsResponse> {
+        Box::pin(async move {
+            let (topics, mut lags) = (request.topics.iter().collect::<HashSet<_>>(), Vec::new());
+            let is_selected = |lag: &&v1::TopicLag| topics.is_empty() || topics.contains(&lag.topic);
+            let mut errors =
+                self.read_samples(|samples| lags.extend(samples.lags.iter().filter(is_selected).cloned()));
+            let parts = self.ask_others(
+                origin,
+                &request,
+                |mut node, request| Box::pin(async move { node.list_lags(request).await }),
+                &mut errors,
+            );
+            for part in parts.await {
+                lags.extend(part.lags);
+                errors.extend(part.errors);
+            }
+            // A group that has moved is also in the last sample of its old coordinator.
+            let (rights, mut seen) = (session.rights(), HashSet::new());
+            lags.retain(|lag| {
+                rights.may(to::DescribeGroup, &lag.group)
+                    && rights.lists_topic(&lag.topic)
+                    && seen.insert((lag.group.clone(), lag.topic.clone()))
+            });
+            let total = lags.len().try_into().unwrap_or(u32::MAX);
+            // Another node needs all of them, because its client may not see the highest.
+            if origin != Origin::Node {
+                lags.sort_unstable_by(|a, b| (b.lag, &a.group, &a.topic).cmp(&(a.lag, &b.group, &b.topic)));
+                lags.truncate(LISTED_MAX);
+            }
+            v1::ListLagsResponse { lags, total, errors }
+        })
+    }
+
+    /// Returns the connections of clients.
+    pub fn connections(
+        &self,
+        session: Session,
+        origin: Origin,
+        request: v1::ListConnectionsRequest,
+    ) -> BoxFuture<'_, Result<v1::ListConnectionsResponse, BrokerError>> {
+        Box::pin(async move {
+            session.rights().require(to::DescribeCluster, "ListConnections")?;
+            let own = self.connections.all().into_iter().map(|open| v1::OpenConnection {
+                node_id: self.broker.cluster().identity().1.0,
+                protocol: open.protocol.to_owned(),
+                address: open.info.peer.map(|peer| peer.to_string()).unwrap_or_default(),
+                user: open.info.user().unwrap_or_default(),
+                client: open.info.client_name().to_owned(),
+                is_encrypted: open.info.owner.is_encrypted(),
+                age_ms: open.opened_at.elapsed().as_millis().try_into().unwrap_or(u64::MAX),
+            });
+            let mut connections: Vec<_> = own.collect();
+            connections.retain(|open| {
+                [&open.protocol, &open.address, &open.user, &open.client]
+                    .iter()
+                    .any(|text| text.contains(&request.contains))
+            });
+            let (mut total, mut errors) = (connections.len() as u32, Vec::new());
+            let parts = self.ask_others(
+                origin,
+                &request,
+                |mut node, request| Box::pin(async move { node.list_connections(request).await }),
+                &mut errors,
+            );
+            for part in parts.await {
+                connections.extend(part.connections);
+                total = total.saturating_add(part.total);
+            }
+            connections.sort_unstable_by_key(|open| Reverse(open.age_ms));
+            connections.truncate(LISTED_MAX);
+            Ok(v1::ListConnectionsResponse { connections, total, errors })
+        })
+    }
+
+    /// Returns the errors for the response.
+    fn read_samples(&self, read: impl FnOnce(&Samples)) -> Vec<ErrorDetail> {
+        let Some(samples) = &mut *self.samples.lock() else {
+            let node = self.broker.cluster().identity().1;
+            let message =
+                format!("the part of node {node} is missing, because it lacks the setting http.api = true");
+            return vec![ErrorDetail::new(ErrorCode::InvalidRequest, message)];
+        };
+        samples.read_at = Some(Instant::now());
+        read(samples);
+        Vec::new()
+    }
+}
+
+/// Both series end now, whatever their nodes' clocks say.
+fn add_values(metric: Metric, sum: &mut Vec<f32>, part: &[f32]) {
+    sum.splice(0..0, std::iter::repeat_n(0.0, part.len().saturating_sub(sum.len())));
+    for (sum, part) in sum.iter_mut().rev().zip(part.iter().rev()) {
+        *sum = combine(metric, *sum, *part);
+    }
+}

@@ -1,0 +1,165 @@
+//! Reads a node's counters, and decides how often. A sample takes time for each topic, group and queue, so the pause
+//! grows with their number. Sampling then takes about the same small share of a core on a node of any size.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_gateway::Session;
+use highwater_proto::v1::{self, Metric};
+use highwater_types::histogram::Distribution;
+use tokio::time::{Instant, sleep};
+
+use crate::Monitor;
+use crate::history::{Sample, TICK_MS, combine};
+
+/// For each topic, queue, group, and partition of a group. Up to 500 of them are sampled at every tick.
+const PAUSE_PER_ITEM: Duration = Duration::from_millis(10);
+/// The same, while somebody reads the samples.
+const PAUSE_PER_ITEM_IF_READ: Duration = Duration::from_micros(500);
+/// The console asks every five seconds.
+const COUNTS_AS_READ_FOR: Duration = Duration::from_secs(30);
+/// Each step of the day gets a sample.
+const PAUSE_MAX: Duration = Duration::from_secs(5 * 60);
+const TRAFFIC: [Metric; 4] =
+    [Metric::ProducedRecords, Metric::ConsumedRecords, Metric::ProducedBytes, Metric::ConsumedBytes];
+
+/// The counters at the last sample.
+struct Counters {
+    read_at: Instant,
+    /// By topic, in the order of `TRAFFIC`.
+    traffic: HashMap<String, [u64; 4]>,
+    produce_us: Distribution,
+}
+
+/// A sample that is being taken.
+#[derive(Default)]
+struct Draft {
+    sample: Sample,
+    items: usize,
+}
+
+pub(crate) async fn run(monitor: Arc<Monitor>, session: Session) {
+    let mut counters =
+        Counters { read_at: Instant::now(), traffic: HashMap::new(), produce_us: Distribution::default() };
+    let mut items = 0;
+    loop {
+        // In the middle of a tick, a timer that is a little early or late hits the same one.
+        let (now, tick) = (monitor.broker.clock().now().0.unsigned_abs(), u64::from(TICK_MS));
+        sleep(Duration::from_millis(tick - now % tick + tick / 2)).await;
+        let read_at = monitor.samples.lock().as_ref().and_then(|samples| samples.read_at);
+        let is_read = read_at.is_some_and(|at| at.elapsed() < COUNTS_AS_READ_FOR);
+        let per_item = if is_read { PAUSE_PER_ITEM_IF_READ } else { PAUSE_PER_ITEM };
+        if counters.read_at.elapsed() < (per_item * items).min(PAUSE_MAX) {
+            continue;
+        }
+        let (mut draft, tick) = (Draft::default(), monitor.tick());
+        counters.advance(&monitor, &mut draft);
+        draft.add(Metric::DiskUsedPercent, "", monitor.broker.admin().disk_used_percent().await as f32);
+        draft.add_queues(&monitor).await;
+        let lags = draft.add_groups(&session).await;
+        items = draft.items.try_into().unwrap_or(u32::MAX);
+        if let Some(samples) = &mut *monitor.samples.lock() {
+            samples.history.record(tick, &draft.sample);
+            samples.lags = lags;
+        }
+    }
+}
+
+impl Monitor {
+    pub(crate) fn tick(&self) -> usize {
+        (self.broker.clock().now().0 / i64::from(TICK_MS)).try_into().unwrap_or_default()
+    }
+}
+
+impl Counters {
+    /// Adds what has happened since the last sample.
+    fn advance(&mut self, monitor: &Monitor, draft: &mut Draft) {
+        let produce_us = monitor.broker.request_metrics().produce_us;
+        let before =
+            std::mem::replace(self, Self { read_at: Instant::now(), traffic: HashMap::new(), produce_us });
+        let seconds = (self.read_at - before.read_at).as_secs_f32();
+        for topic in monitor.broker.admin().topic_metrics() {
+            let traffic = topic.traffic;
+            let counts = [traffic.records_in, traffic.records_out, traffic.bytes_in, traffic.bytes_out];
+            let earlier = before.traffic.get(&topic.topic).copied().unwrap_or_default();
+            for ((metric, count), earlier) in TRAFFIC.into_iter().zip(counts).zip(earlier) {
+                // A topic that was created again counts from 0.
+                draft.add(metric, &topic.topic, count.checked_sub(earlier).unwrap_or(count) as f32 / seconds);
+            }
+            draft.add(Metric::StoredBytes, "", topic.log_bytes as f32);
+            self.traffic.insert(topic.topic, counts);
+        }
+        draft.items += self.traffic.len();
+        for (metric, share) in [(Metric::ProduceP50Ms, 0.5), (Metric::ProduceP99Ms, 0.99)] {
+            draft.add(metric, "", quantile_between(&before.produce_us, &self.produce_us, share) / 1000.0);
+        }
+    }
+}
+
+impl Draft {
+    /// Adds a value to its series, and to that of the cluster.
+    fn add(&mut self, metric: Metric, name: &str, value: f32) {
+        if value > 0.0 {
+            let sum = self.sample.entry((metric, name.to_owned())).or_default();
+            *sum = combine(metric, *sum, value);
+            if !name.is_empty() {
+                self.add(metric, "", value);
+            }
+        }
+    }
+
+    async fn add_queues(&mut self, monitor: &Monitor) {
+        let (oldest, now) = (monitor.engine.oldest_messages().all(), monitor.broker.clock().now());
+        for queue in monitor.broker.groups().queue_metrics().await {
+            self.items += 1;
+            self.add(Metric::WaitingMessages, &queue.queue, queue.length.waiting as f32);
+            self.add(Metric::HeldMessages, &queue.queue, queue.length.held as f32);
+            if let Some(oldest) = oldest.get(&queue.topic).filter(|_| queue.length.waiting > 0) {
+                self.add(Metric::OldestMessageMs, &queue.queue, now.0.saturating_sub(oldest.0) as f32);
+            }
+        }
+    }
+
+    async fn add_groups(&mut self, session: &Session) -> Vec<v1::TopicLag> {
+        let groups = session.group_metrics().await;
+        self.items += groups.members.len() + groups.lags.len();
+        let topics = groups.lags.chunk_by(|a, b| (&a.group, &a.topic) == (&b.group, &b.topic));
+        let lags = topics.map(|partitions| v1::TopicLag {
+            group: partitions[0].group.clone(),
+            topic: partitions[0].topic.clone(),
+            lag: partitions.iter().map(|partition| partition.lag).sum(),
+        });
+        lags.inspect(|lag| self.add(Metric::Lag, &lag.group, lag.lag as f32)).collect()
+    }
+}
+
+/// Estimates a quantile of the values between two snapshots, by interpolation as in Prometheus. 0 if there are none.
+fn quantile_between(earlier: &Distribution, later: &Distribution, share: f32) -> f32 {
+    let (mut rank, mut lower) = ((later.count() - earlier.count()) as f32 * share, 0.0);
+    for (number, (upper, total)) in later.buckets.iter().enumerate() {
+        let count = (total - earlier.buckets.get(number).map_or(0, |(_, total)| *total)) as f32;
+        if rank <= count {
+            return lower + (*upper as f32 - lower) * rank / count.max(1.0);
+        }
+        (rank, lower) = (rank - count, *upper as f32);
+    }
+    lower
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_types::histogram::Histogram;
+
+    use super::*;
+
+    #[test]
+    fn a_quantile_forgets_the_values_before_the_last_sample() {
+        let histogram = Histogram::new(100);
+        (0..1000).for_each(|_| histogram.record(1));
+        let earlier = histogram.distribution();
+        assert_eq!(quantile_between(&earlier, &earlier, 0.99), 0.0);
+        (401..=800).for_each(|value| histogram.record(value));
+        assert_eq!(quantile_between(&earlier, &histogram.distribution(), 0.5), 600.0);
+    }
+}

@@ -1,0 +1,79 @@
+//! `BrowseQueue`: reads the unfinished messages of a queue from its log. Never delivers one, so looking at a queue
+//! changes neither the order of its messages nor their delivery counts.
+
+use futures_util::future::BoxFuture;
+use highwater_access::Transfer;
+use highwater_broker::BrokerError;
+use highwater_consumer_groups::GroupName;
+use highwater_gateway::to;
+use highwater_proto::v1;
+use highwater_types::{ErrorCode, Offset};
+
+use super::broker_error;
+use super::describe::dead_letter;
+use crate::QueueSession;
+use crate::api_messages::content;
+
+const PAGE_MESSAGES_MAX: usize = 50;
+/// A page ends with the message that reaches this size.
+const PAGE_BYTES: usize = 1 << 20;
+/// Small, because many finished messages can lie between two unfinished ones.
+const READ_BYTES: u32 = 64 << 10;
+
+impl QueueSession {
+    /// Returns a page of the messages that wait or are held. They count toward the client's quota.
+    pub fn browse(
+        &self,
+        request: v1::BrowseQueueRequest,
+    ) -> BoxFuture<'_, Result<v1::BrowseQueueResponse, BrokerError>> {
+        Box::pin(async move {
+            let queue = self.find(to::Consume, &request.name).await.map_err(broker_error)?.topic();
+            let mut meter = self.session.meter(Transfer::Consume);
+            meter.ready().await;
+            let inspected = self.inspect(&queue).await?;
+            let (floor, end) = (inspected.backlog.floor.unwrap_or(inspected.log.start), inspected.log.end);
+            let mut next = Offset(request.from_offset.try_into().unwrap_or(i64::MAX)).max(floor).min(end);
+            let (mut messages, mut bytes) = (Vec::new(), 0);
+            let group = GroupName::new(queue.name.as_str())?;
+            let open = match next < end {
+                true => self.engine.0.calls.unfinished(&group, queue.partition_id(), next..end).await?.ranges,
+                false => Vec::new(),
+            };
+            let first_open =
+                |from: Offset| Some(open.get(open.partition_point(|range| range.end <= from))?.start.max(from));
+            'page: for _ in 0..PAGE_MESSAGES_MAX {
+                let Some(first) = first_open(next) else { break };
+                next = first.next();
+                let records = match self.engine.read_at_most(&queue, first, READ_BYTES).await {
+                    // The message was finished and deleted a moment ago.
+                    Err(error) if error.code == ErrorCode::OffsetOutOfRange => continue,
+                    records => records?,
+                };
+                for record in records {
+                    let offset = Offset(record.offset());
+                    if offset < first || first_open(offset) != Some(offset) {
+                        continue;
+                    }
+                    let (timestamp_ms, dead_letter) =
+                        (record.timestamp_ms, dead_letter(&request.name, &record));
+                    let (body, headers) = content(record);
+                    bytes += body.len()
+                        + headers.iter().map(|header| header.key.len() + header.value().len()).sum::<usize>();
+                    messages.push(v1::BrowsedMessage {
+                        offset: offset.0,
+                        timestamp_ms,
+                        body,
+                        headers,
+                        dead_letter,
+                    });
+                    next = offset.next();
+                    if messages.len() == PAGE_MESSAGES_MAX || bytes >= PAGE_BYTES {
+                        break 'page;
+                    }
+                }
+            }
+            meter.count(bytes);
+            Ok(v1::BrowseQueueResponse { messages, next_offset: first_open(next).map(|offset| offset.0) })
+        })
+    }
+}
