@@ -13,6 +13,7 @@ import requests
 OPTIONS = {name: os.environ.pop(name) for name in list(os.environ) if name.startswith("HIGHWATER_")}
 BINARY = OPTIONS["HIGHWATER_BINARY"]
 PATIENCE_SECONDS = 90
+PASSWORD = "correct horse battery staple"
 # In the banner of `dev`, and in the log of `serve`.
 HTTP_ADDRESS = re.compile(r"http(?:://|=)([\d.]+:\d+)(?:/\w+z| )")
 
@@ -41,6 +42,15 @@ def running(folder, *arguments):
             process.terminate()
     for file in [log, *folder.glob("data/*.log")]:
         assert "panicked" not in file.read_text(), file.read_text()
+
+
+def user(secure, admin, name, **operations):
+    """Creates a user who may do one operation on each of the given topics."""
+    admin.call("PUT", f"/users/{name}", json={"password": PASSWORD})
+    for topic, operation in operations.items():
+        rule = {"user": name, "resource": "RESOURCE_KIND_TOPIC", "name": topic, "operation": f"ACCESS_OPERATION_{operation}"}
+        admin.call("PATCH", "/access-rules", json={"add": [rule]})
+    return secure.api(scheme="https", verify=admin.options["verify"], auth=(name, PASSWORD))
 
 
 class Nodes:

@@ -1,36 +1,10 @@
 """Who may use the API: logins, rights, quotas, the audit log, and foreign web pages."""
 
 import re
-import tomllib
 
 import pytest
 import requests
-from nodes import dev, running, until
-
-PASSWORD = "correct horse battery staple"
-
-
-@pytest.fixture(scope="module")
-def secure(tmp_path_factory):
-    with dev(tmp_path_factory.mktemp("secure"), "--secure") as node:
-        yield node
-
-
-@pytest.fixture(scope="module")
-def admin(secure):
-    profile = tomllib.loads((secure.data / "secrets/admin.toml").read_text())
-    identity = secure.data / "admin.pem"
-    identity.write_text(profile["certificate"] + profile["key"])
-    return secure.api(scheme="https", verify=str(secure.data / "secrets/ca.pem"), cert=str(identity))
-
-
-def user(secure, admin, name, **operations):
-    """Creates a user who may do one operation on each of the given topics."""
-    admin.call("PUT", f"/users/{name}", json={"password": PASSWORD})
-    for topic, operation in operations.items():
-        rule = {"user": name, "resource": "RESOURCE_KIND_TOPIC", "name": topic, "operation": f"ACCESS_OPERATION_{operation}"}
-        admin.call("PATCH", "/access-rules", json={"add": [rule]})
-    return secure.api(scheme="https", verify=admin.options["verify"], auth=(name, PASSWORD))
+from nodes import dev, running, until, user
 
 
 def all_routes(api):
@@ -108,6 +82,7 @@ def test_only_browsers_need_a_known_name_for_the_metrics(node):
     url, headers = f"http://{node.addresses[0]}/metrics", {"Host": "other.example"}
     assert requests.get(url, headers=headers).ok
     assert requests.get(url, headers={**headers, "Accept-Language": "en"}).status_code == 403
+    assert requests.get(url.replace("metrics", "healthz"), headers={**headers, "Accept-Language": "en"}).ok
 
 
 def test_the_api_is_off_until_a_setting_switches_it_on(tmp_path):

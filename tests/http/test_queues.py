@@ -54,3 +54,16 @@ def test_a_waiting_taker_gets_one_message_and_leaves_the_others_untouched(api, q
     api.post(f"{queue}/held/{messages[0]['receipt']}/ack")
     messages += [take(api, queue), take(api, queue)]
     assert [(message["body"], message["is_redelivered"]) for message in messages] == [(body, False) for body in "abcd"]
+
+
+def test_browsing_shows_each_unfinished_message_once_and_delivers_none(api, queue):
+    api.post(f"{queue}/messages", messages=[{"body": "x" * 3000}] * 120)
+    receipts = [api.post(f"{queue}/take?wait_ms=60000&hold_ms=600000")["message"]["receipt"] for _ in range(3)]
+    for receipt in receipts[::2]:
+        api.post(f"{queue}/held/{receipt}/ack")
+    offsets, start = [], "0"
+    while start:
+        page = api.get(f"{queue}/messages", from_offset=start)
+        offsets, start = offsets + [int(message["offset"]) for message in page["messages"]], page.get("next_offset")
+    assert offsets == [1, *range(3, 120)]
+    assert not api.post(f"{queue}/take?wait_ms=60000")["message"]["is_redelivered"]
