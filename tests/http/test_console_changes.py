@@ -19,11 +19,11 @@ def test_a_topic_is_created_changed_written_deleted_and_restored(console, api, b
         return next(entry["value"] for entry in api.get(path)["configs"] if entry["name"] == "retention.bytes")
 
     console.open("/topics").press("Create topic")
-    console.fill(name=name, partitions="2", settings="retention.bytes=5000000000")
+    console.fill(name=name, partitions="2", settings="retention.bytes=5GB")
     console.check_layout("create-topic")
     console.confirm(by)
     assert (len(api.get(path)["partitions"]), setting()) == (2, "5000000000")
-    for value, expected in [("7000000000", "7000000000"), ("", "-1")]:
+    for value, expected in [("7GiB", str(7 << 30)), ("", "-1")]:
         console.open(f"{path}/settings").press("Change", row="retention.bytes")
         console.fill(value=value)
         console.confirm(by)
@@ -73,7 +73,8 @@ def test_offsets_change_only_after_a_preview_and_as_it_says(console, api, by):
     api.write(f"/topics/{name}", "efghij")
     until(lambda: api.send("POST", f"{path}/offsets", json={"offsets": [{"topic": name, "offset": 5}]}).ok)
     console.open(path).shows("No consumer is running")
-    for to, effect, offset in [("+1", "skips 1", "6"), ("-1h", "reads 2 again", "4"), ("latest", "skips 6", "10"), ("-99", "reads 10", "0")]:
+    resets = [("+1", "skips 1", "6"), ("-1h", "reads 2 again", "4"), ("latest", "skips 6", "10")]
+    for to, effect, offset in [*resets, ("1700000000000", "reads 6 again", "4"), ("-99", "reads 4 again", "0")]:
         before = committed()
         console.press("Reset offsets")
         for position, shown in [("earliest", "again"), (to, effect)]:
@@ -110,8 +111,8 @@ def test_a_message_is_put_looked_at_moved_back_and_purged(console, api, by):
     console.open(path).shows("#0", "127.0.0.1", card="Held messages")
     api.post(f"{path}/held/{taken['receipt']}/reject", error="no such task")
     console.open(path).shows("no such task")
-    for action, waiting in [("Move dead letters back", "1"), ("Purge", "0")]:
-        console.press(action)
+    for page, action, waiting in [(f"{path}.dead", "Move dead letters back", "1"), (path, "Purge", "0")]:
+        console.open(page).press(action)
         console.confirm(by)
         assert api.get(path)["queue"]["waiting"] == waiting
     console.open(f"{path}.dead/messages").shows("The queue is empty")
@@ -131,6 +132,7 @@ def test_a_stuck_group_leads_to_its_transaction_which_can_be_aborted(console, no
         producer.stdin.write(b"uncommitted\n")
         until(lambda: api.get(f"/topics/{name}")["partitions"][0]["offsets"]["high_watermark"] != "0")
         api.write(f"/topics/{name}", ["behind it"])
+        console.open(f"/topics/{name}/records").shows("no committed record")
         console.open("/transactions").check_layout("transactions")
         console.open(f"/groups/{name}").shows("A transaction has been open")
         console.follow(api.get("/transactions")["transactions"][0]["transactional_id"])
@@ -169,6 +171,8 @@ def test_users_and_rules_are_added_and_removed(console, api, by, tmp_path, monke
         console.press("Remove")
         console.confirm(by)
         assert api.get("/access-rules")["rules"] == []
+    console.nodes.command("acl", "add", "ada", "read", "--topic=orders")
+    api.post("/quotas", user="ada", produce_bytes_per_second=100_000)
     console.press("Delete", row="ada")
     console.confirm(by)
-    assert api.get("/users")["names"] == []
+    assert api.get("/users")["names"] == api.get("/access-rules")["rules"] == api.get("/quotas")["quotas"] == []

@@ -19,6 +19,8 @@ def test_empty_pages_say_how_to_begin_and_the_keyboard_is_enough(console_of, tmp
             console.page.keyboard.press(key)
         console.shows("No records yet", "highwater produce first")
         console.open("/topics/missing").shows("There is no topic 'missing'")
+        node.command("topic", "create", "missing")
+        console.shows("No records yet")
         console.forgive("404")
         console.press("Light or dark")
         expect(console.open().page.locator("html")).to_have_css("color-scheme", "dark")
@@ -100,3 +102,19 @@ def test_a_move_that_cannot_finish_says_what_it_waits_for(console_of, tmp_path):
         console = console_of(nodes).open()
         console.shows(f"{home} → {target}", f"node {target}", card="Moves in progress")
         console.page.close()
+
+
+def test_a_partition_without_a_leader_hides_neither_other_records_nor_that_its_lag_is_unknown(console_of, tmp_path):
+    with dev(tmp_path, "--nodes=3") as nodes:
+        api = nodes.api()
+        nodes.command("cluster", "status", "--wait=healthy")
+        api.post("/topics", name="thin", partitions=3, replication_factor=1)
+        for partition in range(3):
+            nodes.command("produce", "thin", f"--partition={partition}", input="a\n")
+            until(lambda: api.send("POST", "/groups/g/offsets", json={"offsets": [{"topic": "thin", "partition": partition}]}).ok)
+        nodes.command("dev", "kill", "3", "--data", nodes.data)
+        console = console_of(nodes)
+        console.open("/groups/g").shows("cannot be read", "unknown", "lags leave out partitions")
+        console.open("/topics/thin/records").shows("This leaves out 1 partition", "2 records")
+        console.page.close()
+        console.forgive("503", "504")

@@ -4,7 +4,7 @@ import { here, url } from "./location.js";
 
 /** @import { Query } from "./location.js" */
 
-/** Longer than the node waits for other nodes, so that its own error arrives first. */
+/** A frozen node would otherwise leave an outdated page without a warning. */
 const READ_TIMEOUT_MS = 15_000;
 const CHANGE_TIMEOUT_MS = 90_000;
 /** The names of one page must fit into the head of a request. */
@@ -15,7 +15,7 @@ export class Failure extends Error {
   constructor(status, message) {
     super(message);
     this.status = status;
-    this.isTransient = [0, 429, 502, 503, 504].includes(status);
+    this.isTransient = [0, 429, 500, 502, 503, 504].includes(status);
   }
 }
 
@@ -33,6 +33,7 @@ async function request(target, options = {}, timeout = READ_TIMEOUT_MS) {
   const body = await response?.json().catch(() => undefined);
   if (response?.ok && body) return body;
   if (response && body?.error?.message) throw new Failure(response.status, body.error.message);
+  if (signal.aborted) throw new Failure(0, `The node at ${location.host} hangs, or waits for other nodes`);
   const status = response && !response.ok ? ` (status ${response.status})` : "";
   throw new Failure(0, `The node at ${location.host} does not answer${status}`);
 }
@@ -94,8 +95,8 @@ export const group = (name) => get(["groups", name], { include_lag: true });
 
 /** @type {() => Promise<Api.ListQueuesResponse>} */
 export const queues = () => page("queues");
-/** @type {(name: string) => Promise<Api.DescribeQueueResponse & {queue: Api.Queue}>} */
-export const queue = (name) => get(["queues", name], { include_messages: true });
+/** @type {(name: string, include_messages: boolean) => Promise<Api.DescribeQueueResponse & {queue: Api.Queue}>} */
+export const queue = (name, include_messages) => get(["queues", name], { include_messages });
 /** @type {(name: string, from_offset?: string) => Promise<Api.BrowseQueueResponse>} */
 export const messages = (name, from_offset) => get(["queues", name, "messages"], { from_offset });
 /** @type {(name: string) => Promise<Api.ListBindingsResponse>} */

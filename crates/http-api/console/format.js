@@ -54,12 +54,21 @@ export function time(timestamp) {
 /** @param {number} timestamp */
 export const clock = (timestamp) => time(timestamp).slice(11, 19);
 
-/** Reads an age such as `-1h`, or a time in UTC. Returns it in RFC 3339, or nothing. @param {string} text */
+/** Reads an age such as `-1h`, a time in UTC or milliseconds since 1970. Returns RFC 3339. @param {string} text */
 export function parseTime(text) {
+  if (/^\d{13,14}$/.test(text)) return new Date(Number(text)).toJSON();
   const age = /^-(\d+)([dhms])$/.exec(text);
   const date = /^(\d{4}-\d\d-\d\d)(?:[T ]([\d:.]+)(Z|[+-]\d\d:\d\d)?)?$/.exec(text);
   if (age) return new Date(Date.now() - Number(age[1]) * UNITS_MS[age[2]]).toJSON();
   return date ? new Date(`${date[1]}T${date[2] ?? "00:00"}${date[3] ?? "Z"}`).toJSON() : null;
+}
+
+/** Turns `7d` or `64MiB` into the number that the cluster expects. @param {string} setting @param {string} value */
+export function withoutUnit(setting, value) {
+  const time = setting.endsWith(".ms") && /^(\d+) ?([dhms])$/.exec(value);
+  const size = setting.endsWith(".bytes") && /^(\d+) ?([kmgt])(i?b)?$/.exec(value.toLowerCase());
+  if (time) return String(BigInt(time[1]) * BigInt(UNITS_MS[time[2]]));
+  return size ? String(BigInt(size[1]) * (size[3] === "b" ? 1000n : 1024n) ** BigInt(" kmgt".indexOf(size[2]))) : value;
 }
 
 /** Turns `GROUP_STATE_STABLE` into `stable`. The names of these enums have two words. @param {string} constant */

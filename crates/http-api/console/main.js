@@ -85,7 +85,8 @@ async function open() {
       shownAt = 0;
       const title = section ? place.name || section.title : "Highwater";
       replacePage([heading(title), callout("bad", message, isTransient && "This page keeps trying.")]);
-      if (!isTransient && status !== 401) return;
+      // Each denial is an entry in the audit log. A missing topic may well come back.
+      if (status === 403) return;
     }
   }
 }

@@ -51,7 +51,10 @@ impl HttpApi {
         let is_required = access.login() == Login::Required;
         let value = match (method, headers.get(AUTHORIZATION)) {
             (&Method::GET, _) => {
-                let rights = unless_logged_out(self.log_in(headers, connection).await)?;
+                let rights = match self.log_in(headers, connection).await {
+                    Err(failure) if failure.status == StatusCode::UNAUTHORIZED => None,
+                    rights => Some(rights?),
+                };
                 let user = rights.as_ref().and_then(Rights::user);
                 let login = json!({ "is_required": is_required, "accepts_tokens": access.accepts_tokens(), "user": user });
                 return Ok(response::with_json(login.to_string().into()));
@@ -63,9 +66,8 @@ impl HttpApi {
                 }
             }
             (&Method::DELETE, _) => {
-                unless_logged_out(
-                    logins.end(self.cookie(headers).unwrap_or_default()).await.map_err(Failure::from),
-                )?;
+                // If the issuing node cannot be told, the browser must forget its secret all the same.
+                let _ = logins.end(self.cookie(headers).unwrap_or_default()).await;
                 "; Max-Age=0".to_owned()
             }
             _ => {
@@ -96,12 +98,5 @@ impl HttpApi {
     /// All ports of a host share its cookies, and tunnels to several clusters end at `localhost`.
     fn cookie_prefix(&self) -> String {
         format!("highwater-{}=", self.gateway.cluster().identity().0)
-    }
-}
-
-fn unless_logged_out<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
-    match result {
-        Err(failure) if failure.status == StatusCode::UNAUTHORIZED => Ok(None),
-        result => result.map(Some),
     }
 }

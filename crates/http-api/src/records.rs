@@ -6,8 +6,11 @@ mod reader;
 mod tail;
 mod write;
 
+use std::time::Duration;
+
 use highwater_proto::v1;
 use highwater_proto::v1::describe_topics_result::Result as Described;
+use tokio::time::timeout;
 
 pub(crate) use self::filter::SEARCH_THREADS_MAX;
 use self::reader::Reader;
@@ -16,6 +19,9 @@ pub(crate) use self::write::{write, write_one};
 use crate::binding::wait_time;
 use crate::caller::Caller;
 use crate::failure::Failure;
+
+/// Outlasts an election. Without a quorum, no topic can have been created.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) async fn read(caller: &Caller, request: v1::ReadRecordsRequest) -> Result<v1::RecordPage, Failure> {
     let wait = wait_time(request.wait_ms)?;
@@ -52,7 +58,9 @@ async fn describe(
     };
     let mut described = ask().await?;
     // Behind a load balancer, another node may have created the topic a moment ago.
-    if matches!(described, Described::Error(_)) && caller.api.gateway.cluster().refresh().await.is_ok() {
+    if matches!(described, Described::Error(_))
+        && matches!(timeout(REFRESH_TIMEOUT, caller.api.gateway.cluster().refresh()).await, Ok(Ok(())))
+    {
         described = ask().await?;
     }
     match described {

@@ -41,6 +41,7 @@ struct Samples {
     history: History,
     /// At the last sample.
     lags: Vec<v1::TopicLag>,
+    misses_lags: bool,
     read_at: Option<Instant>,
 }
 

@@ -62,7 +62,7 @@ impl Monitor {
         let (rights, queues) = (session.rights(), self.engine.session(session.clone()));
         let is_visible = |(metric, name): &(Metric, &String)| match metric {
             _ if name.is_empty() => rights.may(to::DescribeCluster, ""),
-            Metric::Lag => rights.may(to::DescribeGroup, name),
+            Metric::Lag => rights.lists_group(name),
             Metric::WaitingMessages | Metric::HeldMessages | Metric::OldestMessageMs => {
                 queues.lists_queue(name)
             }
@@ -117,7 +117,7 @@ impl Monitor {
             // A group that has moved is also in the last sample of its old coordinator.
             let (rights, mut seen) = (session.rights(), HashSet::new());
             lags.retain(|lag| {
-                rights.may(to::DescribeGroup, &lag.group)
+                rights.lists_group(&lag.group)
                     && rights.lists_topic(&lag.topic)
                     && seen.insert((lag.group.clone(), lag.topic.clone()))
             });
@@ -182,7 +182,8 @@ impl Monitor {
         };
         samples.read_at = Some(Instant::now());
         read(samples);
-        Vec::new()
+        let message = "lags leave out partitions whose leader does not answer";
+        Vec::from_iter(samples.misses_lags.then(|| ErrorDetail::new(ErrorCode::LeaderNotAvailable, message)))
     }
 }
 

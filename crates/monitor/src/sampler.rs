@@ -37,6 +37,7 @@ struct Counters {
 struct Draft {
     sample: Sample,
     items: usize,
+    misses_lags: bool,
 }
 
 pub(crate) async fn run(monitor: Arc<Monitor>, session: Session) {
@@ -61,7 +62,7 @@ pub(crate) async fn run(monitor: Arc<Monitor>, session: Session) {
         items = draft.items.try_into().unwrap_or(u32::MAX);
         if let Some(samples) = &mut *monitor.samples.lock() {
             samples.history.record(tick, &draft.sample);
-            samples.lags = lags;
+            (samples.lags, samples.misses_lags) = (lags, draft.misses_lags);
         }
     }
 }
@@ -124,6 +125,7 @@ impl Draft {
     async fn add_groups(&mut self, session: &Session) -> Vec<v1::TopicLag> {
         let groups = session.group_metrics().await;
         self.items += groups.members.len() + groups.lags.len();
+        self.misses_lags = groups.misses_lags;
         let topics = groups.lags.chunk_by(|a, b| (&a.group, &a.topic) == (&b.group, &b.topic));
         let lags = topics.map(|partitions| v1::TopicLag {
             group: partitions[0].group.clone(),

@@ -136,7 +136,7 @@ impl Rights {
     }
 
     /// Returns whether the client sees this group in a list. Clients that may describe the cluster see all groups.
-    pub(crate) fn lists_group(&self, name: &str) -> bool {
+    pub fn lists_group(&self, name: &str) -> bool {
         self.may(to::DescribeGroup, name) || self.has_cluster_right(Operation::Describe)
     }
 

@@ -104,8 +104,13 @@ const setPassword = () => ({
 /** @param {string} name @returns {Change} */
 const deleteUser = (name) => ({
   title: "Delete user",
-  effect: `The password of ${name} stops working, also on open connections.`,
+  effect: `This deletes the password, the rules and the quota of ${name}. That applies at once, also to open connections.`,
   isDestructive: true,
   command: () => command("user delete", [name]),
-  run: () => api.send("DELETE", ["users", name]).then(() => `Deleted ${name}.`),
+  async run() {
+    await api.send("PATCH", ["access-rules"], { remove: (await api.rules()).rules.filter(({ user }) => user === name) });
+    await api.send("POST", ["quotas"], { user: name, produce_bytes_per_second: 0, consume_bytes_per_second: 0 });
+    await api.send("DELETE", ["users", name]);
+    return `Deleted ${name}.`;
+  },
 });

@@ -55,7 +55,7 @@ export function resetOffsets({ group, partitions }) {
 }
 
 /**
- * A position outside the log moves to its nearest end. A shift leaves out the partitions without an offset.
+ * As on the command line, a shift stops at the ends of the log, and leaves out the partitions without an offset.
  * @param {Api.TopicDescription} described @param {Map<number, string | undefined>} committed @param {string} position
  * @returns {Promise<Step[]>}
  */
@@ -76,6 +76,7 @@ async function plan({ name: topic, topic_id, partitions }, committed, position) 
     let to = position === "earliest" ? first : end;
     if (time) to = BigInt(atTime[index].found?.offset ?? end);
     else if (/\d/.test(position)) to = BigInt(position) + base;
+    if (!time && /^\d/.test(position) && to > end) throw new api.Failure(400, `Partition ${partition} ends at offset ${end}`);
     return { topic, topic_id, partition, from, to: to < first ? first : to > end ? end : to };
   });
 }

@@ -12,6 +12,8 @@ import { deleteGroup, resetOffsets } from "./group_changes.js";
 /** Kafka's clients commit every five seconds, and most transactions are much shorter than that. */
 const STUCK_AFTER_MS = 15_000;
 const TRANSACTIONS_CHECKED = 5;
+/** A coordinator of transactions that hangs must not hold up the page. */
+const TRANSACTIONS_TIMEOUT_MS = 1000;
 /** The lag must have risen from each of these steps before now to the next. */
 const RISING_STEPS = [12, 8, 4, 0];
 const RISING_RECORDS_MIN = 100;
@@ -52,7 +54,7 @@ export async function groupPage({ name }) {
       may.has("DeleteGroup") && action("Delete", () => deleteGroup(group), "danger")),
     div("stack", await diagnose(group, history), gaps(history)),
     figures({
-      State: stateOf(group), Lag: count(sum(partitions.map(({ lag }) => lag))),
+      State: stateOf(group), Lag: partitions.every(({ lag }) => lag) ? count(sum(partitions.map(({ lag }) => lag))) : "unknown",
       Members: group.members.length, Coordinator: `node ${group.coordinator_node_id}`,
     }),
     charts(chart("Lag", history, compact, { records: "METRIC_LAG" })),
@@ -100,7 +102,10 @@ async function diagnose({ group, state, members, partitions }, history) {
   const unread = lagging.filter(({ member_id }) => !member_id);
   const [away, slow] = [members.find(({ is_away }) => is_away), members.find(({ giving_up }) => giving_up?.topics.length)];
   // The records behind an open transaction do not count as lag.
-  const blocker = await blockingTransaction(partitions);
+  const blocker = await Promise.race([
+    blockingTransaction(partitions).catch((error) => void api.asFailure(error)),
+    /** @type {Promise<undefined>} */ (new Promise((resolve) => setTimeout(resolve, TRANSACTIONS_TIMEOUT_MS))),
+  ]);
   const causes = [
     failed && callout("bad", `Partition ${failed.topic}-${failed.partition} cannot be read`, failed.error?.message),
     passed.length > 0 && callout("bad", `Records were deleted before the group read them, in ${counted(passed.length, "partition")}`,

@@ -2,7 +2,7 @@
 
 import * as api from "../api.js";
 import { lines, pairs } from "../change.js";
-import { command, counted, sum } from "../format.js";
+import { command, count, counted, sum } from "../format.js";
 import { href } from "../location.js";
 import { field } from "../widgets.js";
 
@@ -38,21 +38,24 @@ export const putMessage = (name) => ({
   },
 });
 
-/** @param {string} name - The queue that holds the dead letters. @returns {Change} */
-export const redrive = (name) => ({
+/** @param {Api.Queue} queue - Holds the dead letters. @returns {Change} */
+export const redrive = ({ name, waiting }) => ({
   title: "Move back",
-  effect: `Each dead letter in ${name} returns to the queue in which it failed, and is delivered again.`,
+  effect: `${name} has ${counted(waiting, "message")}. Its dead letters return to the queues in which they failed, ` +
+    "and are delivered again.",
   command: () => command("queue redrive", [name]),
   async run() {
-    // Messages that fail again at once would keep this going forever.
-    const waiting = Number((await api.queue(name)).queue.waiting);
-    for (let moved = 0; ; ) {
+    let [moved, isDone] = [0, false];
+    do {
       /** @type {Api.RedriveQueueResponse} */
-      const round = await api.send("POST", ["queues", name, "redrive"]);
-      moved += Number(round.moved);
-      const kept = Number(round.kept) ? ` ${counted(round.kept, "message")} had no queue to return to.` : "";
-      if (round.is_done || moved >= waiting) return `Moved ${counted(moved, "message")} back.${kept}`;
-    }
+      const round = await api.send("POST", ["queues", name, "redrive"]).catch((error) => {
+        error.message += "; some messages may have moved already";
+        throw error;
+      });
+      [moved, isDone] = [moved + Number(round.moved), round.is_done];
+      // Messages that fail again at once would keep this going forever.
+    } while (!isDone && moved < Number(waiting));
+    return `Moved ${count(moved)} of ${counted(waiting, "message")} back.`;
   },
 });
 

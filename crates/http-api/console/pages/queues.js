@@ -43,19 +43,25 @@ export async function queuesPage({ may }) {
 
 /** @type {import("../main.js").Page} */
 export async function queuePage({ name, tab, query }) {
-  const described = await api.queue(name);
+  let missing = "";
+  // The details also need the dead-letter queues, which can be unavailable on their own.
+  const described = await api.queue(name, true).catch((error) => {
+    missing = api.asFailure(error).message;
+    return api.queue(name, false);
+  });
   const { queue } = described;
   const may = await api.rights({ topic: queue.topic });
   const mayRead = may.has("Consume") && !queue.is_exclusive;
-  const withLetters = described.dead_letters[0]?.queue;
+  const hasLetters = described.dead_letters.some((letter) => letter.queue === name);
   return [
     heading(name,
       may.has("Produce") && action("Put a message", () => putMessage(name), "primary"),
-      mayRead && withLetters && action("Move dead letters back", () => redrive(withLetters)),
+      mayRead && hasLetters && action("Move dead letters back", () => redrive(queue)),
       mayRead && action("Purge", () => purgeQueue(queue), "danger"),
       may.has("DeleteTopic") && action("Delete", () => deleteQueue(queue), "danger")),
     tabs({ "": "Summary", messages: mayRead && "Messages" }),
     queue.error && callout("bad", queue.error.message),
+    missing && callout("warn", "Consumers, held messages and dead letters cannot be listed now", missing),
     tab === "messages" ? await messages(name, query.from) : await state(described),
   ];
 }
@@ -76,6 +82,7 @@ async function state({ queue, consumers, held, returned, dead_letters }) {
     dead_letters.length > 0 && card("Newest dead letters", table(dead_letters, [
       ["Message", (letter) => messageLink(letter.queue, letter.offset)],
       ["Failed in", ({ from_queue }) => link("queues", from_queue)],
+      ["Kept in", (letter) => link("queues", letter.queue)],
       ["Why", ({ reason, error }) => span("list", badge("bad", reason), error)],
       ["When", ({ removed_ms }) => ago(removed_ms), "number"],
     ])),
@@ -83,7 +90,7 @@ async function state({ queue, consumers, held, returned, dead_letters }) {
       card("Consumers", table(consumers, [
         ["Client", ({ client }) => client],
         ["Holds", (consumer) => `${count(consumer.held)} of ${count(consumer.capacity)}`, "number"],
-      ], "Nobody consumes this queue.")),
+      ], queue.consumers || queue.error ? "Unknown." : "Nobody consumes this queue.")),
       card("Held messages", table(held, [
         ["Message", ({ offset }) => messageLink(name, offset)],
         ["Held by", ({ client }) => client],

@@ -4,12 +4,14 @@ import { content, entry, entryTitles, headerList, summary, whole } from "../cont
 import { div, h, span, update, valuesOf } from "../dom.js";
 import { csv, download, jsonLines } from "../export.js";
 import { command, count, counted, parseTime } from "../format.js";
-import { go, href } from "../location.js";
+import { go, href, withQuery } from "../location.js";
 import { badge, button, callout, card, choice, copy, field, firstSteps, form } from "../widgets.js";
 import { PAGE_RECORDS, RecordReader } from "./record_reader.js";
 
 /** @import { Place } from "../location.js" */
 
+/** The limit of the API for one reader. */
+const PARTITIONS_MAX = 1000;
 /** By the parameter of the API. @type {[string, string][]} */
 const SEARCHES = [["contains", "Text"], ["regex", "Regular expression"], ["field", "JSON path=value"]];
 
@@ -20,7 +22,10 @@ export const noRecords = (topic) => div("empty",
 /** @param {Api.TopicDescription} topic @param {Place["query"]} query @param {AbortSignal} left */
 export function recordsTab({ name, partitions: all }, query, left) {
   const { search, live, from = "" } = query;
-  const partitions = query.partitions?.replaceAll(" ", "");
+  const readable = all.filter(({ offsets }) => offsets).slice(0, PARTITIONS_MAX).map(({ partition }) => partition);
+  const leftOut = query.partitions || !readable.length ? 0 : all.length - readable.length;
+  const partitions = leftOut ? readable.join() : query.partitions?.replaceAll(" ", "");
+  const isNew = all.every(({ offsets }) => offsets?.high_watermark === "0");
   const mode = live ? "live" : from || search ? "forward" : "newest";
   const newest = Math.ceil(PAGE_RECORDS / (partitions?.split(",") ?? all).length);
   const start = parseTime(from.trim()) ?? (from.trim() || { live: "latest", forward: "earliest", newest: `-${newest}` }[mode]);
@@ -38,11 +43,16 @@ export function recordsTab({ name, partitions: all }, query, left) {
     earlier.forEach((element, record) => rows.has(record) || element.remove());
     [...rows.values()].forEach((element, index) => element.parentNode || list.insertBefore(element, list.children[index]));
     update(status, statusBar(reader, Boolean(search)), reader.problem && callout("bad", reader.problem));
-    update(end, ending(reader));
+    update(end, isNew && mode === "newest" && !shown.length ? noRecords(name) : ending(reader));
   });
   left.addEventListener("abort", () => reader.stop());
   if (!left.aborted) reader.start();
-  return [searchForm(name, query), card("", status, entryTitles("Partition : offset", "Time (UTC)", "Key", "Value"), list, end)];
+  return [
+    searchForm(name, query),
+    leftOut > 0 && callout("warn", `This leaves out ${counted(leftOut, "partition")}`,
+      `It reads the first ${count(PARTITIONS_MAX)} that have a leader, unless you name others.`),
+    card("", status, entryTitles("Partition : offset", "Time (UTC)", "Key", "Value"), list, end),
+  ];
 }
 
 /** @param {string} topic @param {Place["query"]} query */
@@ -85,11 +95,12 @@ function statusBar(reader, isSearch) {
 
 /** @param {RecordReader} reader */
 function ending(reader) {
-  const { topic, records, running, mode, isAtEnd } = reader;
+  const { records, running, mode, isAtEnd } = reader;
   if (records.length) return mode === "forward" && !running && !isAtEnd && h("footer", {}, button("More records", () => reader.start()));
   if (!isAtEnd) return div("empty", running ? "Reading…" : "Nothing so far.");
   if (mode === "live") return div("empty", "New records will appear here.");
-  return mode === "newest" && !reader.query.partitions ? noRecords(topic) : div("empty", "No record matches.");
+  if (mode === "forward") return div("empty", "No record matches.");
+  return div("empty", "The last offsets have no committed record. ", h("a", { href: withQuery({ from: 0 }) }, "Read from the start"));
 }
 
 /** @param {string} topic @param {Api.HttpRecord} record */

@@ -61,7 +61,7 @@ async function summary({ name, partitions, replication_factor }) {
     card("Groups that read it", table(lags, [
       ["Group", ({ group }) => link("groups", group)],
       ["Lag", ({ lag }) => count(lag), "number"],
-    ], span("", "None. Start one with ", h("code", {}, command("consume", [name], { group: "readers" })))), omitted(lags, total)),
+    ], span("", "None that you may see. Start one with ", h("code", {}, command("consume", [name], { group: "readers" })))), omitted(lags, total)),
     card("Partitions", table(partitions, [
       ["Partition", ({ partition }) => partition],
       ["Replicas", ({ replicas, error }) => span("list", replicas.map(replica), error?.message)],

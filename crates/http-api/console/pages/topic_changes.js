@@ -2,7 +2,7 @@
 
 import { send } from "../api.js";
 import { lines, pairs } from "../change.js";
-import { bytes, command, counted, quoted } from "../format.js";
+import { bytes, command, counted, quoted, withoutUnit } from "../format.js";
 import { href } from "../location.js";
 import { field } from "../widgets.js";
 
@@ -21,7 +21,7 @@ export const createTopic = () => ({
   command: ({ name, partitions, replicas, settings }) =>
     command("topic create", [name || "NAME"], { partitions, "replication-factor": replicas, config: lines(settings) }),
   async run({ name, partitions, replicas, settings }) {
-    const configs = Object.fromEntries(pairs(settings).map(({ key, value }) => [key, value]));
+    const configs = Object.fromEntries(pairs(settings).map(({ key, value }) => [key, withoutUnit(key, value)]));
     await send("POST", ["topics"], { name, partitions: Number(partitions), replication_factor: Number(replicas), configs });
     return `Created ${name}.`;
   },
@@ -72,7 +72,8 @@ export function changeSetting({ name, topic_id }, { name: key, value }) {
     fields: [field(key, "value", { value })],
     command: ({ value }) => command("topic alter", [name], value ? { set: `${key}=${value}` } : { reset: key }),
     async run({ value }) {
-      await send("PATCH", ["topics", name, "configs"], { topic_id, ...(value ? { set: { [key]: value } } : { reset: [key] }) });
+      const change = value ? { set: { [key]: withoutUnit(key, value) } } : { reset: [key] };
+      await send("PATCH", ["topics", name, "configs"], { topic_id, ...change });
       return `Changed ${key}.`;
     },
   };

@@ -51,6 +51,7 @@ mod tests {
     #[test]
     fn the_lag_is_shown_by_partition_and_by_topic() {
         let figures = GroupMetrics {
+            misses_lags: false,
             members: vec![("a \"b\"\n\\".to_owned(), 2)],
             lags: vec![lag("g", "clicks", 0, 1), lag("g", "orders", 0, 3), lag("g", "orders", 1, 4)],
         };
@@ -64,7 +65,7 @@ mod tests {
     #[test]
     fn with_too_many_partitions_the_lag_is_shown_by_topic_only() {
         let lags = (0..=10_000).map(|partition| lag("g", "orders", partition, 1)).collect();
-        let text = text(families(&GroupMetrics { members: Vec::new(), lags }));
+        let text = text(families(&GroupMetrics { lags, ..GroupMetrics::default() }));
         assert!(text.contains("_topic_lag_records{group=\"g\",topic=\"orders\"} 10001\n"));
         assert!(!text.contains("partition="));
     }

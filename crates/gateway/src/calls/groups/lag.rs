@@ -49,6 +49,8 @@ pub struct GroupMetrics {
     pub members: Vec<(String, usize)>,
     /// One entry for each group and partition.
     pub lags: Vec<GroupLag>,
+    /// Whether a leader did not respond.
+    pub misses_lags: bool,
 }
 
 impl Session {
@@ -72,7 +74,7 @@ impl Session {
                     }
                 }
             }
-            GroupMetrics { members, lags }
+            GroupMetrics { members, lags, misses_lags: bounds.values().any(Result::is_err) }
         })
     }
 
