@@ -19,6 +19,7 @@ use highwater_consumer_groups::share::upkeep_member;
 use highwater_gateway::convert::record_format::timestamp_ms;
 use highwater_routing::{Overflow, Queue};
 use highwater_types::{ErrorCode, Gather as _, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -51,7 +52,7 @@ const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
 /// Maintains the queues that this node coordinates, until the future is dropped.
 pub(crate) async fn maintain_queues(broker: Arc<Broker>, engine: QueueEngine) {
-    let mut tasks: BTreeMap<TopicId, (Arc<Queue>, AbortOnDropHandle<()>)> = BTreeMap::new();
+    let mut tasks: BTreeMap<TopicId, (watch::Sender<Arc<Queue>>, AbortOnDropHandle<()>)> = BTreeMap::new();
     let (mut changes, mut shards) = (broker.queues().watch(), None);
     loop {
         let now_shards = broker.groups().coordinated_shards();
@@ -70,16 +71,16 @@ pub(crate) async fn maintain_queues(broker: Arc<Broker>, engine: QueueEngine) {
                     .then_some((found.queue.topic, (group, found)))
             };
             let coordinated: BTreeMap<_, _> = queues.into_iter().filter_map(coordinated).gather();
-            tasks.retain(|topic, (queue, task)| {
-                let found = coordinated.get(topic);
-                !task.is_finished() && found.is_some_and(|(_, found)| Arc::ptr_eq(&found.queue, queue))
-            });
+            tasks.retain(|topic, (_, task)| !task.is_finished() && coordinated.contains_key(topic));
             for (topic, (group, found)) in coordinated {
-                tasks.entry(topic).or_insert_with(|| {
-                    let queue = Arc::clone(&found.queue);
+                let queue = Arc::clone(&found.queue);
+                let (settings, _) = tasks.entry(topic).or_insert_with(|| {
+                    let (settings, changes) = watch::channel(Arc::clone(&queue));
                     let upkeep = QueueUpkeep::new(Arc::clone(&broker), engine.clone(), group, found);
-                    (queue, AbortOnDropHandle::new(tokio::spawn(upkeep.run())))
+                    (settings, AbortOnDropHandle::new(tokio::spawn(upkeep.run(changes))))
                 });
+                // The task goes on. A new one would publish the dead letters in flight a second time.
+                settings.send_if_modified(|known| !Arc::ptr_eq(&std::mem::replace(known, queue), known));
             }
             shards = has_shards.then_some(now_shards);
         }
@@ -128,13 +129,13 @@ impl QueueUpkeep {
     }
 
     /// Maintains the queue until it is deleted or another node coordinates it.
-    async fn run(mut self) {
-        if let Err(error) = self.watch().await {
+    async fn run(mut self, changes: watch::Receiver<Arc<Queue>>) {
+        if let Err(error) = self.watch(changes).await {
             tracing::debug!(queue = %self.queue.name, %error, "the upkeep of a queue ends");
         }
     }
 
-    async fn watch(&mut self) -> Result<(), BrokerError> {
+    async fn watch(&mut self, mut changes: watch::Receiver<Arc<Queue>>) -> Result<(), BrokerError> {
         let mut dead_letters = DeadLetters::new(Arc::clone(&self.broker), self.engine.clone());
         loop {
             // Both futures are boxed, so that the task of an idle queue does not reserve memory for them.
@@ -145,7 +146,10 @@ impl QueueUpkeep {
                 NextLook::IfGrown { end } => (LOOK_AFTER_IF_EMPTY, Some(end)),
             };
             let next_look = Instant::now() + wait;
-            sleep(wait.min(self.pause())).await;
+            let is_woken = async {
+                sleep(wait.min(self.pause())).await;
+                woken.woken().await;
+            };
             let is_due = async {
                 sleep_until(next_look).await;
                 while empty_at.is_some_and(|end| self.has_not_grown(end))
@@ -155,7 +159,8 @@ impl QueueUpkeep {
                 }
             };
             tokio::select! {
-                () = woken.woken() => {}
+                () = is_woken => {}
+                Ok(()) = changes.changed() => {}
                 () = is_due => {}
             }
         }
@@ -163,6 +168,10 @@ impl QueueUpkeep {
 
     /// Removes the messages that have to leave the queue, or else finds out when the oldest one expires.
     async fn look(&mut self, dead_letters: &mut DeadLetters) -> Result<NextLook, BrokerError> {
+        let queue = self.broker.queues().refreshed(&self.queue);
+        if !Arc::ptr_eq(&queue, &self.queue) {
+            (self.queue, self.sizes, self.expired, self.oldest) = (queue, MessageSizes::default(), None, None);
+        }
         self.rank().await?;
         let log = self.engine.find_ends(&self.topic).await?;
         if log.epoch != self.epoch {
@@ -304,8 +313,8 @@ impl QueueUpkeep {
         dead_letters: &mut DeadLetters,
         withdrawal: &mut Withdrawal,
     ) -> Result<(), BrokerError> {
-        // The coordinator applies a new limit at once, but this task is replaced only a moment later. With its own
-        // settings, it would delete messages whose dead-letter exchange was set together with that limit.
+        // The coordinator may have applied a limit that was set during this look. The dead-letter exchange that was set
+        // together with it must apply too, or else the messages would be deleted.
         let queue = self.broker.queues().refreshed(&self.queue);
         let (mut bytes, now) = (0, self.broker.clock().now());
         while let Some(Message { record, held, .. }) = withdrawal.next().await? {
