@@ -22,6 +22,9 @@ use crate::disk::{Disk, DiskFile};
 /// is later written to that folio, ext4 visits all of the folio's blocks. This costs 3 µs per record with
 /// writes of this size, but 19 µs with writes of 2 MiB.
 const ZEROS_LEN: usize = 64 << 10;
+/// A disk with free space for this many journals of the maximum size does not miss a few spare files.
+const AMPLE_JOURNALS: u64 = 8;
+
 /// Keeps a gentle pace below 64 MiB/s. Virtual disks answer a burst by holding up all writes.
 const GENTLE_PAUSE: Duration = Duration::from_millis(4);
 
@@ -154,8 +157,7 @@ pub(super) fn take_file(
 }
 
 /// Turns all journal files older than generation `first` into spare files. Deletes a file instead if it is
-/// smaller than `options.file_bytes`, or if there are already enough spare files to last until the next
-/// checkpoint.
+/// smaller than `options.file_bytes`, or if there are enough spare files.
 pub(super) fn recycle_before(
     disk: &dyn Disk,
     directory: &Path,
@@ -164,7 +166,7 @@ pub(super) fn recycle_before(
     options: &JournalOptions,
 ) -> io::Result<()> {
     let file_bytes = options.file_bytes;
-    let spare_bytes_max = options.checkpoint_bytes + file_bytes;
+    let spare_bytes_max = spare_bytes_max(disk, options);
     let unneeded = files.lock().take_live_before(first);
     let erase_before = files.lock().erase_before;
     let erases = unneeded.keys().any(|generation| *generation < erase_before);
@@ -184,6 +186,14 @@ pub(super) fn recycle_before(
     }
     files.lock().erased_before = first;
     Ok(())
+}
+
+/// A few files last until the next checkpoint. But if many partitions are busy, a checkpoint takes as long as filling
+/// several more. Deleting those would mean writing them full of zeros again, so they stay unless space is short.
+fn spare_bytes_max(disk: &dyn Disk, options: &JournalOptions) -> u64 {
+    let least = options.checkpoint_bytes + options.file_bytes;
+    let has_space = disk.free_bytes().is_ok_and(|free| free / AMPLE_JOURNALS >= options.bytes_max);
+    if has_space { least.max(options.bytes_max / 2) } else { least }
 }
 
 /// Prepares a spare file of `capacity` bytes, filled with zeros. The file and its name are durable on return.
@@ -228,4 +238,31 @@ fn fill_with_zeros(disk: &dyn Disk, path: &Path, capacity: u64, pace: Pace) -> i
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::SimDisk;
+
+    #[test]
+    fn the_files_that_a_long_checkpoint_frees_are_kept_unless_space_is_short() {
+        const FILE: u64 = 4096;
+        let options = JournalOptions {
+            file_bytes: FILE,
+            checkpoint_bytes: 2 * FILE,
+            bytes_max: 16 * FILE,
+            ..JournalOptions::default()
+        };
+        for (capacity, kept) in [(1000 * FILE, 8), (100 * FILE, 3)] {
+            let (disk, directory, files) = (SimDisk::new(1), Path::new("journal"), Mutex::default());
+            disk.set_capacity(Some(capacity));
+            disk.create_dir_all(directory).unwrap();
+            for generation in 0..10 {
+                take_file(&disk, directory, &files, generation, FILE).unwrap();
+            }
+            recycle_before(&disk, directory, &files, 10, &options).unwrap();
+            assert_eq!(disk.list(directory).unwrap().len(), kept);
+        }
+    }
 }
