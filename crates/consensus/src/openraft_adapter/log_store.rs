@@ -71,6 +71,20 @@ impl LogStore {
         matches!(entry.payload, EntryPayload::Blank) && self.log.entry_id(id.index) == Some(id)
     }
 
+    /// Returns what tells the core that an append is stored. `proposed` is its first entry, if this leader has proposed it.
+    /// That news can wait for a follower's answer, unless the leader is a majority on its own.
+    fn completion<E: std::error::Error + Send + Sync + 'static>(
+        &self,
+        proposed: Option<highwater_storage::LogId>,
+        callback: IOFlushed<Types>,
+    ) -> impl FnOnce(Result<(), E>) + use<E> {
+        let (activity, proposed) = (Arc::clone(&self.activity), proposed.filter(|_| !self.has_sole_voter));
+        move |result| match proposed.filter(|_| result.is_ok()) {
+            Some(first) => activity.flush.synced(first, callback, || activity.is_busy()),
+            None => callback.io_completed(result.map_err(io::Error::other)),
+        }
+    }
+
     /// Converts a range to `start .. end`, clamped to the entries in the log.
     fn bounds(&self, range: &impl RangeBounds<u64>) -> (RaftIndex, RaftIndex) {
         let start = match range.start_bound() {
@@ -249,7 +263,7 @@ impl RaftLogStorage<Types> for LogStore {
             callback.io_completed(Ok(()));
             return Ok(());
         }
-        let mut proposed = entries
+        let proposed = entries
             .peek()
             .filter(|entry| matches!(entry.payload, EntryPayload::Normal(Command::Proposed(..))))
             .map(|entry| convert::log_id(&entry.log_id));
@@ -260,12 +274,7 @@ impl RaftLogStorage<Types> for LogStore {
             }
             new_entries.push(convert::new_entry(entry, &self.proposal_order));
         }
-        proposed.take_if(|_| self.has_sole_voter);
-        let activity = Arc::clone(&self.activity);
-        let done = move |result: Result<(), _>| match proposed.filter(|_| result.is_ok()) {
-            Some(first) => activity.flush.synced(first, callback, || activity.is_busy()),
-            None => callback.io_completed(result.map_err(io::Error::other)),
-        };
+        let done = self.completion(proposed, callback);
         self.log.append(new_entries, done).map_err(convert::io_error)?;
         self.activity.note_appended();
         Ok(())
