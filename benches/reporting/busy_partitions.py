@@ -10,6 +10,13 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from .measurement import SIZES, Turns, heading, kafka_load, latency, queue_load, rounded, row, warmed_up
 from .servers import Cluster, Servers
 
+CONTENTS = {"json": "JSON", "zeros": "zeros"}
+# Zeros stand for the one repeated value of many load generators. With 1,000 partitions, batches are too small for it to matter.
+WORKLOADS = [
+    *((partitions, size, content) for partitions, size in [(1, 1024), (100, 100), (100, 1024)] for content in CONTENTS),
+    (1000, 100, "json"),
+    (1000, 1024, "json"),
+]
 FANOUT_QUEUES = 200
 OVERLOAD_PARTITIONS, OVERLOAD_TIME = 1000, "10s"
 BACKLOGS_MIB = [16, 128, 512]
@@ -18,20 +25,20 @@ BACKLOGS_MIB = [16, 128, 512]
 def busy_partitions(servers: Servers, rounds: int) -> Iterator[str]:
     clusters, others = contenders(servers, "Kafka", warmed_up(servers.kafka(3)))
 
-    def measured(partitions: int, size: int, rate: int = 0) -> Turns:
-        load = functools.partial(kafka_load, f"busy-{partitions}-{size}-{rate}")
+    def measured(partitions: int, size: int, content: str, rate: int = 0) -> Turns:
+        load = functools.partial(kafka_load, f"busy-{partitions}-{size}-{content}-{rate}")
         for cluster in clusters:
             load(cluster, "-create", "-partitions", partitions)
-        turns = Turns(clusters, lambda cluster: load(cluster, "-size", size, "-rate", rate), rounds)
+        turns = Turns(clusters, lambda cluster: load(cluster, "-size", size, "-content", content, "-rate", rate), rounds)
         for cluster in clusters:
             load(cluster, "-delete")
         return turns
 
-    steady = measured(100, 1024, rate=1000)
+    steady = measured(100, 1024, "json", rate=1000)
     yield heading("partitions", "values", "records/s", *others, "CPU time to Kafka")
-    for partitions, size in [(1, 1024), (100, 100), (100, 1024), (1000, 100), (1000, 1024)]:
-        turns = measured(partitions, size)
-        yield row(f"{partitions:,}", SIZES[size], turns.ours("rate"), *turns.ratios("rate"), turns.ratio("cpu_us"))
+    for partitions, size, content in WORKLOADS:
+        turns, values = measured(partitions, size, content), f"{SIZES[size]} of {CONTENTS[content]}"
+        yield row(f"{partitions:,}", values, turns.ours("rate"), *turns.ratios("rate"), turns.ratio("cpu_us"))
     yield from latency("at 1,000 records/s over 100 partitions", others, steady)
 
 

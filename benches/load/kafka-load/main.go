@@ -44,6 +44,7 @@ var (
 	partitions  = flag.Int("partitions", 100, "partitions of the topic")
 	replicas    = flag.Int("replicas", 3, "replicas of a new topic")
 	size        = flag.Int("size", 1024, "size of a value, in bytes")
+	content     = flag.String("content", "json", "what values consist of: json, random or zeros")
 	rate        = flag.Int("rate", 0, "records per second; 0 means as many as possible")
 	backlog     = flag.Int("backlog", 16, "MiB that may be unacknowledged; a deeper backlog makes the batches larger")
 	fill        = flag.Int("fill", 0, "only write this many records")
@@ -131,7 +132,7 @@ func fillTopic() {
 
 // measure ends when the group has read every record, so the rate is that of the slower side.
 func measure(ctx context.Context) {
-	producer, consumer := connect(), joinAtEnd(ctx)
+	producer, consumer, nextValue := connect(), joinAtEnd(ctx), values(*content, *size)
 	defer consumer.Close()
 	// One record makes the whole way first, so that connecting and joining do not count.
 	check(producer.ProduceSync(ctx, &kgo.Record{}).FirstErr())
@@ -142,7 +143,7 @@ func measure(ctx context.Context) {
 	began, produced := time.Now(), make(chan int, 1)
 	producing, allAcknowledged := context.WithCancel(ctx)
 	go func() {
-		produced <- produce(ctx, producer, began)
+		produced <- produce(ctx, producer, nextValue, began)
 		allAcknowledged()
 	}()
 	var latencies []time.Duration
@@ -180,10 +181,10 @@ func joinAtEnd(ctx context.Context) *kgo.Client {
 }
 
 // produce returns the number of records once all are acknowledged. At a constant rate, a late record counts with its delay.
-func produce(ctx context.Context, producer *kgo.Client, began time.Time) (records int) {
+func produce(ctx context.Context, producer *kgo.Client, nextValue func() []byte, began time.Time) (records int) {
 	for due := time.Duration(0); due < *duration; {
 		time.Sleep(due - time.Since(began))
-		record := kgo.KeySliceRecord(binary.AppendUvarint(nil, uint64(records)), make([]byte, *size))
+		record := kgo.KeySliceRecord(binary.AppendUvarint(nil, uint64(records)), nextValue())
 		binary.LittleEndian.PutUint64(record.Value, uint64(due))
 		producer.Produce(ctx, record, func(_ *kgo.Record, err error) { check(err) })
 		records++

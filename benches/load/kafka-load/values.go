@@ -1,0 +1,48 @@
+package main
+
+import (
+	"encoding/binary"
+	"fmt"
+	"log"
+	"math/rand/v2"
+	"slices"
+)
+
+// Far more than LZ4's window of 64 KiB, so that no value is found again in its batch. Small enough for the CPU's cache.
+const poolBytes = 1 << 20
+
+// values returns a source of values. Their content matters, because Highwater's journal compresses while the disk is slow.
+// They are cut from a pool, so that making them costs the client next to nothing.
+func values(content string, size int) func() []byte {
+	var pool []byte
+	for len(pool) < poolBytes+size {
+		switch content {
+		case "json":
+			pool = appendOrder(pool)
+		case "random":
+			pool = binary.LittleEndian.AppendUint64(pool, rand.Uint64())
+		case "zeros":
+			pool = append(pool, 0)
+		default:
+			log.Fatalf("-content must be json, random or zeros, not %q", content)
+		}
+	}
+	position := 0
+	return func() []byte {
+		position = (position + size) % poolBytes
+		return slices.Clone(pool[position:][:size])
+	}
+}
+
+func appendOrder(text []byte) []byte {
+	oneOf := func(words ...string) string { return words[rand.IntN(len(words))] }
+	text = fmt.Appendf(text, `{"order_id":"%016x","customer_id":%d,"created_at":"2026-03-14T09:26:%02d.%03dZ","status":%q,`+
+		`"shipping":{"country":%q,"postal_code":"%05d","method":%q},"items":[`,
+		rand.Uint64(), rand.IntN(1e7), rand.IntN(60), rand.IntN(1000), oneOf("created", "paid", "shipped", "cancelled"),
+		oneOf("DE", "FR", "US", "BR", "JP"), rand.IntN(1e5), oneOf("standard", "express", "pickup"))
+	for range 1 + rand.IntN(5) {
+		text = fmt.Appendf(text, `{"product_id":%d,"category":%q,"quantity":%d,"unit_price":%.2f,"currency":"EUR"},`,
+			rand.IntN(1e5), oneOf("books", "garden", "electronics", "clothing"), 1+rand.IntN(3), 200*rand.Float64())
+	}
+	return append(text[:len(text)-1], "]}"...)
+}
