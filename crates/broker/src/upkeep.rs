@@ -13,11 +13,13 @@
 //! | [`schedule_compaction`], [`cleaner`] | log compaction |
 //! | [`watch_disk`] | a full disk, and the space that is reserved for it |
 //! | [`checkpoints`] | checkpoint scheduling |
+//! | [`allow_journal_compression`] | the journal's format, which follows the feature level |
 //! | [`repair_corrupt_segments`], [`scrub`] | detection and repair of corrupt segments |
 //!
 //! Each task owns only the components it needs. Tasks never call each other. They communicate through the
 //! metadata and the state of the replicas.
 
+mod allow_journal_compression;
 mod balance_leaders;
 mod checkpoints;
 mod cleaner;
@@ -98,6 +100,9 @@ impl Upkeep {
         let mut tasks = Vec::new();
         if !is_read_only {
             let (cluster, host) = (Arc::clone(&self.cluster), Arc::clone(self.replicas.host()));
+            let compression =
+                allow_journal_compression::allow_journal_compression(Arc::clone(&cluster), Arc::clone(&host));
+            tasks.push(tokio::spawn(self.until_stopped(compression)));
             let throttle = throttle_replication::throttle_replication(cluster, host, catch_up_bytes_per_second);
             tasks.push(tokio::spawn(self.until_stopped(throttle)));
             tasks.push(tokio::spawn(self.connect_to_nodes()));

@@ -7,7 +7,7 @@
 //! | --- | --- |
 //! | submit: a Raft group queues frames | `submission.rs` |
 //! | batch: the commit loop groups queued submissions into one commit batch | `commit_batch.rs` |
-//! | write: one vectored write appends the commit batch to the journal file | `write.rs` |
+//! | write: one vectored write appends the commit batch to the journal file | `write.rs`, with `compression.rs` |
 //! | sync: one `fdatasync` makes it durable | `sync.rs` |
 //! | complete: the callbacks of the submissions run in order | `completions.rs` |
 //!
@@ -26,6 +26,7 @@ mod checkpoint_trigger;
 mod commit_batch;
 mod commit_loop;
 mod completions;
+mod compression;
 mod direct_write;
 mod error;
 pub mod file_name;
@@ -43,6 +44,7 @@ mod write;
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 
@@ -67,6 +69,7 @@ pub struct Journal {
     completions: Arc<Completions>,
     space: Arc<JournalSpace>,
     metrics: Arc<JournalMetrics>,
+    may_compress: Arc<AtomicBool>,
     running: Mutex<Option<Running>>,
 }
 
@@ -91,6 +94,10 @@ impl Journal {
     /// Waits until a checkpoint is due. Cancel-safe.
     pub async fn checkpoint_due(&self) {
         self.space.checkpoint_due().await;
+    }
+
+    pub(crate) fn allow_compression(&self) {
+        self.may_compress.store(true, Relaxed);
     }
 
     /// Requests a checkpoint.

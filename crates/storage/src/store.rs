@@ -70,6 +70,13 @@ impl Store {
         &self.services.disk
     }
 
+    /// Lets the journal compress record batches until the store is closed. Older builds cannot read such a journal.
+    pub fn allow_journal_compression(&self) {
+        if let Some(journal) = self.services.journal.get() {
+            journal.allow_compression();
+        }
+    }
+
     /// Waits until the journal requests a checkpoint.
     pub async fn checkpoint_due(&self) {
         match self.services.journal.get() {

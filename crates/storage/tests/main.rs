@@ -10,6 +10,7 @@ mod replica_identity;
 mod segments;
 mod sigbus;
 mod sim_disk;
+mod store_compression;
 mod store_damage;
 mod store_entries;
 mod store_full_disk;

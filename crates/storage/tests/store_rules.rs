@@ -69,6 +69,7 @@ fn headers_forged_inside_a_torn_record_are_not_believed() {
             lsn: 900,
             durable_lsn: 800,
             body_len: 0,
+            gap_len: 0,
             frames: 0,
             body_crc: 0,
             last_in_file: false,

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_records::{Batch, StampedBatch};
+use highwater_records::{Batch, BatchBuilder, StampedBatch};
 use highwater_storage::RaftLogSnapshot;
 use highwater_storage::checkpoint::{self, Checkpoint};
 use highwater_storage::disk::{Disk, SimDisk};
@@ -15,7 +15,7 @@ use highwater_storage::journal::frame::{
 };
 use highwater_storage::journal::{Position, file_name, scan};
 use highwater_storage::raft_log::{EntryMessage, RaftLogSection};
-use highwater_types::{FilePosition, NodeId, Offset, RaftGroupId, RaftIndex, Term};
+use highwater_types::{FilePosition, NodeId, Offset, RaftGroupId, RaftIndex, Term, TimestampMs};
 
 const JOURNAL_ID: u64 = 0x5eed;
 const FILE_BYTES: usize = 8192;
@@ -39,9 +39,18 @@ pub fn journal_frame(data: &[u8]) {
     }
 }
 
-/// Returns a frame for each kind of change.
+/// Returns a frame for each kind of change, and a compressed one.
 pub fn frame_seeds() -> Vec<Vec<u8>> {
-    changes().iter().map(|change| Frame::new(RaftGroupId::Metadata, change).parts().concat()).collect()
+    let plain = changes().into_iter().map(|change| Frame::new(RaftGroupId::Metadata, &change));
+    plain.chain(compressed_frame()).map(|frame| frame.parts().concat()).collect()
+}
+
+fn compressed_frame() -> Option<Frame> {
+    let mut builder = BatchBuilder::new();
+    builder.append(None, Some(&b"again ".repeat(100)), &[], TimestampMs(1)).ok()?;
+    let payload = Payload::Batch(StampedBatch::from_batch(builder.build().ok()?));
+    let entry = Entry { id: LogId { term: Term(3), index: RaftIndex(18) }, payload };
+    Frame::new(RaftGroupId::Metadata, &Change::Append(entry)).compressed()
 }
 
 /// Scans the input as a journal file, first as is and then with valid checksums.
@@ -99,6 +108,7 @@ fn with_commit_batch_checksums(data: &[u8]) -> Vec<u8> {
             frames: number(36),
             body_crc: crc32c::crc32c(body),
             last_in_file: number(44) & 1 != 0,
+            gap_len: number(44) >> 1,
         };
         commit_batch[..COMMIT_BATCH_HEADER_LEN].copy_from_slice(&header.encode(JOURNAL_ID));
         position = header.end(position);
@@ -126,8 +136,9 @@ pub fn journal_seeds() -> Vec<Vec<u8>> {
             lsn,
             durable_lsn: lsn - 1,
             last_in_file: false,
+            gap_len: 0,
             body_len: u32::try_from(body.len()).unwrap_or(u32::MAX),
-            frames: u32::try_from(changes().len()).unwrap_or(u32::MAX),
+            frames: u32::try_from(frame_seeds().len()).unwrap_or(u32::MAX),
             body_crc: crc32c::crc32c(&body),
         };
         let encoded = [commit_batch.encode(JOURNAL_ID).to_vec(), body].concat();

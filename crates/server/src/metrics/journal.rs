@@ -22,6 +22,11 @@ pub(super) fn families(figures: StoreMetrics) -> Vec<Family> {
             figures.commit_bytes,
             1,
         ),
+        Family::counter(
+            "highwater_journal_saved_bytes_total",
+            "Bytes of journal commits that compression kept from the disk.",
+        )
+        .value(figures.saved_bytes),
         Family::gauge("highwater_journal_bytes", "Total size of the journal files in use, in bytes.")
             .value(figures.journal_bytes),
         Family::gauge(

@@ -18,6 +18,10 @@
 //!  0             4      5          8          28         32      40     48
 //!  ├─payload_len─┼─kind─┼─reserved─┼─group_id─┼─reserved─┼─index─┼─term─┤
 //!
+//! payload of a compressed record batch: its first 16 bytes as they are, and the rest as one LZ4 block
+//!  0            16         20
+//!  ├─batch_head─┼─rest_len─┼─block─…
+//!
 //! payload of an install
 //!  0             8           16          20
 //!  ├─next_offset─┼─state_len─┼─state_crc─┤
@@ -32,9 +36,11 @@
 //! - `body_crc` covers all frames.
 //! - `durable_lsn` is the highest LSN known to be durable when the header was written. If any later header
 //!   marks an unreadable commit batch as durable, the batch is corrupt. Otherwise, it is a torn tail (R1).
-//! - Flag 1 marks the last commit batch of a file. If it is set, the file of the next generation must exist.
+//! - Bit 0 of `flags` marks the last commit batch of a file. If it is set, the file of the next generation must exist.
+//! - The other 31 bits are `gap_len`, the number of bytes that compression has saved. They stay unwritten after the frames.
 
 use bytes::{Buf, BufMut, Bytes};
+use highwater_records::{Batch, Compression, StampedBatch};
 use highwater_types::{Incarnation, NodeId, Offset, RaftGroupId, RaftIndex, Term};
 
 use crate::entry::{Entry, LogId, Payload, Vote};
@@ -61,6 +67,9 @@ pub const RECORD_BATCH_HEAD_LEN: usize = 16;
 
 /// Flag on the last commit batch of a file.
 const FLAG_LAST_IN_FILE: u32 = 1;
+const GAP_LEN_SHIFT: u32 = 1;
+/// No LZ4 block expands by more, which bounds what a wrong length can make the decoder allocate.
+const LZ4_RATIO_MAX: usize = 255;
 
 const KIND_BATCH: u8 = 1;
 const KIND_BLANK: u8 = 2;
@@ -75,6 +84,7 @@ const KIND_REMOVE: u8 = 10;
 const KIND_INSTALL: u8 = 11;
 const KIND_NEW_INCARNATION: u8 = 12;
 const KIND_OPTIONS: u8 = 13;
+const KIND_COMPRESSED_BATCH: u8 = 14;
 
 const INSTALL_LEN: usize = 20;
 const NEW_INCARNATION_LEN: usize = 9;
@@ -164,6 +174,8 @@ pub struct CommitBatchHeader {
     pub durable_lsn: u64,
     /// Total length of the frames, in bytes.
     pub body_len: u32,
+    /// Number of unwritten bytes between the frames and the next commit batch, not counting alignment.
+    pub gap_len: u32,
     /// Number of frames. Zero in a header that serves only to record the durable LSN or to mark the end of a
     /// file.
     pub frames: u32,
@@ -185,7 +197,8 @@ impl CommitBatchHeader {
         tail.put_u32_le(self.body_len);
         tail.put_u32_le(self.frames);
         tail.put_u32_le(self.body_crc);
-        tail.put_u32_le(if self.last_in_file { FLAG_LAST_IN_FILE } else { 0 });
+        assert!(self.gap_len.leading_zeros() >= GAP_LEN_SHIFT, "limits keep a commit batch below 2 GiB");
+        tail.put_u32_le(self.gap_len << GAP_LEN_SHIFT | if self.last_in_file { FLAG_LAST_IN_FILE } else { 0 });
         let crc = seeded_crc(journal_id, &out[8..]);
         out[..4].copy_from_slice(&COMMIT_BATCH_MAGIC);
         out[4..8].copy_from_slice(&crc.to_le_bytes());
@@ -203,7 +216,7 @@ impl CommitBatchHeader {
         if crc.get_u32_le() != seeded_crc(journal_id, &bytes[8..]) {
             return None;
         }
-        let mut tail = &bytes[8..];
+        let (mut tail, flags) = (&bytes[8..44], (&bytes[44..]).get_u32_le());
         Some(Self {
             generation: tail.get_u64_le(),
             lsn: tail.get_u64_le(),
@@ -211,13 +224,14 @@ impl CommitBatchHeader {
             body_len: tail.get_u32_le(),
             frames: tail.get_u32_le(),
             body_crc: tail.get_u32_le(),
-            last_in_file: tail.get_u32_le() & FLAG_LAST_IN_FILE != 0,
+            last_in_file: flags & FLAG_LAST_IN_FILE != 0,
+            gap_len: flags >> GAP_LEN_SHIFT,
         })
     }
 
     /// Returns the position at which the next commit batch starts, given the `position` of this one.
     pub fn end(&self, position: u64) -> u64 {
-        align(position + COMMIT_BATCH_HEADER_LEN as u64 + u64::from(self.body_len))
+        align(position + COMMIT_BATCH_HEADER_LEN as u64 + u64::from(self.body_len) + u64::from(self.gap_len))
     }
 }
 
@@ -283,6 +297,8 @@ pub struct Frame {
     head: [u8; FRAME_HEADER_LEN + RECORD_BATCH_HEAD_LEN],
     head_len: usize,
     body: Bytes,
+    /// Whether this is a record batch that neither its producer nor the journal has compressed.
+    pub(super) is_plain_batch: bool,
 }
 
 impl Frame {
@@ -329,9 +345,26 @@ impl Frame {
         Self::lay_out(group, kind, id, &[], body)
     }
 
-    fn batch(group: RaftGroupId, id: LogId, batch: &highwater_records::StampedBatch) -> Self {
+    fn batch(group: RaftGroupId, id: LogId, batch: &StampedBatch) -> Self {
         let (head, body) = batch.parts();
-        Self::lay_out(group, KIND_BATCH, id, head, body.clone())
+        let is_plain_batch = batch.compression() == Compression::None;
+        Self { is_plain_batch, ..Self::lay_out(group, KIND_BATCH, id, head, body.clone()) }
+    }
+
+    /// Returns the same record batch in a compressed frame, or `None` unless that saves a third of its size.
+    pub fn compressed(&self) -> Option<Self> {
+        let body = self.is_plain_batch.then(|| lz4_flex::block::compress_prepend_size(&self.body))?;
+        let (FrameHeader { group, id, .. }, batch_head) = (self.header(), &self.head[FRAME_HEADER_LEN..]);
+        (body.len() <= self.body.len() / 3 * 2)
+            .then(|| Self::lay_out(group, KIND_COMPRESSED_BATCH, id, batch_head, body.into()))
+    }
+
+    pub(crate) fn header(&self) -> FrameHeader {
+        FrameHeader::decode(&self.head).expect("the head begins with the header")
+    }
+
+    pub(crate) fn payload_crc(&self) -> u32 {
+        crc32c::crc32c_append(crc32c::crc32c(&self.head[FRAME_HEADER_LEN..self.head_len]), &self.body)
     }
 
     fn lay_out(group: RaftGroupId, kind: u8, id: LogId, batch_head: &[u8], body: Bytes) -> Self {
@@ -347,7 +380,7 @@ impl Frame {
         out.put_u64_le(id.index.0);
         out.put_u64_le(id.term.0);
         out.put_slice(batch_head);
-        Self { head, head_len: FRAME_HEADER_LEN + batch_head.len(), body }
+        Self { head, head_len: FRAME_HEADER_LEN + batch_head.len(), body, is_plain_batch: false }
     }
 
     /// Returns the head and the body.
@@ -391,17 +424,17 @@ impl FrameHeader {
 
     /// Returns the entry's term and index, or `None` if the frame does not contain an entry.
     pub fn entry_id(&self) -> Option<LogId> {
-        matches!(self.kind, KIND_BATCH | KIND_BLANK | KIND_MEMBERSHIP | KIND_CONTROL).then_some(self.id)
+        matches!(self.kind, KIND_BATCH | KIND_COMPRESSED_BATCH | KIND_BLANK | KIND_MEMBERSHIP | KIND_CONTROL)
+            .then_some(self.id)
     }
 
     /// Decodes the frame's change. Returns `None` if the kind is unknown or the payload is invalid.
     pub fn change(&self, payload: Bytes) -> Option<Change> {
         let entry = |payload| Change::Append(Entry { id: self.id, payload });
+        let batch = |bytes| Some(entry(Payload::Batch(StampedBatch::from_batch(Batch::parse(bytes).ok()?))));
         Some(match self.kind {
-            KIND_BATCH => {
-                let batch = highwater_records::Batch::parse(payload).ok()?;
-                entry(Payload::Batch(highwater_records::StampedBatch::from_batch(batch)))
-            }
+            KIND_BATCH => batch(payload)?,
+            KIND_COMPRESSED_BATCH => batch(decompress(&payload)?)?,
             KIND_BLANK => entry(Payload::Blank),
             KIND_MEMBERSHIP => entry(Payload::Membership(payload)),
             KIND_CONTROL => entry(Payload::Control(payload)),
@@ -440,4 +473,17 @@ impl FrameHeader {
         let (state_len, state_crc) = (payload.get_u64_le(), payload.get_u32_le());
         (next_offset >= Offset::ZERO).then_some(Install { last: self.id, next_offset, state_len, state_crc })
     }
+}
+
+/// Returns the record batch in the payload of a compressed frame.
+fn decompress(payload: &[u8]) -> Option<Bytes> {
+    let (batch_head, rest) = payload.split_at_checked(RECORD_BATCH_HEAD_LEN)?;
+    let (rest_len, block) = lz4_flex::block::uncompressed_size(rest).ok()?;
+    if rest_len / LZ4_RATIO_MAX > block.len() {
+        return None;
+    }
+    let mut batch = batch_head.to_vec();
+    batch.resize(RECORD_BATCH_HEAD_LEN + rest_len, 0);
+    let written = lz4_flex::block::decompress_into(block, &mut batch[RECORD_BATCH_HEAD_LEN..]).ok()?;
+    (written == rest_len).then(|| batch.into())
 }

@@ -1,5 +1,7 @@
 //! Metrics of the commit loop.
 
+use std::sync::atomic::AtomicU64;
+
 use highwater_types::Histogram;
 
 #[derive(Debug)]
@@ -10,6 +12,8 @@ pub(crate) struct JournalMetrics {
     pub(crate) commit_changes: Histogram,
     /// Size of commit batches, in bytes.
     pub(crate) commit_bytes: Histogram,
+    /// Part of `commit_bytes` that was not written, thanks to compression.
+    pub(crate) saved_bytes: AtomicU64,
 }
 
 impl Default for JournalMetrics {
@@ -18,6 +22,7 @@ impl Default for JournalMetrics {
             sync_us: Histogram::new(32),
             commit_changes: Histogram::new(1),
             commit_bytes: Histogram::new(1 << 10),
+            saved_bytes: AtomicU64::new(0),
         }
     }
 }

@@ -38,6 +38,11 @@ impl JournalOptions {
         (limits::JOURNAL_GROUP_BYTES_MAX as u64).min(self.file_bytes / 4)
     }
 
+    /// Returns the size from which the bytes of a commit batch decide how long its sync takes: by default 256 KiB.
+    pub(super) fn large_commit_bytes(&self) -> usize {
+        usize::try_from(self.file_bytes / 256).unwrap_or(usize::MAX)
+    }
+
     /// Returns the maximum unused space at the end of a file. A commit batch that does not fit goes into the
     /// next file, because commit batches are never split. The unused space is therefore smaller than the
     /// largest commit batch, which contains a single record batch of the maximum size.

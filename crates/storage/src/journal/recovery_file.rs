@@ -70,6 +70,7 @@ impl RecoveryFile {
             Arc::new(JournalSpace::new(options, disk.clone(), directory, files, Arc::clone(&wake_task)));
         space.update(&writer);
         let (metrics, progress) = (Arc::clone(&writer.metrics), writer.progress());
+        let may_compress = Arc::clone(&writer.compressor.is_allowed);
         let queue = Arc::new(SubmissionQueue::new(writer, wake_task));
         let completions = Arc::new(Completions::new(progress, Arc::clone(&queue), on_failure));
         let commit_loop = CommitLoop {
@@ -79,6 +80,6 @@ impl RecoveryFile {
             space: Arc::clone(&space),
         };
         let running = Mutex::new(Some(commit_loop.start()?));
-        Ok(Journal { queue, completions, space, metrics, running })
+        Ok(Journal { queue, completions, space, metrics, may_compress, running })
     }
 }

@@ -48,7 +48,9 @@ impl Writer {
         if synced.is_dirty {
             let began = Instant::now();
             self.file.sync_data().map_err(|source| JournalError::Sync { lsn, source: Arc::new(source) })?;
-            self.metrics.sync_us.record_time(began.elapsed());
+            let took = began.elapsed();
+            self.metrics.sync_us.record_time(took);
+            self.compressor.note_sync(took);
             synced.is_dirty = false;
         }
         synced.durable_lsn = lsn;

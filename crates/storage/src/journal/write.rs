@@ -4,13 +4,16 @@
 //! Invariant: `stated_lsn ≤ durable_lsn < next_lsn`, where `stated_lsn` is the highest LSN marked as durable
 //! by a header in the journal.
 
+use std::borrow::Cow;
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use highwater_types::FilePosition;
 use parking_lot::Mutex;
 
+use super::compression::Compressor;
 use super::error::JournalError;
 use super::frame::{
     COMMIT_BATCH_HEADER_LEN, CommitBatchHeader, FIRST_COMMIT_BATCH_POSITION, FileHeader, Frame, Origin, align,
@@ -40,6 +43,7 @@ pub(super) struct Writer {
     frames: u64,
     bytes: u64,
     pub(super) metrics: Arc<JournalMetrics>,
+    pub(super) compressor: Compressor,
 }
 
 impl Writer {
@@ -66,6 +70,7 @@ impl Writer {
         file.write_all_at(&mut [IoSlice::new(&header.encode())], 0)?;
         file.sync_data()?;
         Ok(Self {
+            compressor: Compressor::new(options, disk.is_simulated()),
             disk,
             directory,
             files,
@@ -124,18 +129,22 @@ impl Writer {
         &mut self,
         frames: impl Iterator<Item = &'a Frame>,
     ) -> Result<Position, JournalError> {
-        let mut parts: Vec<&[u8]> = Vec::new();
-        let mut count = 0;
-        for frame in frames {
-            parts.extend(frame.parts());
-            count += 1;
-        }
+        let mut frames: Vec<Cow<'_, Frame>> = frames.map(Cow::Borrowed).collect();
+        let (count, len) = (frames.len(), frames.iter().map(|frame| frame.len()).sum());
         let before = self.bytes;
-        let needed = commit_batch_len(parts.iter().map(|part| part.len()).sum());
+        let needed = commit_batch_len(len);
         if needed > self.room_in_file() {
             self.begin_next_file(needed)?;
         }
-        let written = self.write_commit_batch(&parts, count, false)?;
+        // The saved bytes remain as a gap. The journal's size thus still bounds the work of a checkpoint and of a recovery.
+        let saved = self.compressor.compress(&mut frames, len);
+        let written = self.write_commit_batch(&frames, saved, false)?;
+        assert_eq!(
+            self.position - written.file_position.0,
+            needed,
+            "compression does not move the next commit batch"
+        );
+        self.metrics.saved_bytes.fetch_add(saved as u64, Relaxed);
         self.metrics.commit_changes.record(count as u64);
         self.metrics.commit_bytes.record(self.bytes - before);
         Ok(written)
@@ -161,30 +170,32 @@ impl Writer {
     /// Writes a commit batch at the current position. The file must have room for it.
     fn write_commit_batch(
         &mut self,
-        parts: &[&[u8]],
-        frames: usize,
+        frames: &[Cow<'_, Frame>],
+        gap_len: usize,
         last_in_file: bool,
     ) -> Result<Position, JournalError> {
-        let body_len: usize = parts.iter().map(|part| part.len()).sum();
+        let parts = || frames.iter().flat_map(|frame| frame.parts());
+        let body_len: usize = frames.iter().map(|frame| frame.len()).sum();
         let header = CommitBatchHeader {
             generation: self.generation,
             lsn: self.synced.next_lsn(),
             durable_lsn: self.synced.durable_lsn(),
             body_len: u32::try_from(body_len).expect("limits keep a commit batch below 4 GiB"),
-            frames: u32::try_from(frames).expect("limits keep a commit batch below 2^32 frames"),
-            body_crc: parts.iter().fold(0, |crc, part| crc32c::crc32c_append(crc, part)),
+            gap_len: u32::try_from(gap_len).expect("limits keep a commit batch below 4 GiB"),
+            frames: u32::try_from(frames.len()).expect("limits keep a commit batch below 2^32 frames"),
+            body_crc: parts().fold(0, crc32c::crc32c_append),
             last_in_file,
         };
         let head = header.encode(self.journal_id);
-        let mut slices = Vec::with_capacity(parts.len() + 1);
+        let mut slices = Vec::with_capacity(2 * frames.len() + 1);
         slices.push(IoSlice::new(&head));
-        slices.extend(parts.iter().filter(|part| !part.is_empty()).map(|part| IoSlice::new(part)));
+        slices.extend(parts().filter(|part| !part.is_empty()).map(IoSlice::new));
         self.file.write_all_at(&mut slices, self.position).map_err(|source| self.write_error(source))?;
         let written = self.next();
         let end = header.end(self.position);
         self.bytes += end - self.position;
         self.position = end;
-        self.frames += frames as u64;
+        self.frames += frames.len() as u64;
         self.stated_lsn = self.synced.durable_lsn();
         self.synced.note_written();
         Ok(written)

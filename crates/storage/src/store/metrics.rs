@@ -1,5 +1,7 @@
 //! Journal and checkpoint metrics.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use highwater_types::Distribution;
 
 use super::Store;
@@ -16,6 +18,8 @@ pub struct StoreMetrics {
     pub commit_changes: Distribution,
     /// Size of a journal commit, in bytes.
     pub commit_bytes: Distribution,
+    /// Part of `commit_bytes` that was not written, thanks to compression.
+    pub saved_bytes: u64,
     /// Total size of the live journal files, in bytes.
     pub journal_bytes: u64,
     /// Value of `journal_bytes` at which producers have to wait for a checkpoint.
@@ -33,6 +37,7 @@ impl Store {
             sync_us: counted.sync_us.distribution(),
             commit_changes: counted.commit_changes.distribution(),
             commit_bytes: counted.commit_bytes.distribution(),
+            saved_bytes: counted.saved_bytes.load(Relaxed),
             journal_bytes: journal.live_bytes(),
             journal_bytes_max: journal.options().bytes_max,
             checkpoint_us: self.checkpoint_us.distribution(),

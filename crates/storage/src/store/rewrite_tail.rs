@@ -33,7 +33,7 @@ pub(super) fn rewrite_tail(
         })?;
         let frame = Frame::new(initial.id, &Change::Append(entry));
         chunk_bytes += frame.len();
-        chunk.push((frame, old, next_offset));
+        chunk.push((frame, next_offset));
         if chunk_bytes >= CHUNK_BYTES {
             write_chunk(file, std::mem::take(&mut chunk), &mut rewritten)?;
             chunk_bytes = 0;
@@ -46,19 +46,24 @@ pub(super) fn rewrite_tail(
 
 fn write_chunk(
     file: &mut RecoveryFile,
-    chunk: Vec<(Frame, JournaledEntry, Offset)>,
+    chunk: Vec<(Frame, Offset)>,
     rewritten: &mut Tail,
 ) -> Result<(), OpenError> {
     if chunk.is_empty() {
         return Ok(());
     }
-    let (frames, entries): (Vec<Frame>, Vec<_>) =
-        chunk.into_iter().map(|(frame, old, next_offset)| (frame, (old, next_offset))).unzip();
+    let (frames, next_offsets): (Vec<Frame>, Vec<Offset>) = chunk.into_iter().unzip();
     let written = file.write(&frames)?;
     let mut frame_at = written.file_position.0 + COMMIT_BATCH_HEADER_LEN as u64;
-    for (frame, (old, next_offset)) in frames.iter().zip(entries) {
+    for (frame, next_offset) in frames.iter().zip(next_offsets) {
         let payload_at = FilePosition(frame_at + FRAME_HEADER_LEN as u64);
-        let entry = JournaledEntry { generation: written.generation, payload_at, ..old };
+        // The original may have been compressed. The copy never is, because the journal has not started yet.
+        let entry = JournaledEntry {
+            header: frame.header(),
+            generation: written.generation,
+            payload_at,
+            payload_crc: frame.payload_crc(),
+        };
         rewritten.push(TailEntry::InJournal(entry), next_offset, Some(written));
         frame_at += frame.len() as u64;
     }

@@ -124,6 +124,15 @@ pub fn batch(random: &Seeded, bytes: usize) -> Batch {
     builder.build().expect("the batch is not empty")
 }
 
+/// Returns a batch that shrinks to about a quarter in a journal that compresses.
+pub fn compressible_batch(random: &Seeded, bytes: usize) -> Batch {
+    let mut quarter = vec![0; bytes / 4];
+    random.fill(&mut quarter);
+    let mut builder = BatchBuilder::new();
+    builder.append(None, Some(&quarter.repeat(4)), &[], NOW).expect("the record fits");
+    builder.build().expect("the batch is not empty")
+}
+
 pub fn id(term: u64, index: u64) -> LogId {
     LogId { term: Term(term), index: RaftIndex(index) }
 }

@@ -56,6 +56,9 @@ impl Workload {
                 Ok(store) => {
                     self.trace(|| format!("opened {:?}", store.groups()));
                     assert_eq!(store.quarantine(), None, "seed {}", self.seed);
+                    if self.random.chance(70) {
+                        store.allow_journal_compression();
+                    }
                     self.store = Some(store);
                 }
                 Err(error) => assert!(self.disk.is_power_cut(), "seed {}: {error}", self.seed),
@@ -211,6 +214,7 @@ impl Workload {
                 NewPayload::Ready(Payload::Control(Bytes::copy_from_slice(&start.0.to_le_bytes())))
             }
             6 => NewPayload::Proposed(batch(&self.random, 12_000)),
+            7..=10 => NewPayload::Proposed(super::compressible_batch(&self.random, 3000)),
             _ => NewPayload::Proposed(batch(&self.random, 40 + self.random.below(2500) as usize)),
         }
     }

@@ -1,0 +1,14 @@
+//! Lets the journal compress once the feature level rules out a return to a build that cannot read it.
+
+use std::sync::Arc;
+
+use highwater_consensus::RaftHost;
+use highwater_controller::FeatureLevel;
+
+use crate::cluster::Cluster;
+
+pub(super) async fn allow_journal_compression(cluster: Arc<Cluster>, host: Arc<RaftHost>) {
+    if cluster.watch().wait_for(|image| image.has_level(FeatureLevel::JOURNAL_COMPRESSION)).await.is_ok() {
+        host.store().allow_journal_compression();
+    }
+}

@@ -1,0 +1,122 @@
+//! Compresses record batches while the disk is slower than LZ4. Each record goes to the journal and to a segment, so a node
+//! that waits for its disk gains up to half of the bandwidth.
+//!
+//! Slow syncs of large commit batches earn the time that compression may use. A fast disk earns none, and neither does a light
+//! load. Invariant: `|budget| ≤ BUDGET_SECONDS_MAX`.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use rustix::time::{ClockId, clock_gettime};
+
+use super::frame::Frame;
+use super::options::JournalOptions;
+
+/// A smaller batch repeats too little of itself.
+const FRAME_BYTES_MIN: usize = 2 << 10;
+/// About the speed of LZ4 on JSON. A disk that is as fast has nothing to gain.
+const LZ4_BYTES_PER_SECOND: f64 = 500e6;
+/// Share of the rest of a sync's time that is added to the budget.
+const EARNED_SHARE: f64 = 0.5;
+/// A fruitless attempt is charged this many times, so that encrypted or random values are only sampled.
+const FRUITLESS_FACTOR: f64 = 32.0;
+/// Time without a core is charged this many times: the node is then short of CPU time, rather than of bandwidth.
+const PREEMPTED_FACTOR: f64 = 16.0;
+/// Enough for the largest commit batch. After a stall of the disk or the thread, the budget is soon back to normal.
+const BUDGET_SECONDS_MAX: f64 = 0.02;
+
+pub(super) struct Compressor {
+    /// Set once no older build can be asked to read this journal.
+    pub(super) is_allowed: Arc<AtomicBool>,
+    commit_bytes_min: usize,
+    /// In seconds. `None` is without limit, for a simulated disk, whose contents must not depend on a real clock.
+    budget: Option<f64>,
+    /// Bytes written for the latest commit batch, if it was large and has not been synced yet.
+    unsynced_bytes: Option<usize>,
+}
+
+impl Compressor {
+    pub(super) fn new(options: &JournalOptions, is_simulated: bool) -> Self {
+        Self {
+            is_allowed: Arc::default(),
+            commit_bytes_min: options.large_commit_bytes(),
+            budget: (!is_simulated).then_some(0.0),
+            unsynced_bytes: None,
+        }
+    }
+
+    /// Compresses as many frames of a commit batch of `len` bytes as the budget allows. Returns the number of bytes saved.
+    pub(super) fn compress(&mut self, frames: &mut [Cow<'_, Frame>], len: usize) -> usize {
+        self.unsynced_bytes = None;
+        if len < self.commit_bytes_min || !self.is_allowed.load(Relaxed) {
+            return 0;
+        }
+        let mut saved = 0;
+        for frame in frames.iter_mut().filter(|frame| frame.is_plain_batch && frame.len() >= FRAME_BYTES_MIN) {
+            if self.budget.is_some_and(|budget| budget <= 0.0) {
+                break;
+            }
+            let (compressed, cost) = with_cost(|| frame.compressed());
+            self.add(-cost * if compressed.is_some() { 1.0 } else { FRUITLESS_FACTOR });
+            if let Some(compressed) = compressed {
+                saved += frame.len() - compressed.len();
+                *frame = Cow::Owned(compressed);
+            }
+        }
+        self.unsynced_bytes = Some(len - saved);
+        saved
+    }
+
+    pub(super) fn note_sync(&mut self, took: Duration) {
+        let Some(bytes) = self.unsynced_bytes.take() else { return };
+        let on_fast_disk = f64::from(u32::try_from(bytes).unwrap_or(u32::MAX)) / LZ4_BYTES_PER_SECOND;
+        self.add((took.as_secs_f64() - on_fast_disk).max(0.0) * EARNED_SHARE);
+    }
+
+    fn add(&mut self, seconds: f64) {
+        self.budget =
+            self.budget.map(|budget| (budget + seconds).clamp(-BUDGET_SECONDS_MAX, BUDGET_SECONDS_MAX));
+    }
+}
+
+/// Returns the result of `work`, and the seconds to charge for it.
+fn with_cost<T>(work: impl FnOnce() -> T) -> (T, f64) {
+    let cpu_time = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+    let (cpu_before, began) = (cpu_time(), Instant::now());
+    let result = work();
+    let (elapsed, running) = (began.elapsed(), cpu_time().saturating_sub(cpu_before));
+    (result, running.as_secs_f64() + elapsed.saturating_sub(running).as_secs_f64() * PREEMPTED_FACTOR)
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_records::{BatchBuilder, StampedBatch};
+    use highwater_types::{RaftGroupId, RaftIndex, Term, TimestampMs};
+
+    use super::*;
+    use crate::entry::{Entry, LogId, Payload};
+    use crate::journal::frame::Change;
+
+    /// Commits a value of this size twice, and returns whether the second one was compressed.
+    fn compresses(value_bytes: usize, sync: Duration) -> bool {
+        let mut builder = BatchBuilder::new();
+        builder.append(None, Some(&vec![7; value_bytes]), &[], TimestampMs(1)).unwrap();
+        let payload = Payload::Batch(StampedBatch::from_batch(builder.build().unwrap()));
+        let entry = Entry { id: LogId { term: Term(1), index: RaftIndex(1) }, payload };
+        let frame = Frame::new(RaftGroupId::Metadata, &Change::Append(entry));
+        let mut compressor = Compressor::new(&JournalOptions::default(), false);
+        compressor.is_allowed.store(true, Relaxed);
+        assert_eq!(compressor.compress(&mut [Cow::Borrowed(&frame)], frame.len()), 0);
+        compressor.note_sync(sync);
+        compressor.compress(&mut [Cow::Borrowed(&frame)], frame.len()) > 0
+    }
+
+    #[test]
+    fn only_large_commits_to_a_slow_disk_are_compressed() {
+        assert!(compresses(500_000, Duration::from_millis(4)));
+        assert!(!compresses(500_000, Duration::from_micros(500)), "a disk of 1 GB/s");
+        assert!(!compresses(50_000, Duration::from_millis(4)), "a light load");
+    }
+}
