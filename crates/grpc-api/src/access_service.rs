@@ -123,11 +123,12 @@ impl AccessService for Api {
         &self,
         request: Request<v1::CreateConsoleLinkRequest>,
     ) -> Result<Response<v1::CreateConsoleLinkResponse>, Status> {
+        let rights = self.session(&request).rights().clone();
+        rights.log_change(&"create a link that logs in to the console");
         let Some(mut url) = self.console_url.as_deref().map(str::to_owned) else {
             let message = "the console is off on this node: start it with the setting http.api = true";
             return Err(status(BrokerError::invalid_request(message)));
         };
-        let rights = self.session(&request).rights().clone();
         if rights.user().is_some() {
             // Browsers keep the fragment to themselves, so the secret is in no log.
             url += &format!("#/login/{}", self.gateway.browser_logins().issue(rights, Carrier::Link));

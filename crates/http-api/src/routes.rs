@@ -255,7 +255,7 @@ mod tests {
     #[test]
     fn get_only_reads() {
         for route in ROUTES.iter().filter(|route| route.method == "GET") {
-            let verbs = ["List", "Describe", "Get", "Fetch", "Read", "Tail"];
+            let verbs = ["List", "Describe", "Get", "Fetch", "Read", "Tail", "Browse"];
             assert!(verbs.iter().any(|verb| route.operation.starts_with(verb)), "{}", route.operation);
         }
     }

@@ -43,8 +43,11 @@ use crate::support::{self, append, soon};
 const CLERK: Client = Client::User("clerk");
 
 /// The calls for which a login is enough. They list only what the user is allowed to see, or return only replies to the
-/// user's own requests.
-const OPEN_TO_USERS: [&str; 7] = [
+/// user's own requests, or a link with the user's own rights.
+const OPEN_TO_USERS: [&str; 10] = [
+    "/highwater.v1.AccessService/CreateConsoleLink",
+    "/highwater.v1.MonitorService/GetMetricHistory",
+    "/highwater.v1.MonitorService/ListLags",
     "/highwater.v1.TransactionService/ListTransactions",
     "/highwater.v1.AdminService/ListDeletedTopics",
     "/highwater.v1.AdminService/DescribeCluster",

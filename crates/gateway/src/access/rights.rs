@@ -163,7 +163,7 @@ impl Rights {
 
     /// Logs a change that the client is about to make. Without logins there is no user to hold responsible, and
     /// nothing is logged.
-    pub(crate) fn log_change(&self, change: &dyn fmt::Display) {
+    pub fn log_change(&self, change: &dyn fmt::Display) {
         let Some(limited) = &self.0 else { return };
         if limited.is_forwarded || limited.is_anonymous() {
             return;
