@@ -101,6 +101,7 @@ def test_a_message_is_put_looked_at_moved_back_and_purged(console, api, by):
     api.post(f"{path}/bindings", exchange="shop", routing_keys=["order.*"])
     api.call("PUT", f"/policies/limit-{by}", json={"queues": name, "max_messages": 1234})
     console.open("/queues").shows(f"limit-{by}", "1,234", card="Policies")
+    api.call("DELETE", f"/policies/limit-{by}")
     console.open(path).shows("shop", "order.*", card="Bindings")
     console.press("Put a message")
     console.fill(body=AWKWARD)
