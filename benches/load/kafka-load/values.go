@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// Far more than LZ4's window of 64 KiB, so that no value is found again in its batch. Small enough for the CPU's cache.
+// Far more than LZ4's window of 64 KiB, so that few values repeat within it. Small enough for the CPU's cache.
 const poolBytes = 1 << 20
 
 // values returns a source of values. Their content matters, because Highwater's journal compresses while the disk is slow.

@@ -71,8 +71,8 @@ impl LogStore {
         matches!(entry.payload, EntryPayload::Blank) && self.log.entry_id(id.index) == Some(id)
     }
 
-    /// Returns what tells the core that an append is stored. `proposed` is its first entry, if this leader has proposed it.
-    /// That news can wait for a follower's answer, unless the leader is a majority on its own.
+    /// Returns the completion of an append. `proposed` is its first entry, if this leader has proposed it. The core's callback
+    /// may then be deferred until a follower answers, unless the leader is the only voter.
     fn completion<E: std::error::Error + Send + Sync + 'static>(
         &self,
         proposed: Option<highwater_storage::LogId>,

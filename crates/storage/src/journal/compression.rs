@@ -1,5 +1,5 @@
-//! Compresses record batches while the disk is slower than LZ4. Each record goes to the journal and to a segment, so a node
-//! that waits for its disk gains up to half of the bandwidth.
+//! Compresses record batches while the disk is slower than LZ4. Each record goes to the journal and to a segment, so this
+//! saves at most half of the bytes written.
 //!
 //! Slow syncs of large commit batches earn the time that compression may use. A fast disk earns none, and neither does a light
 //! load. Invariant: `|budget| ≤ BUDGET_SECONDS_MAX`.
@@ -18,7 +18,7 @@ use super::options::JournalOptions;
 const FRAME_BYTES_MIN: usize = 2 << 10;
 /// About the speed of LZ4 on JSON. A disk that is as fast has nothing to gain.
 const LZ4_BYTES_PER_SECOND: f64 = 500e6;
-/// Share of the rest of a sync's time that is added to the budget.
+/// The budget earns this share of the time by which a sync was slower than that.
 const EARNED_SHARE: f64 = 0.5;
 /// A fruitless attempt is charged this many times, so that encrypted or random values are only sampled.
 const FRUITLESS_FACTOR: f64 = 32.0;
