@@ -25,11 +25,14 @@ class Turns:
     """The results of a program of benches/load. `cpu_us` is the servers' CPU time for each record."""
 
     def __init__(self, clusters: Sequence[Cluster], load: Callable[[Cluster], str], rounds: int, warm_ups: int = 1) -> None:
-        def turn(cluster: Cluster) -> dict[str, float]:
-            wait_until_quiet(clusters)
-            return measure(cluster, load)
+        def one_round(number: int) -> list[dict[str, float]]:
+            figures = {}
+            for place in order_of_turns(len(clusters), number):
+                wait_until_quiet(clusters)
+                figures[place] = measure(clusters[place], load)
+            return [figures[place] for place in range(len(clusters))]
 
-        self._rounds = [[turn(cluster) for cluster in clusters] for _ in range(warm_ups + rounds)][warm_ups:]
+        self._rounds = [one_round(number) for number in range(-warm_ups, rounds)][warm_ups:]
 
     def ours(self, figure: str) -> str:
         return rounded(median(ours[figure] for ours, *_ in self._rounds))
@@ -67,6 +70,15 @@ class Comparison:
 def cluster_options(name: str, cluster: Cluster, protocol: str) -> list[object]:
     """Returns the options that name a cluster to `compare`."""
     return [f"--{name}", cluster.addresses(protocol), f"--{name}-pids", joined(cluster.pids)]
+
+
+def order_of_turns(systems: int, round_number: int) -> list[int]:
+    """Rotates the order, and reverses it after each full rotation.
+
+    A turn inherits free memory and disk work from the one before. In a fixed order, equal servers differ by up to 22%.
+    """
+    order = [(place + round_number) % systems for place in range(systems)]
+    return order[::-1] if round_number // systems % 2 else order
 
 
 def wait_until_quiet(clusters: Sequence[Cluster]) -> None:
