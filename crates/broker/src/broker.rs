@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join};
+use highwater_archive::Archive;
 use highwater_consensus::{ConsensusError, RaftHost};
 use highwater_types::{Clock, ErrorCode, Random};
 use tokio::sync::{Mutex, mpsc};
@@ -11,6 +12,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin::Admin;
+use crate::backups::Backups;
 use crate::cluster::{Cluster, KnownNodes, ProducerIds};
 use crate::error::BrokerError;
 use crate::groups::{ClusterTopics, ConsumerGroups};
@@ -34,6 +36,7 @@ pub struct Broker {
     transactions: Arc<Transactions>,
     queues: Queues,
     admin: Arc<Admin>,
+    backups: Arc<Backups>,
     replicas: Arc<LocalReplicas>,
     clock: Arc<dyn Clock>,
     random: Arc<dyn Random>,
@@ -76,7 +79,13 @@ impl Broker {
                 config: options.groups.clone(),
                 stopping: stopping.clone(),
             };
-            let replicas = Arc::new(LocalReplicas::new(options.node, host, Arc::clone(&clock), shard_parts));
+            let disk = Arc::clone(host.store().disk());
+            let archive = options
+                .bucket
+                .clone()
+                .map(|bucket| Archive::new(bucket, options.cluster, disk, Arc::clone(&random)));
+            let replicas =
+                Arc::new(LocalReplicas::new(options.node, host, Arc::clone(&clock), shard_parts, archive));
             let transactions = Arc::new(Transactions::new(
                 Arc::clone(&cluster),
                 Arc::clone(&leaders),
@@ -135,6 +144,7 @@ impl Broker {
                 disk_failure: Arc::clone(&disk_failure),
                 stopping: stopping.clone(),
             };
+            let backups = Arc::new(Backups::new(&upkeep, Arc::clone(&transactions)));
             let mut tasks = upkeep
                 .start(
                     options.maintenance_interval,
@@ -155,6 +165,7 @@ impl Broker {
                     ))
                     .await;
             }));
+            tasks.extend(backups.start(options.maintenance_interval));
             Ok(Arc::new(Self {
                 producer_ids: ProducerIds::new(Arc::clone(&cluster)),
                 cluster,
@@ -164,6 +175,7 @@ impl Broker {
                 transactions,
                 queues,
                 admin,
+                backups,
                 replicas,
                 clock,
                 random,
@@ -214,6 +226,11 @@ impl Broker {
     /// metrics.
     pub fn admin(&self) -> &Admin {
         &self.admin
+    }
+
+    /// Returns the component for restore points and restores.
+    pub fn backups(&self) -> &Backups {
+        &self.backups
     }
 
     /// Returns the node's wall clock.

@@ -60,6 +60,7 @@ pub struct Cluster {
     own: NodeRegistration,
     /// Whether this node bootstraps the cluster if no metadata exists yet.
     is_founder: bool,
+    has_bucket: bool,
     /// Client addresses for reaching the cluster, tried in addition to those in the metadata.
     seeds: Vec<String>,
     /// Initial voters of the cluster.
@@ -94,6 +95,7 @@ impl Cluster {
             id: options.cluster,
             own: own_registration(options),
             is_founder: options.founder,
+            has_bucket: options.bucket.is_some(),
             seeds: options.seeds.clone(),
             first_voters: options.first_voters.clone(),
             metadata,
@@ -157,6 +159,7 @@ impl Cluster {
 
     /// Checks a command against the local metadata without proposing it.
     pub(crate) fn check(&self, command: &MetadataCommand) -> Result<(), BrokerError> {
+        self.check_bucket(command)?;
         self.metadata.check(command)
     }
 

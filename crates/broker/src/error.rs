@@ -4,6 +4,7 @@
 //! offsets only in its message.
 
 use highwater_access::ResourceKind;
+use highwater_archive::ArchiveError;
 use highwater_consumer_groups::GroupsError;
 use highwater_types::{ConfigError, ErrorCode, NodeId, PartitionIndex, TopicNameError};
 
@@ -100,6 +101,12 @@ impl From<ConfigError> for BrokerError {
 
 impl From<GroupsError> for BrokerError {
     fn from(error: GroupsError) -> Self {
+        Self::new(error.code(), error.to_string())
+    }
+}
+
+impl From<ArchiveError> for BrokerError {
+    fn from(error: ArchiveError) -> Self {
         Self::new(error.code(), error.to_string())
     }
 }

@@ -17,6 +17,7 @@
 //! - [`Transactions`]: the calls to their coordinators, and their markers.
 //! - [`Queues`]: exchanges, queues and bindings, and the routing of messages to queues.
 //! - [`Admin`]: cluster status, node modes, reassignments, leader transfers, metrics, and the balancer.
+//! - [`Backups`]: uploads to the bucket, restore points, and restores. It uses `transactions`.
 //! - `upkeep`: background tasks, such as starting replicas, balancing leaders, retention and repair.
 //! - [`Cluster`]: the replicated metadata, its leader, and the nodes. `replicas`: the replicas on this node.
 //!   `leaders`: the known leader of each partition.
@@ -29,6 +30,7 @@
 //! - Readers never poll. Each partition wakes the readers that are waiting for its records.
 
 mod admin;
+mod backups;
 mod broker;
 mod cluster;
 mod coordinator_error;
@@ -54,6 +56,7 @@ pub use admin::{
     PreferredElection, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaSize,
     ReplicationMetrics, StopCheck, StuckPartition, TopicMetrics,
 };
+pub use backups::{BackupStatus, Backups, BucketReport, PointChoice, RestoreTopic, Restored, Verified};
 pub use broker::Broker;
 pub use cluster::{
     CLIENT_LISTENER, Cluster, KafkaBroker, KafkaListener, KnownNodes, NodeLocation, NodeMembership,

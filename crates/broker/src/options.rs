@@ -1,7 +1,9 @@
 //! Broker settings.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_archive::Bucket;
 use highwater_consumer_groups::GroupsConfig;
 use highwater_types::{ClusterId, Incarnation, NodeId};
 
@@ -48,6 +50,8 @@ pub struct BrokerOptions {
     /// Maximum transfer rate for repairs and for replicas that are catching up, in bytes per second. 0 means
     /// no limit.
     pub catch_up_bytes_per_second: u64,
+    /// Where backups and cold records go.
+    pub bucket: Option<Arc<dyn Bucket>>,
 }
 
 /// A node's addresses for clients outside its network, `host:port`.

@@ -82,6 +82,12 @@ pub trait Remote: Send + Sync + 'static {
     /// # Errors
     /// Returns an error if the node does not respond within a few seconds.
     async fn write_markers(&self, address: &str, markers: Bytes) -> Result<Bytes, BrokerError>;
+
+    /// Calls [`Backups::serve_call`](crate::Backups::serve_call) on another node. Has no deadline.
+    ///
+    /// # Errors
+    /// Returns its error, or a retriable one if the node cannot be reached.
+    async fn call_backups(&self, address: &str, call: Bytes) -> Result<Bytes, BrokerError>;
 }
 
 /// Result of a metadata command that the leader committed on behalf of another node.
@@ -161,6 +167,10 @@ impl Remote for NoRemote {
     }
 
     async fn call_coordinator(&self, address: &str, _call: Bytes) -> Result<Bytes, BrokerError> {
+        Err(unreachable_node(address))
+    }
+
+    async fn call_backups(&self, address: &str, _call: Bytes) -> Result<Bytes, BrokerError> {
         Err(unreachable_node(address))
     }
 

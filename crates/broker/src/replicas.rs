@@ -17,6 +17,7 @@ mod log_options;
 mod replica_state;
 mod retire;
 mod running;
+mod seed;
 mod slot;
 mod start;
 mod start_failure;
@@ -26,6 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
+use highwater_archive::{Archive, ArchiveError};
 use highwater_consensus::{ConsensusError, RaftGroup, RaftHost};
 use highwater_consumer_groups::GroupsConfig;
 use highwater_controller::TopicRecord;
@@ -56,6 +58,7 @@ pub(crate) struct LocalReplicas {
     host: Arc<RaftHost>,
     clock: Arc<dyn Clock>,
     shard_parts: GroupShardParts,
+    archive: Option<Arc<Archive>>,
     /// Sorted, so that every simulation run processes topics and partitions in the same order.
     topics: RwLock<BTreeMap<TopicId, LocalTopic>>,
     damage: damage::Damage,
@@ -89,8 +92,17 @@ impl LocalReplicas {
         host: Arc<RaftHost>,
         clock: Arc<dyn Clock>,
         shard_parts: GroupShardParts,
+        archive: Option<Arc<Archive>>,
     ) -> Self {
-        Self { node, host, clock, shard_parts, topics: RwLock::default(), damage: damage::Damage::default() }
+        Self {
+            node,
+            host,
+            clock,
+            shard_parts,
+            archive,
+            topics: RwLock::default(),
+            damage: damage::Damage::default(),
+        }
     }
 
     /// Returns a running partition.
@@ -280,6 +292,10 @@ impl LocalReplicas {
                 visit(PartitionId { topic: *topic, index: *index }, slot);
             }
         }
+    }
+
+    pub(crate) fn archive(&self) -> Result<&Arc<Archive>, ArchiveError> {
+        self.archive.as_ref().ok_or(ArchiveError::NoBucket)
     }
 
     /// Returns this node's id.

@@ -303,7 +303,7 @@ fn creating(topic: &TopicRecord) -> u32 {
     u32::try_from(creating.count()).unwrap_or(u32::MAX)
 }
 
-fn refused(error: &MetadataError) -> BrokerError {
+pub(crate) fn refused(error: &MetadataError) -> BrokerError {
     BrokerError::new(error.code(), error.to_string())
 }
 

@@ -73,6 +73,7 @@ use supervise_partitions::PartitionSupervisor;
 const SETTLE: Duration = Duration::from_millis(20);
 
 /// Dependencies of the background tasks. Each task receives only those it needs, and ends when the broker stops.
+#[derive(Clone)]
 pub(crate) struct Upkeep {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) leaders: Arc<Leaders>,

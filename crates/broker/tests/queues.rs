@@ -43,6 +43,7 @@ async fn start(disk: &SimDisk, epoch: u64) -> Arc<Broker> {
         transport: Arc::new(NoPeers),
     });
     let options = BrokerOptions {
+        bucket: None,
         node: NodeId(1),
         incarnation: Incarnation(1),
         cluster: ClusterId(Uuid::from_u128(1)),

@@ -55,6 +55,10 @@ pub enum CliError {
     #[error("{problems} problem{} found in {}", if *problems == 1 { " was" } else { "s were" }, directory.display())]
     Damaged { directory: PathBuf, problems: usize },
     /// The reader of stdout closed the pipe. `main` then exits with 0.
+    #[error("{problems} of the restore point's {objects} objects cannot be used; see above")]
+    BackupDamaged { problems: usize, objects: u64 },
+    #[error("{} cannot be used: {reason}", file.display())]
+    ObjectDamaged { file: PathBuf, reason: String },
     #[error("the output was closed")]
     OutputClosed,
     #[error("cannot write the output: {0}")]

@@ -9,6 +9,7 @@
 //! their exceptions to these rules.
 
 mod access;
+mod backups;
 mod call_leaders;
 mod compaction;
 mod groups;

@@ -66,7 +66,7 @@ pub use message::{
 };
 pub use propose::{Proposal, ProposalHandle, Proposed};
 pub use raft_group::{RaftGroup, RaftGroupStatus};
-pub use raft_host::{HostParts, InitialState, RaftHost};
+pub use raft_host::{HostParts, InitialState, RaftHost, Seed};
 pub use segment_repair::{RepairError, RepairedSegment};
 pub use throttle::{Throttle, Turn};
 pub use transport::{NoPeers, Transport, TransportError};

@@ -2,6 +2,7 @@
 
 mod grant_vote;
 mod request_handler;
+mod seed_group;
 mod start_group;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +12,7 @@ use std::time::Duration;
 use highwater_storage::Store;
 use highwater_types::{Clock, Gather as _, NodeId, ProcessEpoch, RaftGroupId, Random};
 use parking_lot::{Mutex, RwLock};
+pub use seed_group::Seed;
 pub use start_group::InitialState;
 use tokio::sync::{Notify, watch};
 

@@ -62,6 +62,9 @@ impl FeatureLevel {
     pub const TRANSACTIONS: Self = Self(16);
     /// Compressed record batches in the journal. A node that went back to an older build could not read them.
     pub const JOURNAL_COMPRESSION: Self = Self(17);
+
+    /// Backup and tiered storage. Older nodes cannot decode the commands, and would take cold records for deleted.
+    pub const BUCKET: Self = Self(18);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every
@@ -69,7 +72,7 @@ impl FeatureLevel {
     /// This value must never change.
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
     /// Newest level supported by this build. All older levels are supported as well.
-    pub const NEWEST: Self = Self::JOURNAL_COMPRESSION;
+    pub const NEWEST: Self = Self::BUCKET;
 
     /// Returns true if this build supports the level.
     pub fn is_supported(self) -> bool {

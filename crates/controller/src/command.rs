@@ -10,6 +10,7 @@ use highwater_types::{
     ClusterId, ConfigOverrides, Incarnation, NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId,
 };
 
+use crate::BackupChange;
 use crate::cluster::{FeatureLevel, MetadataVersion, Recovery};
 use crate::codec;
 use crate::error::MetadataError;
@@ -291,6 +292,8 @@ pub enum MetadataCommand {
         /// Time of the deletion that the proposer has seen. A delayed command does not affect a later deletion.
         deleted_at: TimestampMs,
     },
+    /// Records a restore point, or restores one.
+    ChangeBackup(BackupChange),
 }
 
 impl MetadataCommand {
@@ -331,6 +334,7 @@ impl MetadataCommand {
                 _ => FeatureLevel::QUEUES,
             },
             Self::AlterSettings { .. } => FeatureLevel::DYNAMIC_SETTINGS,
+            Self::ChangeBackup(_) => FeatureLevel::BUCKET,
             Self::MoveReplicas { .. }
             | Self::PinPartitions { .. }
             | Self::SetNodeTrouble { .. }

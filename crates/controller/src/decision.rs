@@ -3,6 +3,7 @@
 
 mod access;
 mod alter_topic;
+pub(crate) mod backup;
 mod cluster;
 mod create_topic;
 mod delete_topic;
@@ -21,6 +22,7 @@ use highwater_routing::Routing;
 use highwater_types::limits::PRODUCER_ID_BLOCK;
 use highwater_types::{NodeId, ProducerId, TopicId};
 
+pub(crate) use self::create_topic::NewTopic;
 use crate::access::AccessRecords;
 use crate::cluster::ClusterRecord;
 use crate::command::MetadataCommand;
@@ -33,6 +35,7 @@ use crate::response::Outcome;
 use crate::retired_incarnations::RetiredIncarnation;
 use crate::settings::SettingsRecords;
 use crate::topic::TopicRecord;
+use crate::{BackupRecords, MetadataVersion};
 
 /// A change to an image. Cannot fail if it is applied to the image for which it was decided.
 #[derive(Debug, Clone)]
@@ -61,6 +64,9 @@ pub(crate) enum Effect {
     Routing(Arc<Routing>),
     /// Replaces the settings of groups and nodes.
     Settings(Arc<SettingsRecords>),
+    Backup(Arc<BackupRecords>),
+    /// Lets the version continue above this one.
+    Version(MetadataVersion),
 }
 
 /// Outcome of an accepted command, with the resulting changes.
@@ -105,7 +111,7 @@ pub(crate) fn decide(image: &MetadataImage, command: &MetadataCommand) -> Result
     match command {
         MetadataCommand::ClusterBorn { .. } => unreachable!("decided above"),
         MetadataCommand::ClusterRecovered { recovery, cluster: id } => {
-            cluster::recovered(cluster, *recovery, *id)
+            cluster::recovered(image, cluster, *recovery, *id)
         }
         MetadataCommand::RaiseFeatureLevel { level } => cluster::raise(image, cluster, *level),
         MetadataCommand::RegisterNode { cluster: claimed, node } => {
@@ -164,6 +170,7 @@ pub(crate) fn decide(image: &MetadataImage, command: &MetadataCommand) -> Result
             access::revoke_certificates(image, user, *issued_before, *at)
         }
         MetadataCommand::AlterSettings { scope, changes } => settings::alter(image, scope, changes),
+        MetadataCommand::ChangeBackup(change) => backup::change(image, cluster.id, change),
     }
 }
 

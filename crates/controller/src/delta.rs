@@ -79,6 +79,8 @@ pub enum MetadataChange {
     RoutingChanged,
     /// Settings of groups or nodes changed.
     SettingsChanged,
+    /// The bucket was claimed, or a restore point was recorded, used or given up.
+    BackupChanged,
 }
 
 /// The differences between two metadata versions.
@@ -122,6 +124,9 @@ impl MetadataDelta {
         }
         if old.routing() != new.routing() {
             changes.push(MetadataChange::RoutingChanged);
+        }
+        if old.backup() != new.backup() {
+            changes.push(MetadataChange::BackupChanged);
         }
         if old.settings() != new.settings() {
             changes.push(MetadataChange::SettingsChanged);

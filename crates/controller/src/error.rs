@@ -403,6 +403,36 @@ pub enum MetadataError {
         /// Reason for the rejection.
         reason: &'static str,
     },
+    /// Two nodes took a restore point at the same time.
+    #[error("another node has already recorded restore point {number}")]
+    RestorePointOvertaken {
+        /// Its number.
+        number: u64,
+    },
+    /// The objects of a restore point may be gone.
+    #[error("restore point {number} has expired; `highwater backup list` shows the others")]
+    RestorePointExpired {
+        /// Its number.
+        number: u64,
+    },
+    /// A restore would have to replace a topic.
+    #[error(
+        "the cluster is not empty: it has the topic '{topic}'. Restore into new nodes before clients reach them, or bring back single topics with `highwater topic restore`"
+    )]
+    ClusterNotEmpty {
+        /// One of its topics.
+        topic: TopicName,
+    },
+    /// A cluster is restored only once.
+    #[error(
+        "the cluster was already restored from point {number} of cluster {cluster}; to restore another one, start with empty data directories"
+    )]
+    AlreadyRestored {
+        /// The cluster that took the point.
+        cluster: ClusterId,
+        /// Its number.
+        number: u64,
+    },
     /// The name of a user, a resource or a client is invalid.
     #[error("the name of a {what} has 1 to {max} bytes and no control characters")]
     InvalidAccessName {
@@ -467,6 +497,10 @@ impl MetadataError {
             | Self::ProducerIdCount { .. }
             | Self::ForgedFeatureLevel { .. }
             | Self::NotProposed { .. }
+            | Self::RestorePointOvertaken { .. }
+            | Self::RestorePointExpired { .. }
+            | Self::ClusterNotEmpty { .. }
+            | Self::AlreadyRestored { .. }
             | Self::InvalidAccessName { .. }
             | Self::InvalidAccess { .. }
             | Self::TooManyAccessRecords { .. }

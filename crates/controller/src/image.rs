@@ -18,6 +18,7 @@ use highwater_types::topic_name::collision_key;
 use highwater_types::{ConfigError, Incarnation, NodeId, PartitionId, PartitionIndex, ProducerId, TopicId};
 use immutable_chunkmap::map::Map;
 
+use crate::BackupRecords;
 use crate::access::AccessRecords;
 use crate::cluster::{ClusterRecord, FeatureLevel, MetadataVersion};
 use crate::decision::Effect;
@@ -53,6 +54,7 @@ pub struct MetadataImage {
     access: Arc<AccessRecords>,
     routing: Arc<Routing>,
     settings: Arc<SettingsRecords>,
+    backup: Arc<BackupRecords>,
 }
 
 impl Default for MetadataImage {
@@ -71,6 +73,7 @@ impl Default for MetadataImage {
             access: Arc::default(),
             routing: Arc::default(),
             settings: Arc::default(),
+            backup: Arc::default(),
         }
     }
 }
@@ -196,6 +199,11 @@ impl MetadataImage {
         &self.routing
     }
 
+    /// Returns the claim of the bucket, and the retained restore points.
+    pub fn backup(&self) -> &Arc<BackupRecords> {
+        &self.backup
+    }
+
     /// Returns the changed settings of groups and nodes.
     pub fn settings(&self) -> &Arc<SettingsRecords> {
         &self.settings
@@ -273,6 +281,8 @@ impl MetadataImage {
             Effect::Access(access) => self.access = access,
             Effect::Routing(routing) => self.routing = routing,
             Effect::Settings(settings) => self.settings = settings,
+            Effect::Backup(backup) => self.backup = backup,
+            Effect::Version(version) => self.version = self.version.max(version),
         }
     }
 

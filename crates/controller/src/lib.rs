@@ -32,6 +32,7 @@
 //! - A node cannot be removed from the cluster while a partition record references it.
 
 mod access;
+mod backup;
 pub mod cluster;
 pub mod codec;
 pub mod command;
@@ -48,6 +49,7 @@ pub mod placement;
 pub mod plan;
 mod proposal_check;
 pub mod response;
+mod restore_plan;
 pub mod retired_incarnations;
 mod seeded_shuffle;
 pub mod settings;
@@ -55,6 +57,7 @@ pub mod state;
 pub mod topic;
 
 pub use access::AccessRecords;
+pub use backup::{BackupChange, BackupRecords, Pin, RestoredFrom};
 pub use cluster::{ClusterRecord, FeatureLevel, MetadataVersion, RECOVERIES_MAX, Recovery};
 pub use command::{ConfigChange, MetadataCommand};
 pub use deleted_topic::DeletedTopic;
@@ -71,6 +74,7 @@ pub use plan::{
     plan_replication, plan_troubles,
 };
 pub use response::{MetadataResponse, Outcome, Refusal};
+pub use restore_plan::{plan_cluster_restore, restored_topic};
 pub use retired_incarnations::{RetiredIncarnation, RetiredIncarnations};
 pub use settings::{ChangedDefaults, SettingsRecords, SettingsScope};
 pub use state::{Applied, MetadataState};

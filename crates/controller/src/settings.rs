@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_types::dynamic_settings::{
-    BALANCE_ENABLE, CLUSTER_SETTINGS, REPLICATION_THROTTLES, group_setting, node_setting,
+    BACKUP_ENABLE, BALANCE_ENABLE, CLUSTER_SETTINGS, REPLICATION_THROTTLES, group_setting, node_setting,
 };
 use highwater_types::topic_config::Setting;
 use highwater_types::{ConfigError, ConfigOverrides, NodeId, TopicConfig};
@@ -79,6 +79,11 @@ impl SettingsRecords {
     /// Like [`Self::number_of_cluster`], for a setting in milliseconds.
     pub fn duration_of_cluster(&self, name: &str) -> Duration {
         Duration::from_millis(self.number_of_cluster(name))
+    }
+
+    /// Returns whether the cluster writes restore points.
+    pub fn is_backup_enabled(&self) -> bool {
+        self.of_cluster(BACKUP_ENABLE) == "true"
     }
 
     /// Returns whether the cluster moves replicas and leaders by itself.

@@ -3,6 +3,7 @@
 use highwater_types::topic_config::DELETION_PROTECTION;
 use highwater_types::{ConfigOverrides, PartitionIndex, TimestampMs, TopicConfig, TopicId, TopicName};
 
+use crate::RestoredFrom;
 use crate::error::MetadataError;
 use crate::partition::PartitionRecord;
 
@@ -22,6 +23,8 @@ pub struct TopicRecord {
     pub partitions: Vec<PartitionRecord>,
     /// Creation time, by the proposer's clock.
     pub created_at: TimestampMs,
+    /// `None` unless the topic comes from a backup.
+    pub restored_from: Option<RestoredFrom>,
 }
 
 impl TopicRecord {

@@ -3,6 +3,7 @@
 //!
 //! A grant acts on this node, and forwards nothing but changes to the metadata.
 
+mod backups;
 mod cluster;
 mod groups;
 mod topics;

@@ -35,16 +35,17 @@ pub use cluster_view::ClusterView;
 pub use gateway::Gateway;
 pub use grant::{Addition, Grant};
 pub use highwater_broker::{
-    AccessRecords, ActiveProducer, AddPartitions, AddedPartitions, AlterTopic, BrokerError, ByteBudget,
-    BytesPermit, ChangedDefaults, ClientConnection, ClusterStatus, CommitOffsets, CreateTopic, CreatedTopic,
-    DeleteRecords, EndWatch, EndWatcher, Fetch, FetchPartition, FetchedOffset, FirstSequence, FoundOffset,
-    GroupDescription, GroupSummary, Heartbeat, InTransaction, Isolation, KafkaBroker, KafkaListener,
-    LeaderHint, ListTopics, MetadataQuorum, MetadataReplica, MovingPartition, NewOffset, NodeDescription,
-    NodeMode, NodeStatus, OffsetLookup, OffsetQuery, OffsetReader, PartitionDescription, PartitionProblem,
-    PartitionRef, PendingProduce, PlannedMove, PlannedReassignment, PreferredElection, ProduceData, Produced,
-    QueueError, ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize,
-    ReplyMailbox, SettingChanges, SettingsRecords, SettingsScope, ShareProgress, StartAt, StopCheck,
-    StuckPartition, Submission, TopicDescription, TopicRef, TopicSummary,
+    AccessRecords, ActiveProducer, AddPartitions, AddedPartitions, AlterTopic, BackupStatus, BrokerError,
+    ByteBudget, BytesPermit, ChangedDefaults, ClientConnection, ClusterStatus, CommitOffsets, CreateTopic,
+    CreatedTopic, DeleteRecords, EndWatch, EndWatcher, Fetch, FetchPartition, FetchedOffset, FirstSequence,
+    FoundOffset, GroupDescription, GroupSummary, Heartbeat, InTransaction, Isolation, KafkaBroker,
+    KafkaListener, LeaderHint, ListTopics, MetadataQuorum, MetadataReplica, MovingPartition, NewOffset,
+    NodeDescription, NodeMode, NodeStatus, OffsetLookup, OffsetQuery, OffsetReader, PartitionDescription,
+    PartitionProblem, PartitionRef, PendingProduce, PlannedMove, PlannedReassignment, PointChoice,
+    PreferredElection, ProduceData, Produced, QueueError, ReassignmentGoal, ReassignmentPlan,
+    ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize, ReplyMailbox, RestoreTopic, Restored,
+    SettingChanges, SettingsRecords, SettingsScope, ShareProgress, StartAt, StopCheck, StuckPartition,
+    Submission, TopicDescription, TopicRef, TopicSummary,
 };
 pub use local_partitions::{FetchTurn, PartitionRead, PartitionWriter, TopicWriter};
 pub use session::Session;

@@ -31,6 +31,11 @@ impl AppliedGroups {
         self.groups.lock().clone()
     }
 
+    /// Returns the snapshot of a shard with these groups and without transactions.
+    pub fn snapshot_of(groups: GroupsState) -> Bytes {
+        Self { groups: Arc::new(Mutex::new(groups)), ..Self::default() }.applier().snapshot()
+    }
+
     pub(crate) fn transactions(&self) -> TransactionsState {
         self.transactions.lock().clone()
     }

@@ -15,6 +15,7 @@ use highwater_types::{Gather as _, NodeId, limits};
 use tonic::{Request, Response, Status};
 
 use crate::Api;
+use crate::backup_service::backup_status;
 use crate::call_layer::record_topic;
 
 #[tonic::async_trait]
@@ -220,8 +221,8 @@ impl AdminService for Api {
         let grant = session.grant(to::DescribeCluster, "GetClusterStatus").map_err(status)?;
         let version = request.into_inner().min_metadata_version;
         session.cluster().wait_for_version(version).await.map_err(status)?;
-        let told = grant.cluster_status().await.map_err(status)?;
-        Ok(Response::new(cluster_admin::cluster_status(told)))
+        let (told, backup) = (grant.cluster_status().await.map_err(status)?, grant.backup_status().await);
+        Ok(Response::new(cluster_admin::cluster_status(told, backup.map(backup_status))))
     }
 
     async fn describe_node(

@@ -5,6 +5,7 @@
 
 mod access_service;
 mod admin_service;
+mod backup_service;
 mod call_layer;
 mod commit_stream;
 mod date_header;
@@ -36,6 +37,7 @@ use highwater_monitor::Monitor;
 use highwater_proto::DESCRIPTORS;
 use highwater_proto::v1::access_service_server::AccessServiceServer;
 use highwater_proto::v1::admin_service_server::AdminServiceServer;
+use highwater_proto::v1::backup_service_server::BackupServiceServer;
 use highwater_proto::v1::group_service_server::GroupServiceServer;
 use highwater_proto::v1::log_service_server::LogServiceServer;
 use highwater_proto::v1::monitor_service_server::MonitorServiceServer;
@@ -137,6 +139,7 @@ impl Api {
             .add_service(queues)
             .add_service(MonitorServiceServer::new(self.clone()))
             .add_service(TransactionServiceServer::new(self.clone()))
+            .add_service(BackupServiceServer::new(self.clone()))
             .add_service(AccessServiceServer::new(self.clone()))
             .add_service(AdminServiceServer::new(self.clone()))
     }
@@ -223,7 +226,7 @@ impl Grpc {
 }
 
 /// Services with a health status. The empty name represents the whole node.
-const SERVICES: [&str; 8] = [
+const SERVICES: [&str; 9] = [
     "",
     AccessServiceServer::<Api>::NAME,
     LogServiceServer::<Api>::NAME,
@@ -232,6 +235,7 @@ const SERVICES: [&str; 8] = [
     MonitorServiceServer::<Api>::NAME,
     QueueServiceServer::<Api>::NAME,
     TransactionServiceServer::<Api>::NAME,
+    BackupServiceServer::<Api>::NAME,
 ];
 
 /// Sets the health of all services.

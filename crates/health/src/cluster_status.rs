@@ -3,6 +3,7 @@
 use highwater_proto::v1;
 use serde::{Deserialize, Serialize};
 
+use crate::Backup;
 use crate::findings::{Finding, notices, problems};
 use crate::node::NodeView;
 
@@ -60,6 +61,9 @@ pub struct ClusterStatus {
     pub joining_node_ids: Vec<u64>,
     /// `None` if the responding node is too old to have a balancer.
     pub balancing: Option<Balancing>,
+    /// Absent if the cluster has no bucket.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Backup>,
     /// Nodes, sorted by id.
     pub nodes: Vec<NodeView>,
 }
@@ -90,6 +94,7 @@ impl From<v1::GetClusterStatusResponse> for ClusterStatus {
             reassignments: status.reassignments,
             awaited_node_ids: status.awaited_node_ids,
             joining_node_ids: status.joining_node_ids,
+            backup: status.backup.map(Backup::from),
             balancing: status.balancing.map(
                 |v1::Balancing { is_enabled, is_balanced, activities, pinned_partitions }| Balancing {
                     is_enabled,

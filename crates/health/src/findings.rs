@@ -18,6 +18,7 @@ use highwater_types::limits::{DISK_RESERVE_BYTES, TRANSACTION_NOTICE_MS};
 use highwater_types::wording::{bytes, counted, escaped, name_list, span};
 use serde::{Deserialize, Serialize};
 
+use crate::Backup;
 use crate::cluster_status::{ClusterStatus, PartitionSet};
 use crate::node::{NodeMode, NodeView};
 
@@ -58,6 +59,14 @@ pub enum FindingKind {
     MixedVersions,
     /// Readers of committed records have been waiting for a transaction.
     LongTransaction,
+    /// An object in the bucket is missing or damaged.
+    ObjectLost,
+    /// A node cannot use the bucket, or its uploads are far behind.
+    BucketFails,
+    /// The newest restore point is old, or lacks the news of some partitions.
+    BackupOverdue,
+    /// Restored topics still use the objects of their source.
+    RestoreCopying,
 }
 
 /// A problem or notice.
@@ -101,6 +110,7 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
         ["has out-of-sync replicas", "have out-of-sync replicas"],
         |first| format!("they catch up by themselves when their nodes are up: {}", describe(first)),
     ));
+    found.extend(status.backup.iter().flat_map(Backup::losses));
     if found.is_empty() && !status.is_healthy {
         let next = "this program may be older than the nodes; see their logs";
         found.push(cluster_finding(
@@ -122,6 +132,7 @@ pub(crate) fn notices(status: &ClusterStatus) -> Vec<Finding> {
         found.extend(plain_connections(node));
         found.extend(mode_notice(node));
     }
+    found.extend(status.backup.iter().flat_map(Backup::notices));
     if status.reassignments > 0 {
         let count = counted(status.reassignments.into(), "partition");
         let message = format!("{count} {} moving", if status.reassignments == 1 { "is" } else { "are" });
@@ -231,7 +242,7 @@ fn vacated(node: &NodeView) -> Finding {
     node_finding(FindingKind::NodeVacated, node, message, next)
 }
 
-fn cluster_finding(kind: FindingKind, message: &str, next: &str) -> Finding {
+pub(crate) fn cluster_finding(kind: FindingKind, message: &str, next: &str) -> Finding {
     Finding { kind, node_id: None, message: message.to_owned(), next: next.to_owned() }
 }
 

@@ -4,10 +4,12 @@
 
 #![expect(missing_docs, reason = "docs/cli-json.md describes the fields")]
 
+mod backup;
 mod cluster_status;
 mod findings;
 mod node;
 
+pub use backup::Backup;
 pub use cluster_status::{Balancing, ClusterStatus, PartitionProblem, PartitionSet};
 pub use findings::{Finding, FindingKind};
 pub use node::{MetadataRole, NodeMode, NodeView};

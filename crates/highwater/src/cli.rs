@@ -106,6 +106,9 @@ pub(crate) enum Command {
     /// List and describe consumer groups, show their lag, and reset or delete their offsets
     #[command(subcommand)]
     Group(commands::group::GroupCommand),
+    /// Take, list and check restore points, and restore a lost cluster
+    #[command(subcommand)]
+    Backup(commands::backup::BackupCommand),
     /// Find the transactions that hold readers back, and abort them
     #[command(subcommand)]
     Transaction(commands::transaction::TransactionCommand),
@@ -119,7 +122,7 @@ pub(crate) enum Command {
     /// Measure the throughput and latency of a cluster
     #[command(subcommand)]
     Bench(bench::BenchCommand),
-    /// Show and check the data directory of a stopped node, or a single segment file
+    /// Show and check the data directory of a stopped node, a segment file, or an object of the bucket
     Inspect(commands::inspect::InspectArgs),
     /// Restore a cluster that has permanently lost its majority, using the data of one stopped node
     Recover(commands::recover::RecoverArgs),

@@ -1,6 +1,7 @@
 //! Dispatches commands to their modules.
 
 pub(crate) mod acl;
+pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod completions;
 mod console;
@@ -66,6 +67,9 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
         Command::Reassign(command) => {
             block_on(async { reassign::run(command, &connect(&global)?, global.output).await })
         }
+        Command::Backup(command) => {
+            block_on(async { backup::run(command, &connect(&global)?, global.output).await })
+        }
         Command::Transaction(command) => {
             block_on(async { transaction::run(command, &connect(&global)?, global.output).await })
         }
@@ -102,6 +106,7 @@ fn check_json_support(command: &Command) -> Result<(), CliError> {
         | Command::Reassign(_)
         | Command::Group(_)
         | Command::Transaction(_)
+        | Command::Backup(_)
         | Command::Queue(_)
         | Command::User(_)
         | Command::Acl(_)

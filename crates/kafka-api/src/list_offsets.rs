@@ -12,32 +12,20 @@ use crate::errors;
 use crate::fetch::{READ_COMMITTED, known_epoch};
 use crate::handler::{Call, Handler};
 
-/// What a request looks for in one partition.
-enum Wanted {
-    Offset(OffsetQuery),
-    /// An offset that depends on tiered storage. There is none, because tiered storage is not supported.
-    TieredOffset,
-}
-
-impl Wanted {
-    /// Parses the timestamp in a request. Negative values select special positions, such as the end of the log.
-    /// Returns `None` for a value that the request's version does not define.
-    fn parse(timestamp: i64, version: i16) -> Option<Self> {
-        let (since, wanted) = match timestamp {
-            0.. => (0, Self::Offset(OffsetQuery::AtTime(TimestampMs(timestamp)))),
-            -1 => (0, Self::Offset(OffsetQuery::Latest)),
-            -2 => (0, Self::Offset(OffsetQuery::Earliest)),
-            -3 => (7, Self::Offset(OffsetQuery::MaxTimestamp)),
-            // The first offset on local disks.
-            -4 => (8, Self::Offset(OffsetQuery::Earliest)),
-            // The last offset in tiered storage.
-            -5 => (9, Self::TieredOffset),
-            // The first offset not yet copied to tiered storage.
-            -6 => (11, Self::TieredOffset),
-            _ => return None,
-        };
-        (version >= since).then_some(wanted)
-    }
+/// Parses the timestamp in a request. Negative values select special positions, such as the end of the log.
+/// Returns `None` for a value that the request's version does not define.
+fn parse_query(timestamp: i64, version: i16) -> Option<OffsetQuery> {
+    let (since, query) = match timestamp {
+        0.. => (0, OffsetQuery::AtTime(TimestampMs(timestamp))),
+        -1 => (0, OffsetQuery::Latest),
+        -2 => (0, OffsetQuery::Earliest),
+        -3 => (7, OffsetQuery::MaxTimestamp),
+        -4 => (8, OffsetQuery::EarliestLocal),
+        -5 => (9, OffsetQuery::LatestTiered),
+        -6 => (11, OffsetQuery::EarliestPendingUpload),
+        _ => return None,
+    };
+    (version >= since).then_some(query)
 }
 
 impl Handler {
@@ -76,8 +64,8 @@ impl Handler {
         let mut responses: Vec<_> = topic.partitions.iter().map(nothing_found).collect();
         let (mut lookups, mut places) = (Vec::new(), Vec::new());
         for (place, partition) in topic.partitions.iter().enumerate() {
-            match Wanted::parse(partition.timestamp, version) {
-                Some(Wanted::Offset(query)) => {
+            match parse_query(partition.timestamp, version) {
+                Some(query) => {
                     places.push(place);
                     lookups.push(OffsetLookup {
                         partition: partition_index(partition.partition_index),
@@ -89,7 +77,6 @@ impl Handler {
                         },
                     });
                 }
-                Some(Wanted::TieredOffset) => {}
                 None => responses[place].error_code = Kafka::UnsupportedVersion.code(),
             }
         }
@@ -159,9 +146,9 @@ mod tests {
     fn positions_are_supported_since_the_version_that_defined_them() {
         for (timestamp, since) in [(-1, 1), (-2, 1), (-3, 7), (-4, 8), (-5, 9), (-6, 11)] {
             let supported: Vec<i16> =
-                (1..=11).filter(|version| Wanted::parse(timestamp, *version).is_some()).collect();
+                (1..=11).filter(|version| parse_query(timestamp, *version).is_some()).collect();
             assert_eq!(supported, (since..=11).collect::<Vec<i16>>(), "{timestamp}");
         }
-        assert!(Wanted::parse(-7, 11).is_none());
+        assert!(parse_query(-7, 11).is_none());
     }
 }

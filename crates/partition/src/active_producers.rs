@@ -54,6 +54,6 @@ impl<R: Replica> Partition<R> {
             self.inner.applied.producers.lock().forget_before(end);
             self.inner.applied.transactions.lock().forget_before(end);
         }
-        *last_look = Some((Instant::now(), self.inner.replica.watermarks().high_watermark()));
+        *last_look = Some((Instant::now(), self.inner.watermarks().high_watermark()));
     }
 }

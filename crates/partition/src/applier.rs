@@ -8,11 +8,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use bytes::Bytes;
+use highwater_archive::Manifest;
 use highwater_storage::{Applied, Applier, Entry, Payload, RestoreError};
 use highwater_types::{Offset, mutant};
 use parking_lot::Mutex;
 use prost::Message as _;
 
+use crate::cold_records::ArchiveState;
 use crate::command::PartitionCommand;
 use crate::compaction::{CompactionGoals, GoalsMessage};
 use crate::producer_state::ProducerState;
@@ -23,6 +25,8 @@ use crate::waiters::Waiters;
 const SNAPSHOT_VERSION: u32 = 1;
 /// Version of a snapshot with transactions. Older builds would serve aborted records.
 const TRANSACTIONS_VERSION: u32 = 2;
+/// Version of a snapshot with a manifest. Older builds would take the records in the bucket for deleted.
+const MANIFEST_VERSION: u32 = 3;
 
 /// State maintained by the applier and read by [`Partition`](crate::Partition).
 #[derive(Default)]
@@ -31,6 +35,7 @@ pub struct AppliedState {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) compaction: Mutex<CompactionGoals>,
     pub(crate) transactions: Mutex<TransactionState>,
+    pub(crate) archive: ArchiveState,
     /// Each fetch of any topic needs these two, so they take no lock.
     has_transactions: AtomicBool,
     first_open: AtomicI64,
@@ -76,17 +81,25 @@ impl PartitionApplier {
                 self.log_start_moved = true;
                 let transactions = &mut *self.state.transactions.lock();
                 transactions.log_start = transactions.log_start.max(offset);
-                transactions.long_aborts.forget_below(offset);
+                transactions.long_aborts.forget_below(self.state.archive.needed_from(offset));
+                self.state.archive.raise_start(offset);
                 // The log ignores offsets below the current log start, and caps offsets at the high
                 // watermark.
                 Applied { log_start: Some(offset), ..Applied::default() }
             }
-            Ok(PartitionCommand::Compact(goals)) => {
+            Ok(PartitionCommand::Compact(mut goals)) => {
+                // The leader may have chosen its mark before the manifest was opened (B7).
+                goals.mark = self.state.archive.clean_below().map_or(goals.mark, |clean| clean.min(goals.mark));
                 self.state.compaction.lock().raise(goals);
                 // No replica serves these offsets before it has removed their aborted records (C5).
                 self.state.transactions.lock().long_aborts.forget_below(goals.drop_tombstones_below);
                 Applied::default()
             }
+            Ok(PartitionCommand::ChangeManifest(change)) => match self.state.archive.apply(change) {
+                // For the log, cold records are simply deleted.
+                Some(local_start) => Applied { log_start: Some(local_start), ..Applied::default() },
+                None => Applied { response: Bytes::from_static(b"outdated"), ..Applied::default() },
+            },
             Ok(PartitionCommand::Barrier) => Applied::default(),
             Err(error) => {
                 // Ignoring the command is safe, because every other node with this version ignores it as well.
@@ -133,9 +146,15 @@ impl Applier for PartitionApplier {
     fn snapshot(&self) -> Bytes {
         let compaction = Some(*self.state.compaction.lock()).filter(CompactionGoals::exist).map(Into::into);
         let transactions = self.state.transactions.lock().snapshot();
+        let manifest = self.state.archive.manifest().map(Arc::unwrap_or_clone);
         let snapshot = Snapshot {
             compaction,
-            version: if transactions.is_some() { TRANSACTIONS_VERSION } else { SNAPSHOT_VERSION },
+            version: match (&manifest, &transactions) {
+                (Some(_), _) => MANIFEST_VERSION,
+                (None, Some(_)) => TRANSACTIONS_VERSION,
+                (None, None) => SNAPSHOT_VERSION,
+            },
+            manifest,
             transactions,
             producers: self.state.producers.lock().snapshot(),
         };
@@ -143,7 +162,7 @@ impl Applier for PartitionApplier {
     }
 
     fn restore(&mut self, state: &[u8]) -> Result<(), RestoreError> {
-        let (mut producers, goals, transactions) =
+        let (mut producers, goals, transactions, manifest) =
             if state.is_empty() { Default::default() } else { decode(state)? };
         producers.keep_until_marker(transactions.open().map(|open| open.producer));
         *self.state.transactions.lock() = transactions;
@@ -151,6 +170,7 @@ impl Applier for PartitionApplier {
         *self.state.producers.lock() =
             if mutant!(DedupForgotten) { ProducerState::default() } else { producers };
         *self.state.compaction.lock() = goals;
+        self.state.archive.restore(manifest);
         self.new_bytes = 0;
         self.log_start_moved = false;
         self.state.waiters.wake_all();
@@ -165,21 +185,44 @@ impl Drop for PartitionApplier {
     }
 }
 
+/// Rewrites a snapshot for a restored partition that begins at `log_start`.
+///
+/// Producers are left out. One that still runs has sent more than the restore point has, and would be refused for the gap.
+pub(crate) fn for_restore(
+    state: &[u8],
+    log_start: Offset,
+    manifest: Option<Manifest>,
+) -> Result<Bytes, RestoreError> {
+    let (mut applier, applied) = PartitionApplier::new();
+    applier.restore(state)?;
+    *applied.producers.lock() = ProducerState::default();
+    applied.transactions.lock().log_start = log_start;
+    applied.archive.restore(manifest);
+    Ok(applier.snapshot())
+}
+
 /// Decodes a snapshot of [`PartitionApplier`].
-fn decode(encoded: &[u8]) -> Result<(ProducerState, CompactionGoals, TransactionState), RestoreError> {
-    let Snapshot { version, producers, compaction, transactions } =
+fn decode(
+    encoded: &[u8],
+) -> Result<(ProducerState, CompactionGoals, TransactionState, Option<Manifest>), RestoreError> {
+    let Snapshot { version, producers, compaction, transactions, manifest } =
         Snapshot::decode(encoded).map_err(|error| RestoreError(error.to_string()))?;
-    if !(SNAPSHOT_VERSION..=TRANSACTIONS_VERSION).contains(&version) {
+    if !(SNAPSHOT_VERSION..=MANIFEST_VERSION).contains(&version) {
         return Err(RestoreError(format!(
-            "partition state has version {version}; this node knows up to {TRANSACTIONS_VERSION}"
+            "partition state has version {version}; this node knows up to {MANIFEST_VERSION}"
         )));
     }
     let producers = ProducerState::restore(&producers).map_err(|error| RestoreError(error.to_string()))?;
-    Ok((producers, compaction.unwrap_or_default().into(), transactions.map(Into::into).unwrap_or_default()))
+    Ok((
+        producers,
+        compaction.unwrap_or_default().into(),
+        transactions.map(Into::into).unwrap_or_default(),
+        manifest,
+    ))
 }
 
 /// Encoded state of a [`PartitionApplier`].
-#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[derive(Clone, PartialEq, prost::Message)]
 struct Snapshot {
     #[prost(uint32, tag = "1")]
     version: u32,
@@ -191,4 +234,6 @@ struct Snapshot {
     compaction: Option<GoalsMessage>,
     #[prost(message, optional, tag = "4")]
     transactions: Option<TransactionsMessage>,
+    #[prost(message, optional, tag = "5")]
+    manifest: Option<Manifest>,
 }

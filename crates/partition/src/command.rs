@@ -3,6 +3,7 @@
 //! Commands are encoded as versioned protobuf. The meaning of a field number or enum value never changes.
 
 use bytes::Bytes;
+use highwater_archive::ManifestChange;
 use highwater_types::Offset;
 use prost::Message as _;
 
@@ -12,7 +13,7 @@ use crate::CompactionGoals;
 const VERSION: u32 = 1;
 
 /// A command in a partition's log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum PartitionCommand {
     /// Advances the log start (R8). Offsets below the current log start have no effect.
     SetLogStart {
@@ -26,6 +27,8 @@ pub enum PartitionCommand {
     Barrier,
     /// Raises the goals of compaction.
     Compact(CompactionGoals),
+    /// Changes the list of objects in the bucket. The response is empty if the change was accepted.
+    ChangeManifest(ManifestChange),
 }
 
 /// Reason for moving the log start.
@@ -69,12 +72,13 @@ pub enum CommandError {
 
 impl PartitionCommand {
     /// Encodes the command as the payload of a control entry.
-    pub fn encode(self) -> Bytes {
-        let body = match self {
+    pub fn encode(&self) -> Bytes {
+        let body = match *self {
             Self::SetLogStart { offset, reason } => {
                 wire::Body::SetLogStart(wire::SetLogStart { offset: offset.0, reason: reason.into() })
             }
             Self::Compact(goals) => wire::Body::Compact(goals.into()),
+            Self::ChangeManifest(ref change) => wire::Body::ChangeManifest(change.clone()),
             Self::Barrier => wire::Body::Barrier(wire::Barrier {}),
         };
         let command = wire::Command { version: VERSION, body: Some(body) };
@@ -98,6 +102,7 @@ impl PartitionCommand {
             }
             Some(wire::Body::Barrier(wire::Barrier {})) => Ok(Self::Barrier),
             Some(wire::Body::Compact(goals)) => Ok(Self::Compact(goals.into())),
+            Some(wire::Body::ChangeManifest(change)) => Ok(Self::ChangeManifest(change)),
             None => Err(CommandError::Unknown { version }),
         }
     }
@@ -107,15 +112,15 @@ impl PartitionCommand {
 mod wire {
     use super::LogStartReason;
 
-    #[derive(Clone, PartialEq, Eq, prost::Message)]
+    #[derive(Clone, PartialEq, prost::Message)]
     pub(super) struct Command {
         #[prost(uint32, tag = "1")]
         pub(super) version: u32,
-        #[prost(oneof = "Body", tags = "2, 3, 4")]
+        #[prost(oneof = "Body", tags = "2, 3, 4, 5")]
         pub(super) body: Option<Body>,
     }
 
-    #[derive(Clone, PartialEq, Eq, prost::Oneof)]
+    #[derive(Clone, PartialEq, prost::Oneof)]
     pub(super) enum Body {
         #[prost(message, tag = "2")]
         SetLogStart(SetLogStart),
@@ -123,6 +128,8 @@ mod wire {
         Barrier(Barrier),
         #[prost(message, tag = "4")]
         Compact(crate::compaction::GoalsMessage),
+        #[prost(message, tag = "5")]
+        ChangeManifest(highwater_archive::ManifestChange),
     }
 
     #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

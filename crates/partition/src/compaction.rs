@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_storage::RaftLog;
-use highwater_storage::disk::blocking;
 use highwater_storage::history::CleanerStatus;
 use highwater_types::limits::ADMIN_TIMEOUT_MS;
 use highwater_types::{NodeId, Offset, TimestampMs, mutant};
@@ -68,25 +67,32 @@ impl Partition {
             return Ok(false);
         }
         let (log, mut goals) = (self.log(), before);
-        let (watermarks, clean_below) = (log.watermarks(), log.history().cleanliness().clean_below);
+        let (watermarks, clean_below) = (self.inner.watermarks(), log.history().cleanliness().clean_below);
         if clean_below >= goals.clean_below
             && let Some(end) =
-                when_to_compact::next_goal(&log.files(), clean_below.max(watermarks.log_start()), &config, now)
+                when_to_compact::next_goal(&self.files(), clean_below.max(watermarks.log_start()), &config, now)
         {
             goals.clean_below = end.min(self.last_stable_offset()).max(goals.clean_below);
         }
         if now.0.saturating_sub(goals.marked_at.0) >= config.delete_retention_ms {
             goals.drop_tombstones_below = goals.mark;
         }
+        let archived = self.manifest().unwrap_or_default();
+        let has_tombstones =
+            |offsets| archived.has_tombstones(&offsets) || log.history().has_tombstones(offsets);
         // There is one mark at a time, so a tombstone may wait for the previous mark first.
-        if goals.drop_tombstones_below == goals.mark && log.history().has_tombstones(goals.mark..clean_below) {
+        if goals.drop_tombstones_below == goals.mark && has_tombstones(goals.mark..clean_below) {
             let patience = ABSENCE_MAX.min(Duration::from_millis(config.delete_retention_ms.unsigned_abs()));
             let reached = self.cleaner_statuses().await.into_iter().filter_map(|(node, status)| match status {
                 _ if mutant!(MarkIgnored) => Some(clean_below),
                 Some(status) => Some(status.clean_below),
                 None => (silence(node) < patience).then_some(Offset::ZERO),
             });
-            if let Some(mark) = reached.min().filter(|mark| log.history().has_tombstones(goals.mark..*mark)) {
+            if let Some(mark) = reached
+                .chain(self.inner.applied.archive.clean_below())
+                .min()
+                .filter(|mark| has_tombstones(goals.mark..*mark))
+            {
                 (goals.mark, goals.marked_at) = (mark, self.inner.clock.now());
             }
         }
@@ -106,12 +112,11 @@ impl Partition {
         self.inner.serving_status()?;
         let mut end = self.last_stable_offset();
         if config.min_compaction_lag_ms > 0 {
-            let (partition, since) =
-                (self.clone(), self.inner.clock.now().0.saturating_sub(config.min_compaction_lag_ms));
-            let young = blocking(self.log().disk(), move || {
-                partition.list_offset(OffsetQuery::AtTime(TimestampMs(since)))
-            });
-            end = young.await?.map_or(end, |(offset, _)| offset.min(end));
+            let since = self.inner.clock.now().0.saturating_sub(config.min_compaction_lag_ms);
+            end = self
+                .find_offset(OffsetQuery::AtTime(TimestampMs(since)))
+                .await?
+                .map_or(end, |(offset, _)| offset.min(end));
         }
         let before = self.compaction_goals();
         self.raise_goals(before, CompactionGoals { clean_below: end, erase_below: end, ..before }).await?;
@@ -128,7 +133,17 @@ impl Partition {
         let share = log.history().freed_share().or((dirty_bytes == 0).then_some(0.0));
         let reclaimable_bytes =
             share.map(|share| ((dirty_bytes as f64 * f64::from(share)) as u64).min(log.size_bytes()));
-        Ok(CompactionDescription { dirty_bytes, reclaimable_bytes, replicas: self.cleaner_statuses().await })
+        let mut replicas = self.cleaner_statuses().await;
+        // Readers still get the superseded records that are cold.
+        if let Some(cold) =
+            self.manifest_with(self.log_start()).map(|manifest| Offset(manifest.bounds.clean_below))
+        {
+            for status in replicas.iter_mut().filter_map(|(_, status)| status.as_mut()) {
+                (status.clean_below, status.erased_below) =
+                    (status.clean_below.min(cold), status.erased_below.min(cold));
+            }
+        }
+        Ok(CompactionDescription { dirty_bytes, reclaimable_bytes, replicas })
     }
 
     /// Estimates the size of the records below `end` that no pass on this node has seen.

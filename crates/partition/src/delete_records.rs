@@ -30,7 +30,7 @@ impl<R: Replica> Partition<R> {
         deadline: Instant,
     ) -> Result<Offset, PartitionError> {
         self.inner.serving_status()?;
-        let watermarks = self.inner.replica.watermarks();
+        let watermarks = self.inner.watermarks();
         let (log_start, high_watermark) = (watermarks.log_start(), watermarks.high_watermark());
         let offset = match before {
             DeleteBefore::Offset(offset) => offset,
@@ -42,6 +42,6 @@ impl<R: Replica> Partition<R> {
         if offset > log_start {
             self.move_log_start(offset, LogStartReason::DeleteRecords, deadline).await?;
         }
-        Ok(self.inner.replica.watermarks().log_start())
+        Ok(self.inner.watermarks().log_start())
     }
 }

@@ -4,6 +4,7 @@
 //! If an error contains an offset, the offset is only part of the message. Request handlers never copy it into
 //! an offset field of a response.
 
+use highwater_archive::ArchiveError;
 use highwater_records::RecordsError;
 use highwater_types::{ErrorCode, NodeId, Offset, TimestampMs};
 
@@ -162,6 +163,12 @@ pub enum PartitionError {
         /// True if there is no other replica from which the segment could be repaired.
         is_alone: bool,
     },
+    /// The records are in the bucket, or should go there.
+    #[error(transparent)]
+    Archive(Box<ArchiveError>),
+    /// Retention, compaction or another leader came first. Nothing was changed.
+    #[error("the partition changed while its records were uploaded; try again")]
+    Overtaken,
     /// The active segment could not be closed. It stays in use.
     #[error("closing the segment that ends at offset {offset} failed: {reason}")]
     RollFailed {
@@ -182,6 +189,12 @@ fn allowed_size(max: usize) -> String {
     }
 }
 
+impl From<ArchiveError> for PartitionError {
+    fn from(error: ArchiveError) -> Self {
+        Self::Archive(Box::new(error))
+    }
+}
+
 impl PartitionError {
     /// Returns the error code to send to clients.
     pub fn code(&self) -> ErrorCode {
@@ -193,6 +206,7 @@ impl PartitionError {
             Self::MissingKeys { .. } => ErrorCode::InvalidRecord,
             Self::TimestampOutOfBounds { .. } => ErrorCode::InvalidTimestamp,
             Self::Sequence(error) => error.code(),
+            Self::Archive(error) => error.code(),
             Self::NoSpace { .. } => ErrorCode::NoSpace,
             Self::Busy { .. } => ErrorCode::Throttled,
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
@@ -205,6 +219,7 @@ impl PartitionError {
             // Clients can retry even after a disk failure. The node exits soon afterwards, so the next attempt
             // reaches another replica or the restarted node.
             Self::Stopped
+            | Self::Overtaken
             | Self::CompactionBehind { .. }
             | Self::Damaged { is_alone: false, .. }
             | Self::ReadFailed { .. }

@@ -12,7 +12,10 @@ impl<R: Replica> Partition<R> {
     /// epoch, which is the lowest epoch that the next record can have.
     pub fn leader_epoch_at(&self, offset: Offset) -> LeaderEpoch {
         let replica = &self.inner.replica;
-        replica.term_at(offset).unwrap_or_else(|| replica.status().term).into()
+        self.cold_term_at(offset)
+            .or_else(|| replica.term_at(offset))
+            .unwrap_or_else(|| replica.status().term)
+            .into()
     }
 
     /// Finds the highest epoch in the log that is at most `epoch`, and returns it with its end offset. Returns
@@ -33,11 +36,12 @@ impl<R: Replica> Partition<R> {
         let Some(term) = u64::try_from(epoch.0).ok().map(Term).filter(|term| *term <= current) else {
             return Ok(None);
         };
-        let watermarks = self.inner.replica.watermarks();
+        let watermarks = self.inner.watermarks();
         if term == current || mutant!(EpochNeverEnds) {
             return Ok(Some((epoch, watermarks.high_watermark())));
         }
-        let found = self.inner.replica.end_offset_for_term(term);
+        let local = self.inner.replica.end_offset_for_term(term).filter(|(_, end)| *end > self.local_start());
+        let found = local.or_else(|| self.cold_end_of_term(term));
         let readable = found.filter(|(_, end)| *end > watermarks.log_start());
         Ok(Some(readable.map_or((epoch, watermarks.log_start()), |(term, end)| (term.into(), end))))
     }

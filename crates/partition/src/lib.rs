@@ -4,7 +4,7 @@
 //! retention. [`PartitionApplier`] applies committed log entries on every replica. The partition's Raft group
 //! connects the two.
 //!
-//! This crate does no file or network I/O, is independent of client protocols, and gets its clock from the
+//! This crate opens no file or socket, is independent of client protocols, and gets its clock and its bucket from the
 //! caller.
 //!
 //! Invariants:
@@ -16,6 +16,8 @@
 mod active_producers;
 mod append;
 mod applier;
+mod archiver;
+mod cold_records;
 mod command;
 mod compaction;
 mod delete_records;
@@ -38,6 +40,7 @@ mod waiters;
 pub use active_producers::ActiveProducer;
 pub use append::{AppendHold, Appended, NewAppend, PendingAppend};
 pub use applier::{AppliedState, PartitionApplier};
+pub use archiver::{Archiver, restored_seed};
 pub use command::{CommandError, LogStartReason, PartitionCommand};
 pub use compaction::{CompactionDescription, CompactionGoals};
 pub use delete_records::DeleteBefore;

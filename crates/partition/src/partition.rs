@@ -204,7 +204,7 @@ impl<R: Replica> Partition<R> {
 
     /// Returns the first readable offset, as far as this replica knows.
     pub fn log_start(&self) -> Offset {
-        self.inner.replica.watermarks().log_start()
+        self.inner.watermarks().log_start()
     }
 
     /// Returns a description of the replica. Reads the size of every segment.
@@ -212,7 +212,7 @@ impl<R: Replica> Partition<R> {
         let status = self.inner.replica.status();
         PartitionDescription {
             id: self.inner.id,
-            watermarks: self.inner.replica.watermarks(),
+            watermarks: self.inner.watermarks(),
             size_bytes: self.inner.replica.size_bytes(),
             leader: status.leader,
             term: status.term,
@@ -240,6 +240,15 @@ impl<R: Replica> Partition<R> {
 }
 
 impl<R: Replica> Inner<R> {
+    /// Like those of the replica, but the log start includes cold records.
+    pub(crate) fn watermarks(&self) -> Watermarks {
+        // In this order, because the applier declares records cold before the replica drops them.
+        let local = self.replica.watermarks();
+        let start =
+            self.applied.archive.cold_start().map_or(local.log_start(), |cold| cold.min(local.log_start()));
+        Watermarks::new(start, local.high_watermark(), local.log_end())
+    }
+
     pub(crate) fn config(&self) -> Arc<TopicConfig> {
         Arc::clone(&self.config.borrow())
     }

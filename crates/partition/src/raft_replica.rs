@@ -157,7 +157,7 @@ fn segments_of(group: &RaftGroup) -> Result<&Arc<SegmentedLog>, PartitionError> 
     })
 }
 
-fn read_failed(group: &RaftGroup, offset: Offset, error: &SegmentError) -> PartitionError {
+pub(crate) fn read_failed(group: &RaftGroup, offset: Offset, error: &SegmentError) -> PartitionError {
     if error.is_damage() {
         let status = group.status();
         let voters = status.voters.iter().flatten().filter(|voter| **voter != group.node());
@@ -168,7 +168,7 @@ fn read_failed(group: &RaftGroup, offset: Offset, error: &SegmentError) -> Parti
 }
 
 /// Converts the error from a failed proposal to a [`PartitionError`].
-fn write_failed(error: &ConsensusError) -> PartitionError {
+pub(crate) fn write_failed(error: &ConsensusError) -> PartitionError {
     match error {
         ConsensusError::NotLeader { leader } => PartitionError::NotLeader { leader: *leader },
         ConsensusError::NoLeader { .. } | ConsensusError::PredecessorRejected => {

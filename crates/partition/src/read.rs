@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_archive::{Download, Read};
 use highwater_storage::segment::LogSlices;
 use highwater_types::limits::FETCH_BYTES_MAX;
 use highwater_types::{LeaderEpoch, Offset, ProducerId, TimestampMs, mutant};
@@ -26,6 +27,8 @@ pub struct Fetched {
     pub batches: Vec<Bytes>,
     /// Whether records may be missing: within or between batches after compaction, and wherever [`Isolation::Filtered`] skips.
     pub has_gaps: bool,
+    /// There are no batches, because they are on their way from the bucket. A registered waiter is woken when they arrive.
+    pub is_downloading: bool,
     /// Next offset to fetch: the offset after the last fetched record, or the requested offset if there are
     /// no batches.
     pub next_offset: Offset,
@@ -65,6 +68,12 @@ pub enum ReadFrom {
 pub enum OffsetQuery {
     /// The log start.
     Earliest,
+    /// The first offset on the nodes' disks.
+    EarliestLocal,
+    /// The last offset in the bucket, if the topic is tiered.
+    LatestTiered,
+    /// The offset after that.
+    EarliestPendingUpload,
     /// The high watermark.
     Latest,
     /// Where the log ends for a reader of committed records.
@@ -107,7 +116,6 @@ impl<R: Replica> Partition<R> {
         offset: Offset,
         max_bytes: usize,
     ) -> Result<Fetched, PartitionError> {
-        let replica = &self.inner.replica;
         let leader_epoch = self.term().into();
         let dropped_below = self
             .inner
@@ -116,13 +124,14 @@ impl<R: Replica> Partition<R> {
             .map_or(Offset::ZERO, |_| self.compaction_goals().drop_tombstones_below);
         // Check before reading the watermarks, so that the watermarks are at least as recent as the check.
         let high_watermark_is_exact = self.check_readable(source, offset)?;
-        let watermarks = replica.watermarks();
+        let watermarks = self.inner.watermarks();
         let (high_watermark, last_stable_offset) =
             (watermarks.high_watermark(), self.stable_within(watermarks));
         let below = if isolation == Isolation::Uncommitted { high_watermark } else { last_stable_offset };
         let mut fetched = Fetched {
             batches: Vec::new(),
             has_gaps: false,
+            is_downloading: false,
             next_offset: offset,
             high_watermark: if isolation == Isolation::Filtered { below } else { high_watermark },
             last_stable_offset,
@@ -135,7 +144,12 @@ impl<R: Replica> Partition<R> {
             return Ok(fetched);
         }
         let read = async {
-            let (slices, has_gaps) = self.read_batches(offset, below, max_bytes.min(FETCH_BYTES_MAX)).await?;
+            let Ok((slices, has_gaps)) =
+                self.try_read_batches(offset, below, max_bytes.min(FETCH_BYTES_MAX)).await?
+            else {
+                fetched.is_downloading = true;
+                return Ok(());
+            };
             (fetched.batches, fetched.next_offset, fetched.has_gaps) =
                 (slices.slices, slices.next_offset, has_gaps);
             match self.inner.applied.first_open() {
@@ -156,19 +170,56 @@ impl<R: Replica> Partition<R> {
         Ok(fetched)
     }
 
-    /// Also returns whether the batches are from the history. Those may reach beyond `below`.
+    /// Also returns whether the batches are from the history or the bucket. Those may reach beyond `below`.
     pub(crate) async fn read_batches(
         &self,
         from: Offset,
         below: Offset,
         bytes_max: usize,
     ) -> Result<(LogSlices, bool), PartitionError> {
-        let replica = &self.inner.replica;
-        if let Some(read) = replica.read_history(from, bytes_max).await {
-            return Ok((read?, true));
+        loop {
+            match self.try_read_batches(from, below, bytes_max).await? {
+                Ok(read) => return Ok(read),
+                Err(download) => download.wait().await,
+            }
         }
-        replica.read_ahead(from, below, bytes_max).await?;
-        Ok((replica.read(from, below, bytes_max)?, false))
+    }
+
+    async fn try_read_batches(
+        &self,
+        from: Offset,
+        below: Offset,
+        bytes_max: usize,
+    ) -> Result<Result<(LogSlices, bool), Download>, PartitionError> {
+        let replica = &self.inner.replica;
+        loop {
+            let manifest = self.manifest_with(from);
+            let local_from = manifest.as_ref().map_or(from, |manifest| manifest.bounds.cold().end);
+            match manifest.map(|manifest| self.read_cold(&manifest, from, bytes_max)) {
+                Some(Read::Waiting(download)) => return Ok(Err(download)),
+                Some(Read::Done(Ok(read))) if read.is_empty() => {}
+                Some(Read::Done(read)) => return Ok(Ok((read?, true))),
+                None => {}
+            }
+            let read = match replica.read_history(local_from, bytes_max).await {
+                Some(read) => read.map(|read| (read, true)),
+                None if local_from >= below => Ok((LogSlices::empty(local_from), true)),
+                None => {
+                    let loaded = replica.read_ahead(local_from, below, bytes_max).await;
+                    loaded.and_then(|()| Ok((replica.read(local_from, below, bytes_max)?, local_from > from)))
+                }
+            };
+            // The history would have skipped a file that left the disk during the read.
+            if read.as_ref().is_ok_and(|(_, has_gaps)| *has_gaps) && from < self.log_start() {
+                return Err(PartitionError::ReadFailed {
+                    offset: from,
+                    reason: "it was deleted during the read".to_owned(),
+                });
+            }
+            if !self.is_cold(local_from) {
+                return read.map(Ok);
+            }
+        }
     }
 
     /// Checks that this replica can serve reads at `offset`. The offset must be between the log start and the
@@ -190,8 +241,13 @@ impl<R: Replica> Partition<R> {
         }
         // Read the status before the watermarks. In the opposite order, the high watermark could be outdated
         // even if this node is a serving leader.
-        let watermarks = self.inner.replica.watermarks();
+        let watermarks = self.inner.watermarks();
         let (log_start, high_watermark) = (watermarks.log_start(), watermarks.high_watermark());
+        // A new leader may not have applied the entry yet that lists these records in the bucket.
+        let may_be_cold = offset < log_start && matches!(serving, Err(PartitionError::NotServing));
+        if may_be_cold || self.is_cold(offset) {
+            return serving.map(|_| true);
+        }
         if offset >= log_start && offset < high_watermark {
             return self.check_clean(offset, serving.map(drop));
         }
@@ -262,14 +318,25 @@ impl<R: Replica> Partition<R> {
     ) -> WaitRegistration {
         let registration = self.inner.applied.waiters.register(Arc::clone(waiter));
         // Check after registering, so that no wake-up is missed in between.
-        let watermarks = self.inner.replica.watermarks();
+        let watermarks = self.inner.watermarks();
         let end = if isolation == Isolation::Uncommitted {
             watermarks.high_watermark()
         } else {
             self.stable_within(watermarks)
         };
-        if end > from || self.check_readable(source, from).is_err() {
+        if self.check_readable(source, from).is_err() {
             waiter.wake();
+        } else if end > from {
+            match self.manifest_with(from).map(|manifest| self.read_cold(&manifest, from, 0)) {
+                Some(Read::Waiting(download)) => {
+                    let waiter = Arc::clone(waiter);
+                    tokio::spawn(async move {
+                        download.wait().await;
+                        waiter.wake();
+                    });
+                }
+                _ => waiter.wake(),
+            }
         }
         registration
     }
@@ -294,7 +361,7 @@ impl<R: Replica> Partition<R> {
 
     /// Looks up an offset and the timestamp of its record. The timestamp is [`TimestampMs::NONE`] for
     /// `Earliest`, `Latest` and `EndOfEpoch`. Returns `None` if no record matches. On a quarantined replica, searches
-    /// only the part of the log that is proven to be intact. Queries by time can block on disk I/O.
+    /// only the part of the log that is proven to be intact. Queries by time search only the disk, and can block.
     ///
     /// # Errors
     /// Returns an error if this replica cannot serve the query, for example because it does not lead the
@@ -306,10 +373,17 @@ impl<R: Replica> Partition<R> {
             Err(PartitionError::Quarantined { .. }) if replica.is_readable() => {}
             other => drop(other?),
         }
-        let watermarks = replica.watermarks();
-        let (log_start, high_watermark) = (watermarks.log_start(), watermarks.high_watermark());
+        let watermarks = self.inner.watermarks();
+        let (log_start, high_watermark) = (self.local_start(), watermarks.high_watermark());
+        let uploaded = |distance| {
+            let manifest = self.manifest().filter(|_| self.config().is_remote_storage_enabled)?;
+            (!manifest.objects.is_empty()).then(|| (Offset(manifest.bounds.end - distance), TimestampMs::NONE))
+        };
         match query {
-            OffsetQuery::Earliest => Ok(Some((log_start, TimestampMs::NONE))),
+            OffsetQuery::Earliest => Ok(Some((watermarks.log_start(), TimestampMs::NONE))),
+            OffsetQuery::EarliestLocal => Ok(Some((log_start, TimestampMs::NONE))),
+            OffsetQuery::LatestTiered => Ok(uploaded(1)),
+            OffsetQuery::EarliestPendingUpload => Ok(uploaded(0)),
             OffsetQuery::Latest => Ok(Some((high_watermark, TimestampMs::NONE))),
             OffsetQuery::LastStable => Ok(Some((self.stable_within(watermarks), TimestampMs::NONE))),
             OffsetQuery::AtTime(time) => replica.offset_for_time(time, log_start, high_watermark),

@@ -4,6 +4,7 @@
 
 use highwater_storage::Watermarks;
 use highwater_storage::segment::SegmentInfo;
+use highwater_types::topic_config::CleanupPolicy;
 use highwater_types::{Offset, TimestampMs, TopicConfig};
 use tokio::time::Instant;
 
@@ -38,12 +39,25 @@ impl<R: Replica> Partition<R> {
         }
         let replica = &self.inner.replica;
         let rolled = replica.roll_if_expired(now)?;
-        let watermarks = replica.watermarks();
-        let moved = retained_from(&replica.segments(), watermarks, &self.config(), now);
+        let watermarks = self.inner.watermarks();
+        let moved = retained_from(&self.files(), watermarks, &self.config(), now);
         if let Some((offset, reason)) = moved {
             self.move_log_start(offset, reason, deadline).await?;
         }
         Ok(RetentionPass { rolled, moved })
+    }
+
+    /// Returns the offset below which the nodes need no records, once the bucket has them.
+    pub(crate) fn local_retention_end(&self) -> Option<Offset> {
+        let (config, replica) = (Some(self.config()).filter(|config| config.is_tiered())?, &self.inner.replica);
+        let local = TopicConfig {
+            cleanup_policy: CleanupPolicy::Delete,
+            retention_ms: config.local_retention_ms,
+            retention_bytes: config.local_retention_bytes,
+            ..*config
+        };
+        retained_from(&replica.segments(), replica.watermarks(), &local, self.inner.clock.now())
+            .map(|(end, _)| end)
     }
 }
 

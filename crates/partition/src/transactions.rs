@@ -11,7 +11,7 @@ impl<R: Replica> Partition<R> {
     /// Returns the first offset of the oldest open transaction, or else the high watermark. The markers of all records below it
     /// are readable.
     pub fn last_stable_offset(&self) -> Offset {
-        self.stable_within(self.inner.replica.watermarks())
+        self.stable_within(self.inner.watermarks())
     }
 
     /// The watermarks must be read first: a transaction counts as open before they include its first batch.
@@ -55,6 +55,11 @@ impl<R: Replica> Partition<R> {
     pub fn open_transactions(&self) -> Vec<OpenTransaction> {
         let open: Vec<_> = self.inner.applied.transactions.lock().open().collect();
         if open.is_empty() || self.inner.serving_status().is_ok() { open } else { Vec::new() }
+    }
+
+    /// Returns whether a transaction was open in the restore point that this partition comes from. No marker will arrive.
+    pub fn is_restored(&self, open: &OpenTransaction) -> bool {
+        self.manifest().is_some_and(|manifest| open.first_offset.0 < manifest.bounds.restored_end)
     }
 
     /// Aborts a transaction if it is still open. Its coordinator must have denied it after [`Partition::open_transactions`].

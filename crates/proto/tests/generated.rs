@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 12] = [
+const FILES: [&str; 13] = [
     "highwater/internal/v1/cluster_service.proto",
     "highwater/internal/v1/share_group_service.proto",
     "highwater/v1/access_service.proto",
     "highwater/v1/admin_service.proto",
+    "highwater/v1/backup_service.proto",
     "highwater/v1/errors.proto",
     "highwater/v1/group_service.proto",
     "highwater/v1/http_api.proto",

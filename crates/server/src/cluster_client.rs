@@ -232,6 +232,17 @@ impl Remote for ClusterClient {
             .unwritten)
     }
 
+    async fn call_backups(&self, address: &str, call: Bytes) -> Result<Bytes, BrokerError> {
+        // The answer has snapshots of groups and whole manifests.
+        let mut client = self.client(address)?.max_decoding_message_size(usize::MAX);
+        Ok(client
+            .call_backups(v1::CallBackupsRequest { call })
+            .await
+            .map_err(|status| from_status(&status))?
+            .into_inner()
+            .answer)
+    }
+
     async fn metadata_quorum(&self, address: &str) -> Result<MetadataQuorum, BrokerError> {
         let described =
             self.client(address)?.describe_metadata_quorum(v1::DescribeMetadataQuorumRequest {}).await;

@@ -135,6 +135,14 @@ impl ClusterService for Cluster {
         Ok(Response::new(v1::CallCoordinatorResponse { answer }))
     }
 
+    async fn call_backups(
+        &self,
+        request: Request<v1::CallBackupsRequest>,
+    ) -> Result<Response<v1::CallBackupsResponse>, Status> {
+        let answer = self.broker()?.backups().serve_call(request.into_inner().call).await.map_err(status)?;
+        Ok(Response::new(v1::CallBackupsResponse { answer }))
+    }
+
     async fn use_browser_login(
         &self,
         request: Request<v1::UseBrowserLoginRequest>,

@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use highwater_bucket::StorageUrl;
 use highwater_consumer_groups::GroupsConfig;
 use highwater_gateway::access::{Login, OidcConfig};
 use highwater_storage::journal::JournalOptions;
@@ -114,6 +115,8 @@ pub struct NodeConfig {
     /// Maximum rate at which this node sends data to replicas that are catching up or being repaired. Zero
     /// means unlimited.
     pub catch_up_bytes_per_second: u64,
+    /// The bucket for backups and tiered topics. Its credentials come from the process's environment.
+    pub storage_url: Option<StorageUrl>,
 }
 
 /// A node's certificates and key. Set all three fields, or none.
@@ -188,6 +191,7 @@ impl NodeConfig {
             slow_call: Duration::from_secs(5),
             scrub_bytes_per_second: limits::SCRUB_BYTES_PER_SECOND,
             catch_up_bytes_per_second: limits::CATCH_UP_BYTES_PER_SECOND,
+            storage_url: None,
         }
     }
 

@@ -22,6 +22,9 @@ pub enum StartError {
     /// The node's certificates cannot be used.
     #[error("{0}")]
     Certificates(#[from] CredentialsError),
+    /// The bucket's credentials are missing or malformed. A bucket that refuses them does not keep the node from starting.
+    #[error(transparent)]
+    Bucket(#[from] highwater_bucket::OpenError),
     /// The certificate belongs to another node or to a user.
     #[error("this is node {node}, but its configuration has the certificate of {owner}")]
     OtherCertificate {

@@ -5,6 +5,7 @@
 //! layers, which therefore do not depend on Prometheus. Labels contain only values of low cardinality, such as
 //! topics and groups. Only the metrics for corruption and group lag have a partition label.
 
+mod bucket;
 mod calls;
 mod certificate;
 mod damage;
@@ -80,6 +81,7 @@ pub(crate) async fn of(
     families.extend(damage::families(&broker.admin().damage_metrics(), &broker.admin().damaged_partitions()));
     families.extend(groups::families(&session.group_metrics().await));
     families.extend(transactions::families(broker.transactions().list_local(true).await, broker.clock().now()));
+    families.extend(bucket::families(broker.backups().local_status().as_ref()));
     let queues = broker.groups().queue_metrics().await;
     families.extend(queues::families(&queues, &oldest_messages.all(), broker.clock().now()));
     family::text(families)

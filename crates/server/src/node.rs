@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
+use highwater_archive::Bucket;
 use highwater_broker::{Broker, KafkaListener, KnownNodes, TlsReport};
 use highwater_gateway::access::Rights;
 use highwater_gateway::forward::{Forwarding, Origin};
@@ -54,7 +55,7 @@ use crate::listener::removed_nodes::closing_removed_nodes;
 use crate::listener::{Listener, connections_max};
 use crate::metrics::{self, ListenerStats};
 
-pub use self::environment::{NodeData, NodeEnvironment, load_certificates};
+pub use self::environment::{NodeData, NodeEnvironment, load_certificates, open_bucket};
 pub(crate) use self::members::Members;
 
 /// Interval at which a starting node retries its requests to other nodes.
@@ -115,10 +116,27 @@ impl Node {
         environment: NodeEnvironment,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
         // Boxed, so that the large future of the startup does not become part of the caller's future.
-        Self::begin(config, environment).boxed()
+        let bucket = open_bucket(&config);
+        async move { Self::start_with_bucket(config, environment, bucket?).await }.boxed()
     }
 
-    async fn begin(config: NodeConfig, mut environment: NodeEnvironment) -> Result<Self, StartError> {
+    /// Like [`Node::start_with`], with this bucket instead of the one in [`NodeConfig::storage_url`].
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Node::start`].
+    pub fn start_with_bucket(
+        config: NodeConfig,
+        environment: NodeEnvironment,
+        bucket: Option<Arc<dyn Bucket>>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::begin(config, environment, bucket).boxed()
+    }
+
+    async fn begin(
+        config: NodeConfig,
+        mut environment: NodeEnvironment,
+        bucket: Option<Arc<dyn Bucket>>,
+    ) -> Result<Self, StartError> {
         let (grpc, http, peer) =
             (environment.grpc.address(), environment.http.address(), environment.peer.address());
         let kafka = environment.kafka.as_ref().map(Listener::address);
@@ -162,6 +180,7 @@ impl Node {
             clock: environment.clock,
             random: environment.random,
             data: environment.data,
+            bucket,
             replication,
             dialer: environment.dialer,
             channels: Arc::new(Channels::new(environment.dial, known.clone())),

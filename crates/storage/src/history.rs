@@ -34,11 +34,13 @@ use parking_lot::Mutex;
 use self::file::HistoryFile;
 use crate::segment::SegmentError;
 
+pub use block_index::{Block, BlockIndex};
 pub use copy::{HistoryChunk, HistoryCopy};
 pub(crate) use file::verify;
 pub(crate) use folder::{FileName, Folder};
-pub use manifest::{Cleanliness, HistoryManifest};
-pub use pass::{Pass, PassPlan, PassStep};
+pub use key_map::KeyMap;
+pub use manifest::{Cleanliness, EpochStart, FileRecord, HistoryManifest};
+pub use pass::{ABORTED_MAX, Pass, PassPlan, PassStep};
 
 /// The history of one replica. Empty unless its topic has been compacted.
 pub struct History {

@@ -159,6 +159,8 @@ struct LogState {
     tail: Tail,
     log_start: Offset,
     high_watermark: Offset,
+    /// See [`RaftLog::hold_records`].
+    held_from: Option<Offset>,
 }
 
 /// One Raft group's log on this node.
@@ -207,6 +209,7 @@ impl RaftLog {
                 snapshots: initial.snapshots,
                 tail: initial.tail,
                 log_start: initial.log_start,
+                held_from: None,
                 high_watermark: high_watermark.max(initial.log_start),
             }),
             applied: Mutex::new(AppliedState::encoded(initial.applied, initial.membership, initial.state)),
@@ -345,7 +348,11 @@ impl RaftLog {
 impl LogState {
     /// Returns the offset below which the segments are not needed: their records are deleted, or in the history (C1).
     fn purgeable_below(&self) -> Offset {
-        self.log_start.max(self.durable_history_end)
+        self.needed_from().max(self.durable_history_end)
+    }
+
+    fn needed_from(&self) -> Offset {
+        self.held_from.unwrap_or(self.log_start)
     }
 
     /// Returns the last entry.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use crate::credentials::{CredentialsError, certificates, provider};
 use crate::pem_source::PemSource;
@@ -32,5 +33,21 @@ impl WebTrust {
             return Err(CredentialsError::Missing { part: "certificate", source_name });
         }
         Ok(Self { authorities, cryptography: provider() })
+    }
+
+    /// Returns the settings of a client without a certificate.
+    pub fn client_config(self) -> ClientConfig {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(self.authorities);
+        let builder =
+            ClientConfig::builder_with_provider(self.cryptography).with_safe_default_protocol_versions();
+        builder.expect("ring supports the default versions").with_root_certificates(roots).with_no_client_auth()
+    }
+}
+
+impl Default for WebTrust {
+    /// Trusts no authority.
+    fn default() -> Self {
+        Self { authorities: Vec::new(), cryptography: provider() }
     }
 }

@@ -94,7 +94,8 @@ impl Phase {
         self == Self::Ongoing || self.is_ending()
     }
 
-    pub(crate) fn is_ending(self) -> bool {
+    /// Returns whether the outcome is decided, and a participant may lack its marker.
+    pub fn is_ending(self) -> bool {
         matches!(self, Self::PrepareCommit | Self::PrepareAbort)
     }
 }

@@ -4,7 +4,8 @@
 //! be changed for the whole cluster and for a single node.
 
 use crate::topic_config::{
-    ConfigError, DELETION_PROTECTION, SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting, SettingType, nearest,
+    ConfigError, DELETION_PROTECTION, REMOTE_STORAGE_ENABLE, SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting,
+    SettingType, nearest,
 };
 
 /// Minimum time between two assignments of a consumer group.
@@ -118,6 +119,12 @@ pub const TRANSACTION_TIMEOUT_MAX: Setting = Setting::without_field(
     "Longest timeout that a producer may choose for its transactions.",
 );
 
+/// Whether the cluster writes restore points to its bucket.
+pub const BACKUP_ENABLE: &str = "backup.enable";
+/// Time between two restore points.
+pub const BACKUP_INTERVAL: &str = "backup.interval.ms";
+/// How far back restore points reach.
+pub const BACKUP_RETENTION: &str = "backup.retention.ms";
 /// Whether the cluster moves replicas and leaders by itself.
 pub const BALANCE_ENABLE: &str = "balance.enable";
 /// Time for which nodes and topics must have existed before they affect the balance.
@@ -131,6 +138,24 @@ pub const TOPIC_UNDELETE: &str = "topic.undelete.ms";
 
 /// Settings of the whole cluster that Kafka does not have, ordered by name.
 pub const CLUSTER_SETTINGS: &[Setting] = &[
+    Setting::without_field(
+        BACKUP_ENABLE,
+        SettingType::Choice { supported: &["true", "false"], unsupported: &[] },
+        "false",
+        "Whether the cluster writes restore points to the bucket in storage.url.",
+    ),
+    Setting::without_field(
+        BACKUP_INTERVAL,
+        number(1000, 24 * 60 * 60 * 1000),
+        "300000",
+        "Time between two restore points.",
+    ),
+    Setting::without_field(
+        BACKUP_RETENTION,
+        number(0, i64::MAX),
+        "604800000",
+        "How far back restore points reach. Deleted records stay in the bucket for this time.",
+    ),
     Setting::without_field(
         BALANCE_DEAD_NODE,
         number(1000, i64::MAX),
@@ -162,6 +187,11 @@ pub const CLUSTER_SETTINGS: &[Setting] = &[
         "Time for which a deleted topic can be brought back, unless the topic sets file.delete.delay.ms.",
     ),
 ];
+
+/// Returns whether this value switches on something that needs a bucket.
+pub fn needs_bucket(name: &str, value: &str) -> bool {
+    [BACKUP_ENABLE, REMOTE_STORAGE_ENABLE].contains(&name) && value.trim().eq_ignore_ascii_case("true")
+}
 
 /// Returns the settings of nodes that are not defaults for topics.
 pub fn settings_of_nodes_only() -> impl Iterator<Item = &'static Setting> {

@@ -18,6 +18,7 @@ pub mod mutant;
 pub mod position;
 pub mod producer;
 pub mod random;
+mod restore_point;
 pub mod text_file;
 pub mod topic_config;
 pub mod topic_name;
@@ -35,6 +36,7 @@ pub use ids::{
 pub use position::{FilePosition, LeaderEpoch, Offset, RaftIndex, Term};
 pub use producer::{ProducerEpoch, ProducerId, Sequence};
 pub use random::{Random, RandomRng, SystemRandom};
+pub use restore_point::RestorePointId;
 pub use topic_config::{CleanupPolicy, ConfigError, ConfigOverrides, Durability, TimestampType, TopicConfig};
 pub use topic_name::{TopicName, TopicNameError};
 pub use transaction::{Marker, TransactionNumber};

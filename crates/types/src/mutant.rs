@@ -127,11 +127,19 @@ pub enum Mutant {
     AbortsForgotten,
     /// A consumer gets its group's offset while a transaction may still change it.
     UnstableOffsetsRead,
+    /// A leader lists an object whose upload has failed, so the nodes delete their records.
+    ReleasedBeforeUpload,
+    /// An object that the oldest restore point does not list is deleted, although a manifest may yet list it.
+    UnfinishedUploadSwept,
+    /// The objects of a topic that is newer than the oldest restore point are deleted.
+    NewTopicSwept,
+    /// Objects that only older restore points list are deleted.
+    SweptByNewestPoint,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 56] = [
+    pub const ALL: [Self; 60] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::LeaderRestore,
@@ -188,6 +196,10 @@ impl Mutant {
         Self::OpenRecordsRead,
         Self::AbortsForgotten,
         Self::UnstableOffsetsRead,
+        Self::ReleasedBeforeUpload,
+        Self::UnfinishedUploadSwept,
+        Self::NewTopicSwept,
+        Self::SweptByNewestPoint,
     ];
 }
 

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 pub use config_error::ConfigError;
 pub use kafka_settings::{SETTINGS_WITHOUT_EFFECT, UNSUPPORTED_SETTINGS, UnsupportedSetting};
 pub use setting::{ConfigEntry, ConfigSource, Setting, SettingType};
-pub use settings_table::{DELETION_PROTECTION, FILE_DELETE_DELAY, SETTINGS};
+pub use settings_table::{DELETION_PROTECTION, FILE_DELETE_DELAY, REMOTE_STORAGE_ENABLE, SETTINGS};
 pub use suggestion::nearest;
 
 /// Settings that a topic overrides, as a map from name to value. All other settings have their defaults.
@@ -111,6 +111,14 @@ pub struct TopicConfig {
     pub segment_bytes: u64,
     /// `segment.ms`, at least 1.
     pub segment_ms: i64,
+    /// `local.retention.bytes`, per partition.
+    pub local_retention_bytes: Option<u64>,
+    /// `local.retention.ms`, at least 0.
+    pub local_retention_ms: Option<i64>,
+    /// `remote.log.copy.disable`.
+    pub is_remote_copy_disabled: bool,
+    /// `remote.storage.enable`.
+    pub is_remote_storage_enabled: bool,
 }
 
 impl Default for TopicConfig {
@@ -134,6 +142,10 @@ impl Default for TopicConfig {
             retention_ms: None,
             segment_bytes: 0,
             segment_ms: 0,
+            local_retention_bytes: None,
+            local_retention_ms: None,
+            is_remote_copy_disabled: false,
+            is_remote_storage_enabled: false,
         };
         for setting in SETTINGS {
             setting.assign(&mut config, setting.default).expect("the default of every setting is valid");
@@ -156,6 +168,11 @@ impl TopicConfig {
         Ok(config)
     }
 
+    /// Returns whether records move to the bucket.
+    pub fn is_tiered(&self) -> bool {
+        self.is_remote_storage_enabled && !self.is_remote_copy_disabled
+    }
+
     /// Validates the settings that depend on the replication factor.
     ///
     /// # Errors
@@ -176,9 +193,14 @@ impl TopicConfig {
     /// were changed. Leaves out settings without an effect, unless the topic overrides them.
     pub fn describe(overrides: &ConfigOverrides, defaults: &ConfigOverrides) -> Vec<ConfigEntry> {
         let is_set = |setting: &&Setting| overrides.contains_key(setting.name);
-        let policy = overrides.get("cleanup.policy").or_else(|| defaults.get("cleanup.policy"));
-        let compacts = policy.is_some_and(|policy| policy.contains("compact"));
-        let applies = |setting: &&Setting| compacts || !setting.tunes_compaction() || is_set(setting);
+        let has = |name, word| {
+            overrides.get(name).or_else(|| defaults.get(name)).is_some_and(|value| value.contains(word))
+        };
+        let (compacts, is_tiered) = (has("cleanup.policy", "compact"), has(REMOTE_STORAGE_ENABLE, "true"));
+        let applies = |setting: &&Setting| {
+            is_set(setting)
+                || (compacts || !setting.tunes_compaction()) && (is_tiered || !setting.tunes_tiering())
+        };
         let settings = SETTINGS.iter().filter(applies).chain(SETTINGS_WITHOUT_EFFECT.iter().filter(is_set));
         let mut entries: Vec<ConfigEntry> =
             settings.map(|setting| ConfigEntry::of(setting, overrides, defaults)).collect();

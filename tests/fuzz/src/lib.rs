@@ -10,6 +10,7 @@
 
 pub mod access;
 pub mod amqp;
+pub mod archive;
 pub mod groups;
 pub mod http;
 pub mod kafka;
@@ -34,6 +35,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "amqp_connection", run: amqp::amqp_connection, seeds: amqp::connection_seeds },
     Target { name: "batch_parse", run: records::batch_parse, seeds: records::batch_seeds },
     Target { name: "batch_records", run: records::batch_records, seeds: records::batch_seeds },
+    Target { name: "bucket_object", run: archive::bucket_object, seeds: archive::object_seeds },
     Target { name: "decompress", run: records::decompress, seeds: records::decompress_seeds },
     Target { name: "classic_consumer", run: groups::classic_consumer, seeds: groups::consumer_seeds },
     Target { name: "journal_frame", run: storage::journal_frame, seeds: storage::frame_seeds },

@@ -2,6 +2,7 @@
 //! injected, and read everything back at the end.
 
 mod administrator;
+mod backups;
 pub(crate) mod classic_member;
 mod committed_offsets;
 mod compacted_topic;
@@ -24,6 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_archive::SimBucket;
 use highwater_client::v1::CreateTopicRequest;
 use highwater_client::{Client, ClientConfig, ConsumedBatch};
 use highwater_promises::{History, ReadBatch, RecordId, Violation};
@@ -96,6 +98,7 @@ pub(crate) struct Load {
     pub(crate) has_classic_group: bool,
     pub(crate) has_compaction: bool,
     pub(crate) has_transactions: bool,
+    pub(crate) has_bucket: bool,
     /// Number of members' machines that also run workers of the queue.
     pub(crate) workers: u32,
 }
@@ -158,6 +161,7 @@ impl Load {
             has_classic_group: options.has_classic_group,
             has_compaction: options.has_compaction,
             has_transactions: options.has_transactions,
+            has_bucket: options.has_bucket,
             workers: if seed.is_multiple_of(4) || options.has_only_queue { workers } else { 0 },
         };
         if !options.has_only_queue {
@@ -227,6 +231,7 @@ pub(crate) struct Shared {
     /// Node whose disk was emptied, if any.
     pub(crate) emptied: Mutex<Option<u64>>,
     pub(crate) console: Arc<Console>,
+    pub(crate) bucket: Option<Arc<SimBucket>>,
 }
 
 impl Shared {
@@ -245,6 +250,7 @@ impl Shared {
         };
         let (queue, dead_letters) = (queue(QUEUE), queue(DEAD_LETTERS));
         Self {
+            bucket: load.has_bucket.then(|| SimBucket::new(Arc::new(SeededRandom::new(seed, "bucket")))),
             seed,
             load,
             identity,
@@ -307,6 +313,10 @@ impl Shared {
         if self.load.has_transactions && machine == 1 {
             self.in_flight.send_modify(|count| *count += 1);
             tasks.push(tokio::spawn(transactions::run(self.clone())));
+        }
+        if let Some(bucket) = self.bucket.clone().filter(|_| machine == 1) {
+            self.in_flight.send_modify(|count| *count += 1);
+            tasks.push(tokio::spawn(backups::run(self.clone(), bucket)));
         }
         if self.load.administers && machine == 1 {
             tasks.push(tokio::spawn(administrator::run(self.clone())));
@@ -407,6 +417,9 @@ impl Shared {
         }
         if self.load.workers > 0 {
             queue_load::prepare(self, &client).await;
+        }
+        if self.load.has_bucket {
+            backups::prepare(self, &client).await;
         }
         self.trace.note("the topics are there");
         self.progress.lock().is_prepared = true;

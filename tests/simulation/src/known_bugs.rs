@@ -93,6 +93,16 @@ fn concerns_transactions(mutant: Mutant) -> bool {
     )
 }
 
+fn concerns_bucket(mutant: Mutant) -> bool {
+    matches!(
+        mutant,
+        Mutant::ReleasedBeforeUpload
+            | Mutant::UnfinishedUploadSwept
+            | Mutant::NewTopicSwept
+            | Mutant::SweptByNewestPoint
+    )
+}
+
 /// Returns the faults that expose a bug, or an empty list if only other tests can find it.
 fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
     match mutant {
@@ -142,6 +152,10 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         | Mutant::UnfinishedDeleted => vec![FaultKind::Kill],
         // A seed has too few messages for stragglers. The server's test `queue_stragglers` finds this bug.
         Mutant::CopiesUnlogged => Vec::new(),
+        Mutant::ReleasedBeforeUpload
+        | Mutant::UnfinishedUploadSwept
+        | Mutant::NewTopicSwept
+        | Mutant::SweptByNewestPoint => vec![FaultKind::Kill],
         Mutant::LateBatchAdmitted => vec![FaultKind::SlowLink],
         Mutant::LateMarkerWritten | Mutant::MarkersNotAwaited => {
             vec![FaultKind::SlowLink, FaultKind::Hold]
@@ -188,6 +202,7 @@ pub(crate) fn survey(arguments: &Arguments) -> ExitCode {
             only_queue,
             compaction,
             transactions: arguments.transactions || concerns_transactions(mutant),
+            bucket: arguments.bucket || concerns_bucket(mutant),
             ..arguments.clone()
         };
         match seed_runner::run_until_broken(&arguments) {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_archive::SimBucket;
 use highwater_consumer_groups::GroupsConfig;
 use highwater_server::{
     FirstVoter, Listener, Node, NodeConfig, NodeData, NodeEnvironment, NodeFailure, StartError,
@@ -71,6 +72,7 @@ pub(crate) struct Machine {
 
     /// Certificate of the node. `None` if the cluster does not use TLS.
     certificate: Option<NodeCertificate>,
+    pub(crate) bucket: Option<Arc<SimBucket>>,
     state: Mutex<NodeState>,
     stop: Notify,
     trace: Arc<Trace>,
@@ -88,7 +90,13 @@ pub(crate) fn session_timeout(seed: u64) -> Duration {
 
 impl Machine {
     /// Creates the machine of a node without starting a process. Nodes are numbered from 1.
-    pub(crate) fn new(seed: u64, node: u64, certificate: Option<NodeCertificate>, trace: Arc<Trace>) -> Self {
+    pub(crate) fn new(
+        seed: u64,
+        node: u64,
+        certificate: Option<NodeCertificate>,
+        bucket: Option<Arc<SimBucket>>,
+        trace: Arc<Trace>,
+    ) -> Self {
         let name = name_of(node);
         let chance = |purpose: &str| Arc::new(SeededRandom::new(seed, &format!("{name} {purpose}")));
         let identity =
@@ -101,6 +109,7 @@ impl Machine {
             network: SimNetwork::new(chance("network"), identity),
             session_timeout: session_timeout(seed),
 
+            bucket,
             certificate,
             state: Mutex::new(NodeState::Down),
             stop: Notify::new(),
@@ -228,11 +237,14 @@ impl Machine {
             Ok(parts) => parts,
             Err(error) => return failed(&error),
         };
-        let node = match Node::start_with(self.config(), parts).await {
-            Ok(node) => node,
-            Err(StartError::Failed(failure)) => return state_after(&failure),
-            Err(error) => return failed(&error),
-        };
+        let node =
+            match Node::start_with_bucket(self.config(), parts, self.bucket.clone().map(|bucket| bucket as _))
+                .await
+            {
+                Ok(node) => node,
+                Err(StartError::Failed(failure)) => return state_after(&failure),
+                Err(error) => return failed(&error),
+            };
         self.enter(NodeState::Running);
         tokio::select! {
             biased;

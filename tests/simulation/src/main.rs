@@ -71,6 +71,9 @@ struct Arguments {
     /// Add transactions that end in every way, and a group that copies them exactly once.
     #[arg(long)]
     transactions: bool,
+    /// Also back up and tier all topics, to a bucket that is slow, fails and answers late
+    #[arg(long)]
+    bucket: bool,
     /// Use TLS for all connections. Nodes and clients log in with certificates.
     #[arg(long)]
     tls: bool,
@@ -106,6 +109,7 @@ impl Arguments {
             has_tls: self.tls,
             has_compaction: self.compaction,
             has_transactions: self.transactions,
+            has_bucket: self.bucket,
             faults: self.faults.clone(),
             mutant: self.mutant.clone(),
             prints_trace: self.trace,

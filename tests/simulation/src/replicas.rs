@@ -85,5 +85,6 @@ pub(crate) fn compare(
         }
     }
     // Without any replicas, nothing was compared, so the result is `false`.
-    Ok(all_equal && !longest.is_empty())
+    // With a bucket, all segments may be gone.
+    Ok(all_equal && (!longest.is_empty() || machines[0].bucket.is_some()))
 }

@@ -45,6 +45,7 @@ pub(crate) struct Options {
     pub(crate) has_tls: bool,
     pub(crate) has_compaction: bool,
     pub(crate) has_transactions: bool,
+    pub(crate) has_bucket: bool,
     /// Kinds of faults, or empty to let the seed decide.
     pub(crate) faults: Vec<FaultKind>,
     /// Name of the bug to inject, if any.
@@ -81,6 +82,10 @@ pub(crate) fn run(options: &Options) -> Outcome {
     }
     // Do not combine a single-replica topic with disk corruption, because the topic might stay unavailable
     // until an operator intervenes.
+    // Leaves time for several restore points, their expiry and a sweep.
+    if options.has_bucket {
+        schedule.length = schedule.length.max(Duration::from_secs(20));
+    }
     let has_lone =
         schedule.kinds.contains(&FaultKind::EmptyDisk) && !schedule.kinds.contains(&FaultKind::BitFlip);
     let load = Load::draw(seed, options, has_lone);
@@ -131,7 +136,7 @@ fn build<'a>(
         .build();
     let machine = |node| {
         let certificate = certificates.map(|certificates| certificates.of_node(NodeId(node)));
-        Machine::new(options.seed, node, certificate, Arc::clone(trace))
+        Machine::new(options.seed, node, certificate, shared.bucket.clone(), Arc::clone(trace))
     };
     let machines: Vec<_> = (1..=shared.load.nodes).map(machine).map(Arc::new).collect();
     let twin = options.has_operator.then(|| {

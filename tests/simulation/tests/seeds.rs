@@ -63,6 +63,12 @@ fn transactions_are_atomic_and_are_copied_exactly_once_under_faults() {
 }
 
 #[test]
+fn a_failing_bucket_loses_no_record_and_no_restore_point() {
+    let output = simulate(&["--bucket", "--compaction", "--seed", "1", "--seeds", "3"]);
+    assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
+}
+
+#[test]
 fn workers_of_a_queue_lose_no_message_under_faults() {
     let output = simulate(&["--only-queue", "--seed", "1", "--seeds", "4"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");

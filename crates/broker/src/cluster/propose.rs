@@ -24,6 +24,7 @@ impl Cluster {
     /// A retry may commit the command twice. The second commit has no effect, except that
     /// `AllocateProducerIds` wastes a block.
     pub(crate) async fn propose(&self, command: &MetadataCommand) -> Result<MetadataResponse, BrokerError> {
+        self.check_bucket(command)?;
         self.propose_until_shown(command, Some(DEADLINE)).await
     }
 
@@ -257,7 +258,7 @@ impl Cluster {
         check_only: bool,
     ) -> Result<u64, BrokerError> {
         if check_only {
-            self.metadata.check(command)?;
+            self.check(command)?;
             return Ok(self.version());
         }
         Ok(self.propose(command).await?.version.0)

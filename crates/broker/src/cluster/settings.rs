@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_controller::{ConfigChange, MetadataCommand, SettingsRecords, SettingsScope};
+use highwater_types::ErrorCode;
 use highwater_types::dynamic_settings::{
     CLEANER_MEMORY, CLEANER_RATE, CLUSTER_SETTINGS, REPLICATION_THROTTLES, TRANSACTION_TIMEOUT_MAX,
-    node_setting,
+    needs_bucket, node_setting,
 };
 use highwater_types::topic_config::{ConfigEntry, ConfigSource};
 use highwater_types::{ConfigOverrides, Gather as _};
@@ -32,6 +33,26 @@ impl SettingChanges {
 }
 
 impl Cluster {
+    /// Refuses to switch on backup or tiering if this node has no bucket.
+    pub(super) fn check_bucket(&self, command: &MetadataCommand) -> Result<(), BrokerError> {
+        let switched_on = match command {
+            MetadataCommand::CreateTopic { overrides, .. } => {
+                overrides.iter().find(|(name, value)| needs_bucket(name, value)).map(|(name, _)| name.as_str())
+            }
+            MetadataCommand::AlterTopicConfigs { changes, .. }
+            | MetadataCommand::AlterSettings { changes, .. } => changes
+                .iter()
+                .find(|change| matches!(change, ConfigChange::Set { name, value } if needs_bucket(name, value)))
+                .map(ConfigChange::name),
+            _ => None,
+        };
+        switched_on.filter(|_| !self.has_bucket).map_or(Ok(()), |name| {
+            let message =
+                format!("{name}=true needs a bucket: give all nodes the same storage.url, and restart them");
+            Err(BrokerError::new(ErrorCode::InvalidConfig, message))
+        })
+    }
+
     /// Returns the changed settings in this node's metadata.
     pub fn settings(&self) -> Arc<SettingsRecords> {
         Arc::clone(self.image().settings())

@@ -3,10 +3,11 @@
 //! these partitions add up to the missing bytes.
 
 use std::collections::HashSet;
+use std::time::Duration;
 
 use highwater_partition::{DataWaiter, Fetched, Isolation, PartitionError, ReadFrom};
 use highwater_records::split_compacted_batches;
-use highwater_types::{NodeId, Offset, limits};
+use highwater_types::{ErrorCode, NodeId, Offset, limits};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
@@ -15,12 +16,26 @@ use super::{Partitions, Route};
 use crate::error::BrokerError;
 use crate::request::{Fetch, FetchOutcome, FetchPartition};
 
+/// How much longer than `max_wait` a fetch waits for cold records, if it has nothing else to return.
+const BUCKET_WAIT: Duration = Duration::from_secs(4);
+
 /// Result of one pass over all partitions in a fetch.
 struct Pass {
     outcomes: Vec<FetchOutcome>,
     bytes: usize,
     /// True if a partition failed or a size limit was reached. The fetch must then return immediately.
     is_final: bool,
+}
+
+impl Pass {
+    fn fail_downloads(&mut self) {
+        for outcome in self.outcomes.iter_mut().filter(|outcome| is_downloading(outcome)) {
+            outcome.result = Err(BrokerError::new(
+                ErrorCode::Unavailable,
+                "these records are in the bucket, which is slow; try again",
+            ));
+        }
+    }
 }
 
 impl Partitions {
@@ -46,8 +61,17 @@ impl Partitions {
             let routes: Vec<_> =
                 request.partitions.iter().map(|p| self.route_by(&image, &p.topic, p.partition)).collect();
             drop(image);
-            let pass = self.read_all(&request, &routes, near).await;
-            if pass.is_final || pass.bytes >= min_bytes || Instant::now() >= deadline {
+            let mut pass = self.read_all(&request, &routes, near).await;
+            // Unlike Kafka's clients, other readers take an empty answer for the end of the log.
+            let awaits_bucket = request.isolation == Isolation::Filtered
+                && pass.bytes == 0
+                && pass.outcomes.iter().any(is_downloading);
+            let deadline = if awaits_bucket { deadline + BUCKET_WAIT } else { deadline };
+            let is_over = Instant::now() >= deadline;
+            if awaits_bucket && is_over {
+                pass.fail_downloads();
+            }
+            if pass.is_final || pass.bytes >= min_bytes || is_over {
                 return Ok(self.count_outcomes(&request, &routes, pass.outcomes));
             }
             let waiter = DataWaiter::new(min_bytes - pass.bytes);
@@ -80,10 +104,6 @@ impl Partitions {
                 // Other partitions of the same produce request are probably about to commit.
                 yield_now().await;
             }
-            if !woken {
-                let outcomes = self.read_all(&request, &routes, near).await.outcomes;
-                return Ok(self.count_outcomes(&request, &routes, outcomes));
-            }
         }
     }
 
@@ -109,7 +129,8 @@ impl Partitions {
         for (wanted, route) in request.partitions.iter().zip(routes) {
             let outcome = match route {
                 Ok(route) => {
-                    let follower = self.nearby_follower(route, near);
+                    let follower =
+                        self.nearby_follower(route, near).filter(|_| !route.partition.is_cold(wanted.offset));
                     // The leader checks the offset before it sends the client on, because only it can tell one that is out of range.
                     let (left, is_first) = if follower.is_some() {
                         (0, false)
@@ -143,7 +164,7 @@ impl Partitions {
                     } else {
                         fetched.last_stable_offset
                     };
-                    pass.is_final |= fetched.next_offset < end;
+                    pass.is_final |= fetched.next_offset < end && !fetched.is_downloading;
                     // The reader may be waiting to learn that it has reached the end.
                     pass.is_final |= request.isolation == Isolation::Filtered
                         && fetched.batches.is_empty()
@@ -199,6 +220,10 @@ pub(super) fn count_read(route: &Route, offset: Offset, fetched: &Fetched) {
         }
         route.partition.traffic().read(records, fetched.size_bytes() as u64);
     }
+}
+
+fn is_downloading(outcome: &FetchOutcome) -> bool {
+    outcome.result.as_ref().is_ok_and(|fetched| fetched.is_downloading)
 }
 
 fn check(request: &Fetch) -> Result<(), BrokerError> {

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use highwater_controller::{MetadataImage, TopicRecord};
 use highwater_partition::{DeleteBefore, OffsetQuery};
-use highwater_storage::disk::blocking;
 use highwater_types::{Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, limits};
 use tokio::time::Instant;
 
@@ -61,8 +60,7 @@ impl Partitions {
 
     /// Estimates the total size of some records in this node's replica, in bytes. Returns 0 if it has no replica.
     pub fn bytes_in(&self, partition: PartitionId, offsets: Range<Offset>) -> u64 {
-        let group = self.replicas.group(partition);
-        group.map_or(0, |group| group.log().bytes_in(offsets))
+        self.replicas.partition(partition).map_or(0, |partition| partition.bytes_in(offsets))
     }
 
     /// Returns `segment.bytes` of a topic on this node, or `None` if the topic does not exist.
@@ -76,15 +74,7 @@ impl Partitions {
         route: &Route,
         query: OffsetQuery,
     ) -> Result<FoundOffset, BrokerError> {
-        let reads_records = matches!(query, OffsetQuery::AtTime(_) | OffsetQuery::MaxTimestamp);
-        let found = if reads_records {
-            let partition = route.partition.clone();
-            let disk = self.replicas.host().store().disk();
-            blocking(&**disk, move || partition.list_offset(query)).await
-        } else {
-            route.partition.list_offset(query)
-        };
-        let found = found.map_err(|error| self.explain(&error, route))?;
+        let found = route.partition.find_offset(query).await.map_err(|error| self.explain(&error, route))?;
         let has_time = |time: &TimestampMs| *time != TimestampMs::NONE;
         let (partition, is_stable_end) = (&route.partition, query == OffsetQuery::LastStable);
         Ok(FoundOffset {

@@ -3,6 +3,9 @@
 use highwater_storage::{Durability as LogDurability, RaftLogOptions, SegmentOptions};
 use highwater_types::{Durability, TopicConfig};
 
+/// Local retention deletes whole segments, and a new replica copies whole segments.
+const TIERED_SEGMENT_BYTES_MAX: u64 = 128 << 20;
+
 /// Returns the log options for partitions other than consumer group shards.
 pub(super) fn partition_log_options(config: &TopicConfig) -> RaftLogOptions {
     RaftLogOptions {
@@ -23,7 +26,11 @@ pub(super) fn shard_log_options() -> RaftLogOptions {
 /// Returns the segment options: when to start a new segment, and how densely to index it.
 fn segment_options(config: &TopicConfig) -> SegmentOptions {
     SegmentOptions {
-        segment_bytes: config.segment_bytes,
+        segment_bytes: config.segment_bytes.min(if config.is_tiered() {
+            TIERED_SEGMENT_BYTES_MAX
+        } else {
+            u64::MAX
+        }),
         segment_ms: config.segment_ms,
         index_interval_bytes: config.index_interval_bytes,
     }

@@ -95,6 +95,11 @@ impl LocalReplicas {
         placed: &PartitionRecord,
         shared: SharedByTopic,
     ) -> Slot {
+        if let InitialState::New(voters) = origin(self.host.member(), placed)
+            && let Err(failure) = Box::pin(self.seed(id, topic, &voters)).await
+        {
+            return Slot::Failed(failure);
+        }
         let started = if topic.name.as_str() == GROUPS_TOPIC {
             self.start_shard(id, placed).await
         } else {
@@ -121,6 +126,7 @@ impl LocalReplicas {
         let options = partition_log_options(&topic.config);
         let group = self.start_group(id, placed, options, Box::new(applier), is_deleted).await?;
         let partition = Partition::new(id, group.clone(), applied, config, Arc::clone(&self.clock), traffic);
+        self.archive.iter().for_each(|archive| partition.use_archive(Arc::clone(archive)));
         Ok(Running::Records(partition, group))
     }
 
@@ -287,7 +293,7 @@ mod tests {
             decided: tokio::sync::mpsc::unbounded_channel().0,
             stopping: CancellationToken::new(),
         };
-        LocalReplicas::new(NodeId(3), host, Arc::new(SystemClock), shard_parts)
+        LocalReplicas::new(NodeId(3), host, Arc::new(SystemClock), shard_parts, None)
     }
 
     /// Returns metadata that contains the topic `orders`.
@@ -303,6 +309,7 @@ mod tests {
         let replicas = Arc::from([NodeId(1), NodeId(2), NodeId(3)]);
         let placed = PartitionRecord { replicas, phase, initial, reassignment: None, is_pinned: false };
         TopicRecord {
+            restored_from: None,
             id: fixtures::id(0).topic,
             name: TopicName::new("orders").expect("a name"),
             overrides: ConfigOverrides::new(),

@@ -48,7 +48,10 @@ impl Transactions {
         let is_unknown = |producer: ProducerId, matches: &dyn Fn(&Status) -> bool| {
             answered.contains(&shard_of_producer(producer)) && !unfinished.get(&producer).is_some_and(matches)
         };
-        records.retain(|(_, open)| is_unknown(open.producer, &|status| status.writer.epoch() == open.epoch));
+        records.retain(|(partition, open)| {
+            partition.is_restored(open)
+                || is_unknown(open.producer, &|status| status.writer.epoch() == open.epoch)
+        });
         offsets.retain(|(_, (producer, number))| is_unknown(*producer, &|status| status.number == number.0));
         // The next round repeats what fails.
         for (partition, open) in records {

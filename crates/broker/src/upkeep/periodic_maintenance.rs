@@ -53,6 +53,7 @@ impl Maintenance {
         for partition in self.replicas.partitions() {
             self.enforce_retention(&partition).await;
             partition.forget_idle_producers();
+            partition.end_abandoned_hold();
         }
         // Freeing segments takes two checkpoints. The first one persists the new log start, so that older
         // segments can be detached from the log. The second one no longer references the detached segments, so

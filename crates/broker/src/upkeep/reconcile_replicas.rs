@@ -77,6 +77,7 @@ impl ReplicaReconciler {
                 | MetadataChange::TopicPurged(_)
                 | MetadataChange::ProducerIdsAllocated
                 | MetadataChange::AccessChanged
+                | MetadataChange::BackupChanged
                 | MetadataChange::RoutingChanged
                 | MetadataChange::SettingsChanged => {}
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
 use highwater_proto::v1::access_service_client::AccessServiceClient;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
+use highwater_proto::v1::backup_service_client::BackupServiceClient;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
@@ -83,6 +84,10 @@ impl Server {
 
     pub(crate) fn transactions(&self) -> TransactionServiceClient<LoginChannel> {
         TransactionServiceClient::new(self.channel.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn backups(&self) -> BackupServiceClient<LoginChannel> {
+        BackupServiceClient::new(self.channel.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn access(&self) -> AccessServiceClient<LoginChannel> {

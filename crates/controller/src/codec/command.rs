@@ -10,6 +10,7 @@ use highwater_types::{NodeId, PartitionId, TimestampMs};
 use prost::Message;
 
 use super::access::{read_quota, read_rule, read_user, write_quota, write_rule, write_user};
+use super::backup;
 use super::move_reason::write_reason;
 use super::nodes::{read_member, write_member};
 use super::routing::{read_change, write_change};
@@ -107,6 +108,7 @@ fn write_kind(command: &MetadataCommand) -> CommandKind {
             let (user, issued_before_ms, at_ms) = (user.clone(), issued_before.0, at.0);
             CommandKind::RevokeCertificates(wire::RevokeCertificates { user, issued_before_ms, at_ms })
         }
+        MetadataCommand::ChangeBackup(change) => CommandKind::ChangeBackup(backup::write_change(change)),
         MetadataCommand::AlterSettings { scope, changes } => {
             let changes = changes.iter().cloned().map(topics::write_change).collect();
             CommandKind::AlterSettings(wire::AlterSettings { scope: Some(write_scope(scope)), changes })
@@ -158,6 +160,9 @@ fn read_kind(kind: CommandKind) -> Result<MetadataCommand, MetadataError> {
             let (entity, change) = read_quota(quota);
             Ok(MetadataCommand::ChangeQuota { entity, change })
         }
+        CommandKind::ChangeBackup(change) => {
+            backup::read_change(READER, change).map(MetadataCommand::ChangeBackup)
+        }
         CommandKind::ChangeRouting(change) => read_change(READER, change),
         CommandKind::RevokeCertificates(wire::RevokeCertificates { user, issued_before_ms, at_ms }) => {
             let (issued_before, at) = (TimestampMs(issued_before_ms), TimestampMs(at_ms));
@@ -171,10 +176,10 @@ fn read_kind(kind: CommandKind) -> Result<MetadataCommand, MetadataError> {
 }
 
 /// Encodes the replicas of each partition, in partition order.
-fn write_placement(placement: &[Vec<NodeId>]) -> Vec<wire::Nodes> {
+pub(super) fn write_placement(placement: &[Vec<NodeId>]) -> Vec<wire::Nodes> {
     placement.iter().map(|replicas| wire::Nodes { ids: write_ids(replicas) }).collect()
 }
 
-fn read_placement(placement: &[wire::Nodes]) -> Vec<Vec<NodeId>> {
+pub(super) fn read_placement(placement: &[wire::Nodes]) -> Vec<Vec<NodeId>> {
     placement.iter().map(|replicas| read_ids(&replicas.ids)).collect()
 }

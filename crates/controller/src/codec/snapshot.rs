@@ -24,6 +24,7 @@ use prost::Message;
 
 use self::partition::{read_partition, write_partition};
 use super::access::{read_quota, read_rule, read_user, write_quota, write_rule, write_user};
+use super::backup;
 use super::nodes::{read_cluster, read_member, read_node, write_cluster, write_member, write_node};
 use super::routing::{read_routing, write_binding, write_exchanges, write_policy, write_queue};
 use super::settings::{read_settings, write_settings};
@@ -63,6 +64,7 @@ pub fn encode_snapshot(image: &MetadataImage) -> Bytes {
         revocations: image.access().revocations.iter().map(write_revocation).collect(),
         settings: image.settings().iter().map(write_settings).collect(),
         policies: image.routing().policies().map(|policy| write_policy(policy)).collect(),
+        backup: backup::write_records(image.backup()),
     }
     .encode_to_vec();
     let mut out = Vec::with_capacity(HEADER_BYTES + body.len());
@@ -116,6 +118,7 @@ pub fn decode_snapshot(bytes: &[u8]) -> Result<MetadataImage, MetadataError> {
     image.put(Effect::Routing(Arc::new(routing)));
     let settings = read_all_settings(&image, snapshot.settings)?;
     image.put(Effect::Settings(Arc::new(settings)));
+    image.put(Effect::Backup(Arc::new(backup::read_records(READER, snapshot.backup.unwrap_or_default())?)));
     if snapshot.next_producer_id < 0 {
         return Err(READER.malformed("the next producer id is negative"));
     }
@@ -262,6 +265,7 @@ fn write_topic(topic: &TopicRecord, level: FeatureLevel) -> wire::Topic {
         overrides: topic.overrides.clone(),
         partitions: topic.partitions.iter().map(|partition| write_partition(partition, level)).collect(),
         created_at_ms: topic.created_at.0,
+        restored_from: topic.restored_from.map(backup::write_source),
     }
 }
 
@@ -283,6 +287,7 @@ fn read_topic(
         config: TopicConfig::from_overrides(&topic.overrides)?,
         overrides: topic.overrides,
         created_at: TimestampMs(topic.created_at_ms),
+        restored_from: topic.restored_from.map(|source| backup::read_source(READER, &source)).transpose()?,
     };
     if topic.check_replication_factor(topic.replication_factor()).is_err() {
         let name = topic.name;

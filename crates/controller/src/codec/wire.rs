@@ -2,6 +2,7 @@
 //! never reused. Decoding fails if a message has an unknown version.
 
 mod access;
+mod backup;
 mod command;
 mod response;
 mod routing;
@@ -13,6 +14,9 @@ use std::collections::BTreeMap;
 use prost::{Enumeration, Message};
 
 pub(super) use self::access::*;
+pub(super) use self::backup::{
+    Backup, BackupKind, ChangeBackup, Claim, Expire, Pin, RecordPoint, RestoreTopic, RestoredFrom,
+};
 pub(super) use self::command::*;
 pub(super) use self::response::*;
 pub(super) use self::routing::*;

@@ -1,8 +1,11 @@
 //! Commands that affect the entire cluster: creation, recovery and feature level.
 
+use std::sync::Arc;
+
 use highwater_types::ClusterId;
 
 use super::{Decision, Effect, settings};
+use crate::BackupRecords;
 use crate::cluster::{ClusterRecord, FeatureLevel, RECOVERIES_MAX, Recovery};
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
@@ -30,6 +33,7 @@ pub(super) fn born(image: &MetadataImage, born: ClusterRecord) -> Result<Decisio
 /// Adds a recovery to the cluster record and sets the new cluster id. If an interrupted recovery is repeated,
 /// it is recorded only once.
 pub(super) fn recovered(
+    image: &MetadataImage,
     cluster: &ClusterRecord,
     recovery: Recovery,
     id: ClusterId,
@@ -46,7 +50,13 @@ pub(super) fn recovered(
     }
     recoveries.push(recovery);
     let after = ClusterRecord { id, recoveries, ..cluster.clone() };
-    Ok(Decision::change(Outcome::Done, Effect::Cluster(after), MetadataChange::ClusterRecovered))
+    // The new id has a new folder in the bucket. Nothing is ever deleted from the old one (B6).
+    let records = BackupRecords { borrows_since: Some(image.version().next().0), ..BackupRecords::default() };
+    let backup = (**image.backup() != BackupRecords::default())
+        .then(|| (Effect::Backup(Arc::new(records)), MetadataChange::BackupChanged));
+    let (effects, changes) =
+        [(Effect::Cluster(after), MetadataChange::ClusterRecovered)].into_iter().chain(backup).unzip();
+    Ok(Decision::done(effects, changes))
 }
 
 /// Raises the feature level if every registered node supports the new one. Does not check whether this build

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_types::dynamic_settings::{CLUSTER_SETTINGS, TRANSACTION_TIMEOUT_MAX};
+use highwater_types::dynamic_settings::{CLUSTER_SETTINGS, TRANSACTION_TIMEOUT_MAX, needs_bucket};
 use highwater_types::topic_config::{DELETION_PROTECTION, Setting};
 use highwater_types::{ConfigOverrides, NodeId, TimestampMs, TopicConfig, TopicId, TopicName};
 
@@ -15,13 +15,13 @@ use crate::response::Outcome;
 use crate::topic::TopicRecord;
 
 /// Arguments of a command that creates a topic.
-pub(super) struct NewTopic<'a> {
-    pub(super) id: TopicId,
-    pub(super) name: &'a str,
-    pub(super) placement: &'a [Vec<NodeId>],
-    pub(super) overrides: &'a ConfigOverrides,
-    pub(super) internal: bool,
-    pub(super) at: TimestampMs,
+pub(crate) struct NewTopic<'a> {
+    pub(crate) id: TopicId,
+    pub(crate) name: &'a str,
+    pub(crate) placement: &'a [Vec<NodeId>],
+    pub(crate) overrides: &'a ConfigOverrides,
+    pub(crate) internal: bool,
+    pub(crate) at: TimestampMs,
 }
 
 pub(super) fn create(image: &MetadataImage, new: NewTopic<'_>) -> Result<Decision, MetadataError> {
@@ -46,6 +46,7 @@ pub(super) fn create(image: &MetadataImage, new: NewTopic<'_>) -> Result<Decisio
         config: TopicConfig::default(),
         partitions,
         created_at: new.at,
+        restored_from: None,
     };
     for (name, value) in new.overrides {
         let setting = Setting::find(name)?;
@@ -97,6 +98,9 @@ pub(super) fn check_level(
     setting: &Setting,
     text: Option<&str>,
 ) -> Result<(), MetadataError> {
+    if setting.name.starts_with("backup.") || text.is_some_and(|text| needs_bucket(setting.name, text)) {
+        return image.require(FeatureLevel::BUCKET);
+    }
     if setting.name == TRANSACTION_TIMEOUT_MAX.name {
         return image.require(FeatureLevel::TRANSACTIONS);
     }

@@ -178,6 +178,7 @@ mod tests {
         let batch = builder.build().expect("not empty");
         let stamped = batch.stamp(Offset(first), LeaderEpoch(1));
         Fetched {
+            is_downloading: false,
             has_gaps: false,
             aborted: Vec::new(),
             last_stable_offset: Offset(first + count),

@@ -12,7 +12,10 @@ use highwater_types::limits::{PROBLEMS_PER_ANSWER_MAX, WAITS_PER_ANSWER_MAX};
 use highwater_types::{Incarnation, NodeId};
 
 /// Builds the response to `GetClusterStatus`.
-pub(crate) fn cluster_status(status: ClusterStatus) -> v1::GetClusterStatusResponse {
+pub(crate) fn cluster_status(
+    status: ClusterStatus,
+    backup: Option<v1::BackupStatus>,
+) -> v1::GetClusterStatusResponse {
     let is_healthy = status.is_healthy();
     v1::GetClusterStatusResponse {
         cluster_id: status.cluster_id.to_string(),
@@ -31,6 +34,7 @@ pub(crate) fn cluster_status(status: ClusterStatus) -> v1::GetClusterStatusRespo
         reassignments: count(status.reassignments),
         awaited_node_ids: ids(status.awaited),
         joining_node_ids: ids(status.joining),
+        backup,
         balancing: Some(v1::Balancing {
             is_enabled: status.balancing.is_enabled,
             is_balanced: status.balancing.is_enabled && status.balancing.activities.is_empty(),

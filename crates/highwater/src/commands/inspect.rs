@@ -2,6 +2,7 @@
 
 mod batch;
 mod directory;
+mod restore_point;
 mod segment;
 
 use std::path::PathBuf;
@@ -17,7 +18,7 @@ use highwater_cli::examples;
     "highwater inspect highwater-data/topics/TOPIC-ID/0/00000000000000000000.log",
 ))]
 pub(crate) struct InspectArgs {
-    /// The data directory of a stopped node, or one of its .log files
+    /// The data directory of a stopped node, one of its .log files, or an object of the bucket
     #[arg(default_value = "highwater-data", value_name = "DIR|FILE")]
     path: PathBuf,
     /// Also list the batches in every segment. For a single segment file, list only its batches, without
@@ -27,7 +28,9 @@ pub(crate) struct InspectArgs {
 }
 
 pub(crate) fn run(args: &InspectArgs, format: OutputFormat) -> Result<(), CliError> {
-    if args.path.is_file() {
+    if args.path.extension().is_some_and(|kind| kind == "point" || kind == "inventory") {
+        restore_point::run(&args.path, format)
+    } else if args.path.is_file() {
         segment::run(&args.path, !args.batches, format)
     } else {
         directory::run(args, format)

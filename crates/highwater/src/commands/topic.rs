@@ -17,6 +17,8 @@ use highwater_cli::error::CliError;
 use highwater_cli::output::counted;
 use highwater_client::Client;
 
+use super::backup::restore;
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopicCommand {
     /// Create a topic
@@ -47,6 +49,8 @@ pub(crate) enum TopicCommand {
     Delete(delete::DeleteArgs),
     /// Bring a deleted topic back, with its records and the offsets of its consumer groups
     Undelete(undelete::UndeleteArgs),
+    /// Bring back a topic from a backup, also a deleted one
+    Restore(restore::TopicArgs),
 }
 
 pub(crate) async fn run(command: TopicCommand, client: &Client, format: OutputFormat) -> Result<(), CliError> {
@@ -60,6 +64,7 @@ pub(crate) async fn run(command: TopicCommand, client: &Client, format: OutputFo
         TopicCommand::DeleteRecords(args) => delete_records::run(args, client, format).await,
         TopicCommand::Delete(args) => delete::run(args, client, format).await,
         TopicCommand::Undelete(args) => undelete::run(args, client, format).await,
+        TopicCommand::Restore(args) => restore::topic(args, client, format).await,
     }
 }
 

@@ -3,8 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use highwater_server::StorageUrl;
+
 use super::setting::Setting;
 use super::setting_error::{Origin, SettingError};
+use super::value::Kind;
 use super::value::Value;
 
 #[derive(Debug, Default)]
@@ -38,7 +41,14 @@ impl CollectedValues {
 
     /// Adds an error about a value that the setting does not accept.
     pub(super) fn reject_value(&mut self, setting: &'static Setting, text: &str, origin: Origin) {
-        self.reject(setting, SettingError::WrongValue { origin, setting, text: text.to_owned() });
+        let error = match text.trim().parse::<StorageUrl>() {
+            // The text may contain a key.
+            Err(error) if setting.kind == Kind::Bucket => {
+                SettingError::Syntax { origin, message: error.to_string() }
+            }
+            _ => SettingError::WrongValue { origin, setting, text: text.to_owned() },
+        };
+        self.reject(setting, error);
     }
 
     /// Adds an error and marks the setting as invalid.

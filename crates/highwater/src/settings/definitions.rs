@@ -412,6 +412,16 @@ pub(crate) const SETTINGS: &[Setting] = &[
         },
     },
     Setting {
+        name: "storage.url",
+        kind: Kind::Bucket,
+        default: Unset,
+        example: "file:///mnt/highwater",
+        documentation: "Bucket for backups and tiered topics, the same on all nodes: s3://BUCKET/FOLDER?region=NAME, \
+                        with &endpoint=https://HOST outside AWS, or a shared directory. The keys come from \
+                        AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
+        store: |config, value| config.node.storage_url = value.text().parse().ok(),
+    },
+    Setting {
         name: "journal.file_bytes",
         // A batch of the maximum size must fit into three quarters of a file. The default is also the maximum,
         // because the size of the disk reserve is calculated from it.

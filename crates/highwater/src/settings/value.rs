@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use highwater_cli::args::parse_bytes;
+use highwater_server::StorageUrl;
 use highwater_server::{FirstVoter, PemSource};
 use highwater_types::NodeId;
 use tracing_subscriber::EnvFilter;
@@ -49,6 +50,8 @@ pub(super) enum Kind {
     Voters,
     /// Certificates or a private key: a path, or the text itself.
     Pem,
+    /// The address of a bucket.
+    Bucket,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -93,6 +96,7 @@ impl Kind {
             Self::Hosts => "a list of host names without ports".to_owned(),
             Self::Voters => "a list of id@host:port".to_owned(),
             Self::Pem => "the path of a PEM file, or its text".to_owned(),
+            Self::Bucket => "s3://BUCKET/FOLDER or file:///DIRECTORY".to_owned(),
         }
     }
 
@@ -114,6 +118,7 @@ impl Kind {
             Self::Hosts => "HOST,...",
             Self::Voters => "ID@HOST:PORT,...",
             Self::Pem => "FILE",
+            Self::Bucket => "URL",
         }
     }
 
@@ -137,6 +142,7 @@ impl Kind {
                 time.filter(|time| (min..=max).contains(time)).map(Value::Duration)
             }
             Self::Share => parse_share(text).map(Value::Share),
+            Self::Bucket => text.parse::<StorageUrl>().is_ok().then(|| Value::Text(text.to_owned())),
             Self::Switch => text.parse().ok().map(Value::Switch),
             Self::Name => {
                 let fits = (1..=NAME_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control);

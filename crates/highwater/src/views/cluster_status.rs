@@ -1,7 +1,7 @@
 //! Output of `cluster status`: problems and notices with advice on what to do, followed by the nodes.
 
-use highwater_cli::output::{Screen, Tone, counted};
-use highwater_health::{Balancing, ClusterStatus};
+use highwater_cli::output::{Screen, Tone, bytes, counted};
+use highwater_health::{Backup, Balancing, ClusterStatus};
 
 use super::ids;
 use super::node::node_table;
@@ -52,6 +52,11 @@ fn facts(status: &ClusterStatus, screen: &Screen) -> String {
         fact("cluster", status.cluster_id.clone()),
         fact("metadata", format!("{leader}{voters}; {version}")),
         fact("partitions", partitions),
+        status
+            .backup
+            .iter()
+            .map(|backup| fact("bucket", bucket(backup)) + &fact("backup", backup.summary()))
+            .collect(),
         // A single node has nothing to balance.
         status
             .balancing
@@ -61,6 +66,13 @@ fn facts(status: &ClusterStatus, screen: &Screen) -> String {
             .collect(),
     ]
     .concat()
+}
+
+fn bucket(backup: &Backup) -> String {
+    let sizes = [(backup.cold_bytes, "only there"), (backup.backlog_bytes, "to upload")]
+        .into_iter()
+        .filter(|(size, _)| *size > 0);
+    sizes.fold(backup.bucket.clone(), |text, (size, what)| format!("{text}; {} {what}", bytes(size)))
 }
 
 fn balancer(balancing: &Balancing, screen: &Screen) -> String {

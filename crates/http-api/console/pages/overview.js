@@ -44,6 +44,7 @@ export async function overviewPage({ may }) {
       chart("Messages in queues", history, compact, { waiting: "METRIC_WAITING_MESSAGES", held: "METRIC_HELD_MESSAGES" }),
       chart(`Disk${fullest ? `, the fullest at ${count(fullest)}%` : ""}`, history, bytes, { "in all replicas": "METRIC_STORED_BYTES" })),
     nodeCard(status),
+    status.backup && backupCard(status.backup),
     moves.length > 0 && moveCard(moves),
     lagCard(lags),
   ];
@@ -71,6 +72,17 @@ function nodeCard({ nodes, controller_node_id }) {
 function nodeState({ report, mode }) {
   if (!report || report.read_only_reason) return badge("bad", report ? "read only" : "unreachable");
   return mode === "NODE_MODE_ACTIVE" ? badge("good", "up") : badge("warn", word(mode));
+}
+
+/** @param {Api.BackupStatus} backup */
+function backupCard(backup) {
+  const none = backup.interval_ms ? "none yet" : "backup is off";
+  return card("Backup", table([backup], [
+    ["Bucket", ({ bucket }) => bucket],
+    ["Newest restore point", ({ newest, age_ms }) => (newest ? `${duration(age_ms)} old` : none)],
+    ["To upload", ({ backlog_bytes }) => bytes(backlog_bytes), "number"],
+    ["Only in the bucket", ({ cold_bytes }) => bytes(cold_bytes), "number"],
+  ]));
 }
 
 /** @param {Api.Reassignment[]} moves */

@@ -63,6 +63,7 @@ impl Handler {
 
 fn ends_the_wait(outcome: &PartitionRead) -> bool {
     !outcome.as_ref().is_ok_and(|(fetched, _)| {
-        fetched.batches.is_empty() && fetched.next_offset >= fetched.last_stable_offset
+        fetched.is_downloading
+            || fetched.batches.is_empty() && fetched.next_offset >= fetched.last_stable_offset
     })
 }

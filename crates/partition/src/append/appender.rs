@@ -311,7 +311,7 @@ impl<R: Replica> Appender<R> {
                 self.in_flight.remove(number);
                 self.partition.traffic.appended(records, bytes);
                 let base_offset = base_offset.expect("a batch takes offsets");
-                let log_start = self.partition.replica.watermarks().log_start();
+                let log_start = self.partition.watermarks().log_start();
                 for (reply, record) in replies {
                     let appended =
                         Appended { base_offset: base_offset.plus(record), log_append_time, log_start };

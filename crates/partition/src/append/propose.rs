@@ -103,7 +103,7 @@ impl<R: Replica> Appender<R> {
     ) -> ControlFlow<()> {
         let now = self.partition.clock.now();
         let Some(marker) = marker else {
-            self.answer_duplicate(self.partition.replica.watermarks().high_watermark(), now, config);
+            self.answer_duplicate(self.partition.watermarks().high_watermark(), now, config);
             return ControlFlow::Continue(());
         };
         self.admit_batch(Batch::of_marker(marker, now), FirstSequence::Zero, config, round)
@@ -182,7 +182,7 @@ impl<R: Replica> Appender<R> {
         let appended = Appended {
             base_offset,
             log_append_time: is_log_time.then_some(timestamp),
-            log_start: self.partition.replica.watermarks().log_start(),
+            log_start: self.partition.watermarks().log_start(),
         };
         self.answer_head(Ok(appended));
     }

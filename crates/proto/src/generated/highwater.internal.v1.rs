@@ -323,6 +323,20 @@ pub struct UseBrowserLoginResponse {
     #[prost(string, tag = "2")]
     pub secret: ::prost::alloc::string::String,
 }
+/// Request of CallBackups.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CallBackupsRequest {
+    /// Encoded by the broker.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub call: ::prost::bytes::Bytes,
+}
+/// Response of CallBackups.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CallBackupsResponse {
+    /// Encoded by the broker.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub answer: ::prost::bytes::Bytes,
+}
 /// Startup state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -806,6 +820,36 @@ pub mod cluster_service_client {
                 );
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Asks this node for its part in a restore point, a restore or the status of the bucket. Never forwarded.
+        pub async fn call_backups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CallBackupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CallBackupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.internal.v1.ClusterService/CallBackups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.internal.v1.ClusterService",
+                        "CallBackups",
+                    ),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
         /// Uses a browser's login that this node has issued.
         pub async fn use_browser_login(
             &mut self,
@@ -944,6 +988,14 @@ pub mod cluster_service_server {
             request: tonic::Request<super::WriteMarkersRequest>,
         ) -> std::result::Result<
             tonic::Response<super::WriteMarkersResponse>,
+            tonic::Status,
+        >;
+        /// Asks this node for its part in a restore point, a restore or the status of the bucket. Never forwarded.
+        async fn call_backups(
+            &self,
+            request: tonic::Request<super::CallBackupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CallBackupsResponse>,
             tonic::Status,
         >;
         /// Uses a browser's login that this node has issued.
@@ -1517,6 +1569,51 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = WriteMarkersSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.internal.v1.ClusterService/CallBackups" => {
+                    #[allow(non_camel_case_types)]
+                    struct CallBackupsSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::CallBackupsRequest>
+                    for CallBackupsSvc<T> {
+                        type Response = super::CallBackupsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CallBackupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::call_backups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CallBackupsSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use highwater_archive::Bucket;
 use highwater_gateway::dial::Dial;
 use highwater_peer::{Dialer, TcpDialer};
 use highwater_storage::disk::{Disk, raise_open_files_max};
@@ -66,6 +67,16 @@ pub fn load_certificates(config: &NodeConfig) -> Result<Option<NodeTls>, StartEr
         }
         _ => Ok(tls),
     }
+}
+
+/// Builds the client for the node's bucket, if it has one. Sends no request.
+///
+/// # Errors
+/// Returns an error if the process's environment has no credentials for it.
+pub fn open_bucket(config: &NodeConfig) -> Result<Option<Arc<dyn Bucket>>, StartError> {
+    let variables =
+        std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    Ok(config.storage_url.as_ref().map(|url| url.open(variables)).transpose()?)
 }
 
 impl NodeEnvironment {

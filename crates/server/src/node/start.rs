@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
+use highwater_archive::Bucket;
 use highwater_broker::{Broker, BrokerOptions, ExternalAddresses, KnownNodes, NodeMembership};
 use highwater_consensus::{HostParts, RaftHost};
 use highwater_peer::{Admission, Dialer, PeerIdentity, PeerLimits, PeerOptions, PeerTransport};
@@ -34,6 +35,7 @@ pub(super) struct NodeStart<'a> {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) random: Arc<dyn Random>,
     pub(super) data: NodeData,
+    pub(super) bucket: Option<Arc<dyn Bucket>>,
     /// Raft connections from other nodes.
     pub(super) replication: BoxStream<'static, io::Result<NodeStream>>,
     pub(super) dialer: Arc<dyn Dialer>,
@@ -83,7 +85,7 @@ impl NodeStart<'_> {
             random: Arc::clone(&random),
             transport: transport.clone(),
         });
-        let options = broker_options(self.config, &directory, self.addresses);
+        let options = broker_options(self.config, &directory, self.addresses, self.bucket);
         // Start the peer server before the broker, because Raft groups with several replicas cannot elect a
         // leader without connections from other nodes.
         let peers = PeerServer::start(&host, identity, admission, self.replication, self.own_thread)
@@ -137,7 +139,12 @@ fn peer_options(identity: PeerIdentity, admission: Arc<dyn Admission>) -> PeerOp
     PeerOptions { identity, admission, limits: PeerLimits::default() }
 }
 
-fn broker_options(config: &NodeConfig, directory: &DataDirectory, addresses: Addresses) -> BrokerOptions {
+fn broker_options(
+    config: &NodeConfig,
+    directory: &DataDirectory,
+    addresses: Addresses,
+    bucket: Option<Arc<dyn Bucket>>,
+) -> BrokerOptions {
     let Addresses { grpc, peer, kafka, kafka_external } = addresses;
     let advertised_kafka =
         |listening: SocketAddr| config.advertised_kafka.clone().unwrap_or_else(|| listening.to_string());
@@ -167,5 +174,6 @@ fn broker_options(config: &NodeConfig, directory: &DataDirectory, addresses: Add
         maintenance_interval: config.maintenance_interval,
         scrub_bytes_per_second: config.scrub_bytes_per_second,
         catch_up_bytes_per_second: config.catch_up_bytes_per_second,
+        bucket,
     }
 }

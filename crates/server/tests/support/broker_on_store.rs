@@ -51,6 +51,7 @@ pub(crate) async fn serve(store: Arc<Store>, cluster: ClusterId) -> Channel {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound");
     let options = BrokerOptions {
+        bucket: None,
         node: NodeId(1),
         incarnation: Incarnation(1),
         cluster,

@@ -8,31 +8,58 @@
 //! The CRC32C of a block also covers what a batch's own checksum leaves out (R5). The index depends only on the file's bytes,
 //! so it can be rebuilt (R6). Its version is that of the checkpoint that lists the file.
 
-use bytes::{Buf as _, BufMut as _};
-use highwater_records::Batch;
+use bytes::{Buf as _, BufMut as _, Bytes};
+use highwater_records::{Batch, RecordsError, split_compacted_batches};
 use highwater_types::{Offset, TimestampMs};
 
 /// A block ends with the batch that reaches this size. Even the smallest read verifies a whole block.
 const BLOCK_BYTES: u64 = 64 << 10;
 const ENTRY_LEN: usize = 28;
 
+/// Whole batches with one checksum.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Block {
+pub struct Block {
     /// Offset after the last record.
-    pub(super) next: Offset,
-    pub(super) start: u64,
+    pub next: Offset,
+    /// Position in the file.
+    pub start: u64,
     /// Exclusive.
-    pub(super) end: u64,
-    pub(super) max_timestamp: TimestampMs,
-    pub(super) crc: u32,
+    pub end: u64,
+    /// Lets a lookup by time skip the block.
+    pub max_timestamp: TimestampMs,
+    /// CRC32C of all its bytes.
+    pub crc: u32,
 }
 
+/// The blocks of a history file, or of an object in a bucket.
 #[derive(Debug, Clone, Default)]
-pub(super) struct BlockIndex(Vec<Block>);
+pub struct BlockIndex(Vec<Block>);
+
+impl Block {
+    /// Returns the first record in a block's bytes that is at or after `from`, and whose timestamp is at or after `time`.
+    ///
+    /// # Errors
+    /// Returns an error if a batch cannot be decoded.
+    pub fn find_time(
+        bytes: Bytes,
+        time: TimestampMs,
+        from: Offset,
+    ) -> Result<Option<(Offset, TimestampMs)>, RecordsError> {
+        for batch in split_compacted_batches(bytes) {
+            for record in batch?.records() {
+                let record = record?;
+                if record.offset >= from && record.timestamp >= time {
+                    return Ok(Some((record.offset, record.timestamp)));
+                }
+            }
+        }
+        Ok(None)
+    }
+}
 
 impl BlockIndex {
     /// Adds the file's next batch.
-    pub(super) fn push(&mut self, batch: &Batch) {
+    pub fn push(&mut self, batch: &Batch) {
         let open = self.0.pop_if(|last| last.end - last.start < BLOCK_BYTES);
         let start = self.0.last().map_or(0, |last| last.end);
         self.0.push(Block {
@@ -45,11 +72,12 @@ impl BlockIndex {
     }
 
     /// Returns the blocks that end after `offset`.
-    pub(super) fn blocks_from(&self, offset: Offset) -> &[Block] {
+    pub fn blocks_from(&self, offset: Offset) -> &[Block] {
         &self.0[self.0.partition_point(|block| block.next <= offset)..]
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+    /// Returns the entries, one after the other.
+    pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.0.len() * ENTRY_LEN);
         for block in &self.0 {
             out.put_i64_le(block.next.0);
@@ -61,7 +89,7 @@ impl BlockIndex {
     }
 
     /// Returns `None` unless the bytes have this checksum, and their blocks cover a file of this size.
-    pub(super) fn decode(bytes: &[u8], crc: u32, file_size: u64) -> Option<Self> {
+    pub fn decode(bytes: &[u8], crc: u32, file_size: u64) -> Option<Self> {
         let (mut blocks, mut start) = (Vec::with_capacity(bytes.len() / ENTRY_LEN), 0);
         for mut entry in bytes.chunks_exact(ENTRY_LEN) {
             let (next, end) =

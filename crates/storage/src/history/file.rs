@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use highwater_records::{RecordsError, split_compacted_batches};
+use highwater_records::split_compacted_batches;
 use highwater_types::{FilePosition, Offset, TimestampMs};
 
 use super::HistoryManifest;
@@ -49,7 +49,7 @@ impl HistoryFile {
     }
 
     pub(super) fn offsets(&self) -> Range<Offset> {
-        Offset(self.record.base)..Offset(self.record.next)
+        self.record.offsets()
     }
 
     /// Reads the batches that end after `from`, up to `bytes_max` but at least one. Ends before a damaged block.
@@ -61,21 +61,10 @@ impl HistoryFile {
                 Err(_) if !out.is_empty() => break,
                 read => read?,
             };
-            let mut taken = 0..0;
-            for batch in split_compacted_batches(bytes.clone()) {
-                let header = *batch.map_err(|error| self.damaged_at(block.start, error.into()))?.header();
-                if !out.is_empty() && out.bytes + header.size_in_bytes > bytes_max {
-                    break;
-                }
-                taken.end += header.size_in_bytes;
-                match header.next_offset() > from {
-                    true => out.count(&header),
-                    false => taken.start = taken.end,
-                }
-            }
-            let is_full = taken.end < bytes.len() || out.bytes >= bytes_max;
-            out.slices.extend((!taken.is_empty()).then(|| bytes.slice(taken)));
-            if is_full {
+            if out
+                .fill_from(&bytes, from, bytes_max)
+                .map_err(|error| self.damaged_at(block.start, error.into()))?
+            {
                 break;
             }
         }
@@ -90,14 +79,9 @@ impl HistoryFile {
     ) -> Result<Option<(Offset, TimestampMs)>, SegmentError> {
         let (file, index) = self.open()?;
         for block in index.blocks_from(from).iter().filter(|block| block.max_timestamp >= time) {
-            let damaged = |error: RecordsError| self.damaged_at(block.start, error.into());
-            for batch in split_compacted_batches(self.read_block(&*file, block)?) {
-                for record in batch.map_err(damaged)?.records() {
-                    let record = record.map_err(damaged)?;
-                    if record.offset >= from && record.timestamp >= time {
-                        return Ok(Some((record.offset, record.timestamp)));
-                    }
-                }
+            let found = Block::find_time(self.read_block(&*file, block)?, time, from);
+            if let Some(found) = found.map_err(|error| self.damaged_at(block.start, error.into()))? {
+                return Ok(Some(found));
             }
         }
         Ok(None)

@@ -16,7 +16,8 @@ const LOAD_PERCENT: usize = 85;
 /// Enough for a pass to make progress, whatever the setting.
 const SLOTS_MIN: usize = 4;
 
-pub(super) struct KeyMap {
+/// The newest offset of each key within a range of offsets.
+pub struct KeyMap {
     hasher: SipHasher13,
     /// The lowest 32 bits are the newest offset of a key, relative to `offsets.start` and counted from 1. An empty slot is 0.
     slots: Vec<u128>,
@@ -27,7 +28,8 @@ pub(super) struct KeyMap {
 }
 
 impl KeyMap {
-    pub(super) fn new(offsets: Range<Offset>, bytes_max: usize, hash_key: &[u8; 16]) -> Self {
+    /// `hash_key` must be random.
+    pub fn new(offsets: Range<Offset>, bytes_max: usize, hash_key: &[u8; 16]) -> Self {
         let count = usize::try_from(offsets.end.0 - offsets.start.0).unwrap_or(0).min(OFFSETS_MAX);
         let slots = (count + count / 4 + 2).min(bytes_max / size_of::<u128>()).max(SLOTS_MIN);
         Self {
@@ -40,17 +42,17 @@ impl KeyMap {
     }
 
     /// Returns the offsets that the map covers. They end earlier than requested once the map is full.
-    pub(super) fn offsets(&self) -> Range<Offset> {
+    pub fn offsets(&self) -> Range<Offset> {
         self.offsets.clone()
     }
 
     /// Covers no offset from `end` on. None of them may have been added.
-    pub(super) fn end_at(&mut self, end: Offset) {
+    pub fn end_at(&mut self, end: Offset) {
         self.offsets.end = self.offsets.end.min(end);
     }
 
     /// Adds records, which must follow the earlier ones. Ignores those outside [`KeyMap::offsets`].
-    pub(super) fn add(&mut self, records: &[EncodedRecord<'_>]) {
+    pub fn add(&mut self, records: &[EncodedRecord<'_>]) {
         let within = records.iter().filter(|record| self.offsets.contains(&record.offset));
         let hashed: Vec<_> =
             within.filter_map(|record| Some((self.hash(record.key?), record.offset))).collect();
@@ -73,7 +75,7 @@ impl KeyMap {
     }
 
     /// Returns whether a newer record in the map has this record's key. A record without a key is never superseded.
-    pub(super) fn supersedes(&self, record: &EncodedRecord<'_>) -> bool {
+    pub fn supersedes(&self, record: &EncodedRecord<'_>) -> bool {
         match record.key {
             Some(key) if record.offset < self.offsets.start => self.slots[self.find(self.hash(key))] != 0,
             _ => self.is_marked(record.offset),
@@ -81,7 +83,7 @@ impl KeyMap {
     }
 
     /// Returns whether the map covers these offsets, and supersedes the record at each of them.
-    pub(super) fn supersedes_all(&self, offsets: Range<Offset>) -> bool {
+    pub fn supersedes_all(&self, offsets: Range<Offset>) -> bool {
         (offsets.start.0..offsets.end.0).all(|offset| self.is_marked(Offset(offset)))
     }
 

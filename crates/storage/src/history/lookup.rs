@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use highwater_types::{FilePosition, Offset, Term, TimestampMs};
+use highwater_types::{Offset, Term, TimestampMs};
 
 use super::History;
 use super::file::HistoryFile;
@@ -15,13 +15,7 @@ type Found = Result<Option<(Offset, TimestampMs)>, SegmentError>;
 impl History {
     /// Returns whether a tombstone may be within `offsets`. The answer is exact for a range that starts at 0.
     pub fn has_tombstones(&self, offsets: Range<Offset>) -> bool {
-        let state = self.state.lock();
-        let mut spans = state
-            .contents
-            .files
-            .iter()
-            .filter_map(|file| file.record.first_tombstone.zip(file.record.last_tombstone));
-        !offsets.is_empty() && spans.any(|(first, last)| first < offsets.end.0 && last >= offsets.start.0)
+        self.state.lock().contents.files.iter().any(|file| file.record.has_tombstones(&offsets))
     }
 
     /// Returns the files in which reads have found damage.
@@ -125,25 +119,9 @@ impl RaftLog {
     pub fn files(&self) -> Vec<SegmentInfo> {
         let segments = self.segments().map(|segments| segments.segments()).unwrap_or_default();
         let contents = &self.history().state.lock().contents;
-        let files = contents.files.iter().map(|file| SegmentInfo {
-            base: file.offsets().start,
-            next: file.offsets().end,
-            size: FilePosition(file.record.size),
-            max_timestamp: TimestampMs(file.record.max_timestamp),
-            first_index: None,
-            last_index: None,
-            created: None,
-            sealed: true,
-        });
+        let files = contents.files.iter().map(|file| file.record.info());
         // Retention would delete too much if it counted the records of a half-moved segment twice.
-        let rest = |segment: SegmentInfo| match segment.base < contents.end {
-            true => SegmentInfo {
-                base: contents.end,
-                size: FilePosition(segment.bytes_in(contents.end..segment.next)),
-                ..segment
-            },
-            false => segment,
-        };
+        let rest = |segment: SegmentInfo| segment.within(contents.end..segment.next);
         let is_above = |segment: &SegmentInfo| segment.next > contents.end || segment.base >= contents.end;
         files.chain(segments.into_iter().filter(is_above).map(rest)).collect()
     }

@@ -1,12 +1,15 @@
 //! The persisted form of a history, in a checkpoint or in an installed snapshot.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use highwater_types::Offset;
+use highwater_records::{Batch, EncodedRecord, RecordsError};
+use highwater_types::{FilePosition, Offset, TimestampMs};
 use prost::Message;
 
 use super::file::HistoryFile;
 use super::{Contents, Folder};
+use crate::segment::SegmentInfo;
 
 /// Which records compaction has removed from a replica, or from a part of one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -34,39 +37,113 @@ pub struct HistoryManifest {
     freed_share: Option<f32>,
 }
 
+/// Describes the batches of a history file, or of an object in a bucket.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct FileRecord {
+pub struct FileRecord {
     #[prost(uint64, tag = "1")]
     pub(super) number: u64,
     /// Offset of the first record.
     #[prost(int64, tag = "2")]
-    pub(super) base: i64,
+    pub base: i64,
     /// Offset after the last record.
     #[prost(int64, tag = "3")]
-    pub(super) next: i64,
+    pub next: i64,
+    /// Bytes of all batches.
     #[prost(uint64, tag = "4")]
-    pub(super) size: u64,
+    pub size: u64,
     /// CRC32C of the index, which has a checksum for each byte of the file.
     #[prost(fixed32, tag = "5")]
-    pub(super) index_crc: u32,
+    pub index_crc: u32,
+    /// Of all batches.
     #[prost(sint64, tag = "6")]
-    pub(super) max_timestamp: i64,
+    pub max_timestamp: i64,
+    /// Its offset. A transaction's marker counts as a tombstone.
     #[prost(int64, optional, tag = "7")]
-    pub(super) first_tombstone: Option<i64>,
+    pub first_tombstone: Option<i64>,
+    /// Its offset.
     #[prost(int64, optional, tag = "8")]
-    pub(super) last_tombstone: Option<i64>,
+    pub last_tombstone: Option<i64>,
     /// Takes the place of the segments' run table when a consumer asks where an epoch ends.
     #[prost(message, repeated, tag = "9")]
-    pub(super) epochs: Vec<EpochStart>,
+    pub epochs: Vec<EpochStart>,
 }
 
 /// The first record of a leader epoch within a file.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(super) struct EpochStart {
+pub struct EpochStart {
+    /// The leader epoch.
     #[prost(uint64, tag = "1")]
-    pub(super) term: u64,
+    pub term: u64,
+    /// Inclusive.
     #[prost(int64, tag = "2")]
-    pub(super) offset: i64,
+    pub offset: i64,
+}
+
+impl FileRecord {
+    /// Returns the offsets from the first record to after the last.
+    pub fn offsets(&self) -> Range<Offset> {
+        Offset(self.base)..Offset(self.next)
+    }
+
+    /// Describes the file for retention and compaction.
+    pub fn info(&self) -> SegmentInfo {
+        SegmentInfo {
+            base: Offset(self.base),
+            next: Offset(self.next),
+            size: FilePosition(self.size),
+            max_timestamp: TimestampMs(self.max_timestamp),
+            first_index: None,
+            last_index: None,
+            created: None,
+            sealed: true,
+        }
+    }
+
+    /// Returns whether a tombstone may be within `offsets`. The answer is exact for a range that starts at 0.
+    pub fn has_tombstones(&self, offsets: &Range<Offset>) -> bool {
+        let span = self.first_tombstone.zip(self.last_tombstone);
+        !offsets.is_empty()
+            && span.is_some_and(|(first, last)| first < offsets.end.0 && last >= offsets.start.0)
+    }
+
+    /// Counts the next batch.
+    pub fn push(&mut self, batch: &Batch) {
+        assert!(batch.base_offset().0 >= self.next, "the batches of a file do not overlap");
+        if self.size == 0 {
+            (self.base, self.max_timestamp) = (batch.base_offset().0, TimestampMs::NONE.0);
+        }
+        let term = u64::try_from(batch.partition_leader_epoch().0).unwrap_or(0);
+        if self.epochs.last().is_none_or(|last| last.term != term) {
+            self.epochs.push(EpochStart { term, offset: batch.base_offset().0 });
+        }
+        self.next = batch.next_offset().0;
+        self.size += batch.size_in_bytes() as u64;
+        self.max_timestamp = self.max_timestamp.max(batch.max_timestamp().0);
+    }
+
+    /// Counts those records of a batch that `keeps` accepts, and returns them. A batch that loses none is not compressed again.
+    ///
+    /// # Errors
+    /// Returns an error if the batch is damaged. A new checksum would hide that for good.
+    pub fn push_filtered(
+        &mut self,
+        batch: Batch,
+        keeps: impl Fn(&EncodedRecord<'_>) -> bool,
+    ) -> Result<Vec<Batch>, RecordsError> {
+        batch.verify()?;
+        let unpacked = batch.unpack()?;
+        let mut records = unpacked.records()?;
+        let count = records.len();
+        records.retain(keeps);
+        for tombstone in records.iter().filter(|record| record.is_tombstone) {
+            self.first_tombstone.get_or_insert(tombstone.offset.0);
+            self.last_tombstone = Some(tombstone.offset.0);
+        }
+        let kept =
+            if records.len() == count { vec![batch] } else { unpacked.pack(&records, batch.compression())? };
+        kept.iter().for_each(|batch| self.push(batch));
+        Ok(kept)
+    }
 }
 
 impl HistoryManifest {

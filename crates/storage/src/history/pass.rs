@@ -26,7 +26,7 @@ use crate::segment::SegmentError;
 
 const STEP_BYTES: usize = 1 << 20;
 /// Limits the memory for aborted transactions to about 16 MiB.
-const ABORTED_MAX: usize = 1 << 18;
+pub const ABORTED_MAX: usize = 1 << 18;
 
 /// What a pass may do.
 #[derive(Clone, Copy)]
@@ -133,7 +133,7 @@ impl Pass {
     /// Returns an error if the segment cannot be sealed.
     pub fn begin(log: Arc<RaftLog>, plan: PassPlan) -> Result<Self, HistoryError> {
         let ((version, contents), watermarks) = (log.history().current(), log.watermarks());
-        let (log_start, clean_below) = (watermarks.log_start(), contents.cleanliness.clean_below);
+        let (log_start, clean_below) = (log.needed_from(), contents.cleanliness.clean_below);
         let end = plan.clean_below.min(watermarks.high_watermark()).max(clean_below);
         let segments = log.segments().ok_or(HistoryError::Outdated)?;
         let reached = || segments.segments().into_iter().filter(|segment| segment.base < end);
@@ -183,7 +183,7 @@ impl Pass {
     /// Returns an error if a file is damaged, the disk is full or fails, or the history has been replaced.
     pub fn step(&mut self) -> Result<PassStep, HistoryError> {
         // Retention goes on during a pass.
-        self.filter.log_start = self.log.watermarks().log_start();
+        self.filter.log_start = self.log.needed_from();
         if let Phase::Check(start) = self.phase
             && start < self.filter.log_start
         {
@@ -336,7 +336,7 @@ impl Pass {
 
     fn finish(&mut self) -> Result<(), HistoryError> {
         self.commit()?;
-        let (clean_below, log_start) = (self.filter.map.offsets().end, self.log.watermarks().log_start());
+        let (clean_below, log_start) = (self.filter.map.offsets().end, self.log.needed_from());
         let freed_share =
             (self.dirty_bytes > 0).then(|| self.freed_bytes.max(0) as f32 / self.dirty_bytes as f32);
         self.log.history().change(self.version, |contents| {

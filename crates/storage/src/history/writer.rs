@@ -5,14 +5,14 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use highwater_records::{Batch, EncodedRecord};
+use highwater_types::Offset;
 use highwater_types::limits::DISK_RESERVE_BYTES;
-use highwater_types::{Offset, TimestampMs};
 
 use super::HistoryError;
 use super::block_index::BlockIndex;
 use super::file::HistoryFile;
 use super::folder::{Folder, INDEX, LOG};
-use super::manifest::{EpochStart, FileRecord};
+use super::manifest::FileRecord;
 use crate::RaftLog;
 use crate::disk::DiskFile;
 use crate::segment::SegmentError;
@@ -51,30 +51,23 @@ impl Writer {
         self.open.as_ref().map_or(0, |open| open.file.record.size)
     }
 
-    /// Appends those records of a batch that `keeps` accepts. A batch that loses none is not compressed again.
+    /// Appends those records of a batch that `keeps` accepts.
     pub(super) fn append(
         &mut self,
         batch: Batch,
         keeps: impl Fn(&EncodedRecord<'_>) -> bool,
     ) -> Result<(), HistoryError> {
-        // A new checksum would hide the damage for good.
-        batch.verify()?;
-        let unpacked = batch.unpack()?;
-        let mut records = unpacked.records()?;
-        let count = records.len();
-        records.retain(keeps);
-        let Some(first) = records.first() else { return Ok(()) };
+        let mut first = FileRecord::default();
+        let kept =
+            self.open.as_mut().map_or(&mut first, |open| &mut open.file.record).push_filtered(batch, keeps)?;
         let open = match &mut self.open {
+            _ if kept.is_empty() => return Ok(()),
             Some(open) => open,
-            none => none.insert(OpenFile::create(&self.folder, first.offset)?),
+            none => none.insert(OpenFile::create(&self.folder, first)?),
         };
-        for tombstone in records.iter().filter(|record| record.is_tombstone) {
-            open.file.record.first_tombstone.get_or_insert(tombstone.offset.0);
-            open.file.record.last_tombstone = Some(tombstone.offset.0);
-        }
-        match records.len() == count {
-            true => open.push(&batch),
-            false => unpacked.pack(&records, batch.compression())?.iter().for_each(|part| open.push(part)),
+        for batch in &kept {
+            open.index.push(batch);
+            open.unwritten.extend_from_slice(batch.bytes());
         }
         if open.unwritten.len() >= WRITE_BYTES {
             open.flush(&self.folder)?;
@@ -100,26 +93,11 @@ impl Writer {
 }
 
 impl OpenFile {
-    fn create(folder: &Arc<Folder>, base: Offset) -> Result<Self, HistoryError> {
-        let name = folder.new_name(base)?;
-        let (number, max_timestamp) = (name.number, TimestampMs::NONE.0);
-        let record = FileRecord { number, base: base.0, next: base.0, max_timestamp, ..FileRecord::default() };
+    fn create(folder: &Arc<Folder>, record: FileRecord) -> Result<Self, HistoryError> {
+        let name = folder.new_name(Offset(record.base))?;
+        let record = FileRecord { number: name.number, ..record };
         let (handle, file) = (folder.create(name, LOG)?, HistoryFile::new(Arc::clone(folder), record));
         Ok(Self { file, handle, index: BlockIndex::default(), unwritten: Vec::new() })
-    }
-
-    fn push(&mut self, batch: &Batch) {
-        let record = &mut self.file.record;
-        assert!(batch.base_offset().0 >= record.next, "the batches of a history file do not overlap");
-        let term = u64::try_from(batch.partition_leader_epoch().0).unwrap_or(0);
-        if record.epochs.last().is_none_or(|last| last.term != term) {
-            record.epochs.push(EpochStart { term, offset: batch.base_offset().0 });
-        }
-        record.next = batch.next_offset().0;
-        record.size += batch.size_in_bytes() as u64;
-        record.max_timestamp = record.max_timestamp.max(batch.max_timestamp().0);
-        self.index.push(batch);
-        self.unwritten.extend_from_slice(batch.bytes());
     }
 
     fn flush(&mut self, folder: &Folder) -> Result<(), SegmentError> {

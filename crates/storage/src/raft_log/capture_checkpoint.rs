@@ -73,7 +73,7 @@ impl RaftLog {
         let applied = self.applied.lock();
         let mut state = self.state.lock();
         let encoded = applied.encode();
-        let (manifest, history) = self.history.capture(state.log_start);
+        let (manifest, history) = self.history.capture(state.needed_from());
         self.retain_snapshot_at_end(&applied, &mut state);
         let replay_from = match state.tail.is_empty() {
             true => progress.next,

@@ -124,6 +124,7 @@ impl RaftLog {
             }
             state.tail.advance(last, next_offset);
             state.kept.clear();
+            state.held_from = None;
             state.high_watermark = next_offset;
             state.applied = Some(last);
             state.purged = Some(last);

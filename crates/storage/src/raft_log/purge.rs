@@ -81,16 +81,27 @@ impl RaftLog {
         Ok(())
     }
 
+    /// Keeps the files of all present records, even if the log start moves, or stops doing so. A restart ends this too.
+    pub fn hold_records(&self, is_held: bool) {
+        let mut state = self.state.lock();
+        state.held_from = is_held.then_some(state.log_start);
+    }
+
+    /// Returns the log start, or the earlier offset from which records are held.
+    pub fn needed_from(&self) -> Offset {
+        self.state.lock().needed_from()
+    }
+
     /// Returns the offset below which no segment is needed, if there still is such a segment. A checkpoint purges it.
     pub fn unneeded_segments_below(&self) -> Option<Offset> {
-        let below = self.watermarks().log_start().max(self.history.end());
+        let below = self.needed_from().max(self.history.end());
         self.segments.as_ref()?.has_segment_before(below).then_some(below)
     }
 
     /// Returns whether the next checkpoint frees disk space.
     pub fn awaits_checkpoint(&self) -> bool {
         self.segments.as_ref().is_some_and(|segments| segments.detached_bytes() > segments.pinned_bytes())
-            || self.history.has_garbage(self.watermarks().log_start())
+            || self.history.has_garbage(self.needed_from())
     }
 
     /// Called after a checkpoint has become durable. Removes the files that the checkpoint no longer

@@ -91,12 +91,15 @@ impl RaftLog {
         Some(BuiltSnapshot { last: point, membership: None, bytes: Bytes::new() })
     }
 
+    /// Returns the state and the high watermark as of the same entry, or `None` before the first one.
+    pub fn applied_snapshot(&self) -> Option<RaftLogSnapshot> {
+        let applied = self.applied.lock();
+        let state = self.state.lock();
+        applied.snapshot(&state, state.high_watermark)
+    }
+
     fn snapshot_of_applied(&self) -> Option<BuiltSnapshot> {
-        let snapshot = {
-            let applied = self.applied.lock();
-            let state = self.state.lock();
-            applied.snapshot(&state, state.high_watermark)?
-        };
+        let snapshot = self.applied_snapshot()?;
         let bytes = snapshot.encode();
         Some(BuiltSnapshot::new(snapshot, bytes))
     }

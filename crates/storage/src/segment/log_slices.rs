@@ -1,7 +1,7 @@
 //! Result of a read: whole batches, as slices of the memory-mapped segment files.
 
 use bytes::Bytes;
-use highwater_records::{BatchHeader, StampedBatch};
+use highwater_records::{BatchHeader, RecordsError, StampedBatch, split_compacted_batches};
 use highwater_types::{Offset, RaftIndex, Term};
 
 /// Consecutive whole batches, as slices of the segment's memory mapping. The slices keep the mapping alive even
@@ -22,7 +22,7 @@ pub struct LogSlices {
 
 impl LogSlices {
     /// Creates an empty result for a read at `offset`.
-    pub(crate) fn empty(offset: Offset) -> Self {
+    pub fn empty(offset: Offset) -> Self {
         Self { base_offset: offset, next_offset: offset, bytes: 0, batches: 0, slices: Vec::new() }
     }
 
@@ -40,6 +40,28 @@ impl LogSlices {
         self.next_offset = header.next_offset();
         self.bytes += header.size_in_bytes;
         self.batches += 1;
+    }
+
+    /// Adds the batches in `bytes` that end after `from`, up to `bytes_max` but at least one. Returns whether the result is full.
+    ///
+    /// # Errors
+    /// Returns an error unless the bytes are whole batches.
+    pub fn fill_from(&mut self, bytes: &Bytes, from: Offset, bytes_max: usize) -> Result<bool, RecordsError> {
+        let mut taken = 0..0;
+        for batch in split_compacted_batches(bytes.clone()) {
+            let header = *batch?.header();
+            if !self.is_empty() && self.bytes + header.size_in_bytes > bytes_max {
+                break;
+            }
+            taken.end += header.size_in_bytes;
+            match header.next_offset() > from {
+                true => self.count(&header),
+                false => taken.start = taken.end,
+            }
+        }
+        let is_full = taken.end < bytes.len() || self.bytes >= bytes_max;
+        self.slices.extend((!taken.is_empty()).then(|| bytes.slice(taken)));
+        Ok(is_full)
     }
 
     /// Adds the batches read from the next segment.

@@ -28,6 +28,18 @@ pub struct SegmentInfo {
 }
 
 impl SegmentInfo {
+    /// Describes the part of the segment that is within a range.
+    #[must_use]
+    pub fn within(self, offsets: Range<Offset>) -> Self {
+        let (base, next) = (self.base.max(offsets.start), self.next.min(offsets.end));
+        let size = if (base, next) == (self.base, self.next) {
+            self.size
+        } else {
+            FilePosition(self.bytes_in(offsets))
+        };
+        Self { base, next, size, ..self }
+    }
+
     /// Estimates the total size of the records in a range, in bytes. Assumes that all offsets take the same space.
     #[must_use]
     pub fn bytes_in(&self, offsets: Range<Offset>) -> u64 {

@@ -8,7 +8,8 @@
 use super::setting::{Setting, SettingType};
 
 /// Values of a Kafka setting that is either on or off.
-const ON_OR_OFF: SettingType = SettingType::Choice { supported: &["false", "true"], unsupported: &[] };
+pub(super) const ON_OR_OFF: SettingType =
+    SettingType::Choice { supported: &["false", "true"], unsupported: &[] };
 /// Values of a Kafka setting that switches on a feature that Highwater does not have. Only `false` is accepted.
 const ALWAYS_OFF: SettingType = SettingType::Choice { supported: &["false"], unsupported: &["true"] };
 
@@ -27,8 +28,6 @@ pub const SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
     without_effect("flush.ms", number(0, i64::MAX), "9223372036854775807", FLUSHING),
     without_effect("follower.replication.throttled.replicas", SettingType::Replicas, "", THROTTLED_REPLICAS),
     without_effect("leader.replication.throttled.replicas", SettingType::Replicas, "", THROTTLED_REPLICAS),
-    without_effect("local.retention.bytes", number(-2, i64::MAX), "-2", TIERING),
-    without_effect("local.retention.ms", number(-2, i64::MAX), "-2", TIERING),
     without_effect(
         "max.decompressed.message.bytes",
         number(0, i32::MAX as i64),
@@ -41,15 +40,13 @@ pub const SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
         "false",
         "Has no effect: space for records is always allocated before they are written.",
     ),
-    without_effect("remote.copy.lag.bytes", number(-1, i64::MAX), "-1", TIERING),
-    without_effect("remote.copy.lag.ms", number(-1, i64::MAX), "0", TIERING),
-    without_effect("remote.log.copy.disable", ON_OR_OFF, "false", TIERING),
-    without_effect("remote.log.delete.on.disable", ON_OR_OFF, "false", TIERING),
+    without_effect("remote.copy.lag.bytes", number(-1, i64::MAX), "-1", COPY_LAG),
+    without_effect("remote.copy.lag.ms", number(-1, i64::MAX), "0", COPY_LAG),
     without_effect(
-        "remote.storage.enable",
-        ALWAYS_OFF,
+        "remote.log.delete.on.disable",
+        ON_OR_OFF,
         "false",
-        "Whether old segments move to remote storage. Only 'false' is possible: tiered storage is not supported.",
+        "Has no effect: records in the bucket stay readable until retention or a client deletes them.",
     ),
     without_effect(
         "segment.index.bytes",
@@ -75,7 +72,8 @@ const PRODUCERS_LEVEL: &str = "Has no effect: every batch keeps the producer's c
 const FLUSHING: &str = "Has no effect: 'durability' decides when records are synced to disk.";
 const THROTTLED_REPLICAS: &str =
     "Has no effect: a node's throttled rate applies to all replicas that catch up.";
-const TIERING: &str = "Has no effect: tiered storage is not supported.";
+const COPY_LAG: &str =
+    "Has no effect: records are uploaded when they fill an object, or reach their local retention.";
 
 const fn number(min: i64, max: i64) -> SettingType {
     SettingType::Number { min, max }

@@ -132,7 +132,9 @@ impl Setting {
             "cleanup.policy" => value.is_some_and(|value| value != "delete"),
             "compression.type" => value.is_some_and(|value| value != "producer"),
             name => {
-                self.tunes_compaction() || SETTINGS_WITHOUT_EFFECT.iter().any(|setting| setting.name == name)
+                self.tunes_compaction()
+                    || self.tunes_tiering()
+                    || SETTINGS_WITHOUT_EFFECT.iter().any(|setting| setting.name == name)
             }
         }
     }
@@ -171,6 +173,10 @@ impl Setting {
                 | "min.cleanable.dirty.ratio"
                 | "min.compaction.lag.ms"
         )
+    }
+
+    pub(super) fn tunes_tiering(&self) -> bool {
+        self.name.starts_with("local.retention.") || self.name.starts_with("remote.")
     }
 
     /// Returns whether the setting is either on or off.

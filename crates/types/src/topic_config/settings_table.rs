@@ -1,5 +1,6 @@
 //! Table of the topic settings that take effect.
 
+use super::kafka_settings::ON_OR_OFF;
 use super::setting::{Setting, SettingType};
 use super::{CleanupPolicy, Durability, TimestampType};
 use crate::limits::BATCH_BYTES_MAX;
@@ -13,6 +14,9 @@ const SEGMENT_BYTES_LARGEST: i64 = i32::MAX as i64;
 pub const DELETION_PROTECTION: &str = "deletion.protection";
 /// Name of the setting for the time that a deleted topic's data stays.
 pub const FILE_DELETE_DELAY: &str = "file.delete.delay.ms";
+
+/// Name of the setting that moves a topic's old records to the bucket.
+pub const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
 
 /// All topic settings that take effect, ordered by name.
 pub const SETTINGS: &[Setting] = &[
@@ -93,6 +97,22 @@ pub const SETTINGS: &[Setting] = &[
         store: |config, value| config.index_interval_bytes = value.unsigned(),
     },
     Setting {
+        name: "local.retention.bytes",
+        kind: SettingType::Number { min: -2, max: i64::MAX },
+        default: "-2",
+        documentation: "With remote.storage.enable: size of a partition on a node above which its \
+                        oldest records stay only in the bucket. -2 and -1 mean no limit of its own.",
+        store: |config, value| config.local_retention_bytes = u64::try_from(value.number()).ok(),
+    },
+    Setting {
+        name: "local.retention.ms",
+        kind: SettingType::Number { min: -2, max: i64::MAX },
+        default: "-2",
+        documentation: "With remote.storage.enable: age above which records stay only in the bucket. \
+                        -2 and -1 mean no limit of its own.",
+        store: |config, value| config.local_retention_ms = Some(value.number()).filter(|ms| *ms >= 0),
+    },
+    Setting {
         name: "max.compaction.lag.ms",
         kind: SettingType::Number { min: 1, max: i64::MAX },
         default: "9223372036854775807",
@@ -166,6 +186,21 @@ pub const SETTINGS: &[Setting] = &[
             config.min_insync_replicas =
                 u32::try_from(value.number()).expect("the setting's largest value fits 31 bits");
         },
+    },
+    Setting {
+        name: "remote.log.copy.disable",
+        kind: ON_OR_OFF,
+        default: "false",
+        documentation: "Pauses remote.storage.enable: new records stay on the nodes.",
+        store: |config, value| config.is_remote_copy_disabled = value.word() == "true",
+    },
+    Setting {
+        name: REMOTE_STORAGE_ENABLE,
+        kind: ON_OR_OFF,
+        default: "false",
+        documentation: "Whether records are uploaded to the bucket in storage.url, and leave the nodes \
+                        after local.retention.ms or local.retention.bytes.",
+        store: |config, value| config.is_remote_storage_enabled = value.word() == "true",
     },
     Setting {
         name: "retention.bytes",

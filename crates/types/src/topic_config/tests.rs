@@ -47,6 +47,10 @@ fn every_setting_takes_effect() {
         ("segment.ms", " 9 "),
     ]);
     let expected = TopicConfig {
+        local_retention_bytes: None,
+        local_retention_ms: None,
+        is_remote_copy_disabled: false,
+        is_remote_storage_enabled: false,
         cleanup_policy: CleanupPolicy::CompactAndDelete,
         delete_retention_ms: 11,
         dirty_millionths_min: 250_000,
@@ -115,7 +119,11 @@ fn error_messages_say_what_to_do_instead() {
             "cleanup.policy='compress' is not possible: it must be one of delete, compact, compact,delete, \
              delete,compact, ''",
         ),
-        ("remote.storage.enable", "true", "remote.storage.enable=true is not supported: only 'false' is"),
+        (
+            "unclean.leader.election.enable",
+            "true",
+            "unclean.leader.election.enable=true is not supported: only 'false' is",
+        ),
         ("min.cleanable.dirty.ratio", "50%", "min.cleanable.dirty.ratio='50%' is not a number from 0 to 1"),
         ("min.cleanable.dirty.ratio", "1.5", "min.cleanable.dirty.ratio='1.5' is not a number from 0 to 1"),
         ("durability", "disk", "durability='disk' is not possible: it must be one of fsync, memory"),

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use prost::{Enumeration, Message};
 
 use super::{
-    AccessRule, Binding, Cluster, Exchange, Member, MoveReason, Node, Policy, Queue, Quota, RevokeCertificates,
-    Settings, User,
+    AccessRule, Backup, Binding, Cluster, Exchange, Member, MoveReason, Node, Policy, Queue, Quota,
+    RestoredFrom, RevokeCertificates, Settings, User,
 };
 
 /// Body of a snapshot.
@@ -55,6 +55,9 @@ pub(in crate::codec) struct Snapshot {
     /// Added in feature level 11. Ordered by name.
     #[prost(message, repeated, tag = "16")]
     pub(in crate::codec) policies: Vec<Policy>,
+    /// Added in feature level 18.
+    #[prost(message, optional, tag = "17")]
+    pub(in crate::codec) backup: Option<Backup>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -77,6 +80,9 @@ pub(in crate::codec) struct Topic {
     pub(in crate::codec) partitions: Vec<Partition>,
     #[prost(int64, tag = "5")]
     pub(in crate::codec) created_at_ms: i64,
+    /// Added in feature level 18.
+    #[prost(message, optional, tag = "6")]
+    pub(in crate::codec) restored_from: Option<RestoredFrom>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use highwater_archive::Object;
 use highwater_cli::args::OutputFormat;
 use highwater_cli::commands::consume::JsonRecord;
 use highwater_cli::error::CliError;
@@ -66,8 +67,11 @@ impl Segment {
             .with_extension("")
             .extension()
             .is_some_and(|number| number.to_string_lossy().parse::<u64>().is_ok());
-        let batches: Box<dyn Iterator<Item = SegmentBatch>> =
-            if is_history { Box::new(self.compacted_batches()) } else { Box::new(self.consecutive_batches()) };
+        let batches: Box<dyn Iterator<Item = SegmentBatch>> = if is_history || self.is_object() {
+            Box::new(self.compacted_batches())
+        } else {
+            Box::new(self.consecutive_batches())
+        };
         batches.inspect(|batch| {
             if !batch.checksum_is_right {
                 self.note(format!("the checksum of the batch at position {} is wrong", batch.position));
@@ -75,9 +79,19 @@ impl Segment {
         })
     }
 
-    /// A history file is small enough for the memory.
+    fn is_object(&self) -> bool {
+        self.path.extension().is_some_and(|kind| kind == "records" || kind == "tail")
+    }
+
+    /// A history file is small enough for the memory. So is an object, which begins like one.
     fn compacted_batches(&self) -> impl Iterator<Item = SegmentBatch> {
-        let bytes = std::fs::read(&self.path).map_err(|error| self.note(error.to_string())).unwrap_or_default();
+        let mut bytes =
+            std::fs::read(&self.path).map_err(|error| self.note(error.to_string())).unwrap_or_default();
+        match self.is_object().then(|| Object::decode(bytes.clone().into())) {
+            Some(Ok(object)) => bytes.truncate(object.file.size as usize),
+            Some(Err(error)) => self.note(error.to_string()),
+            None => {}
+        }
         split_compacted_batches(bytes.into()).scan(0, |position, batch| {
             let batch = batch.map_err(|error| self.note(format!("at position {position}: {error}"))).ok()?;
             let found = SegmentBatch::new(FilePosition(*position), batch.header(), batch.verify().is_ok());

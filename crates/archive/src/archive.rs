@@ -1,0 +1,270 @@
+//! A node's use of its bucket: gives each request a deadline, checks what it downloads, and remembers lost objects.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, Shared};
+use futures_util::{FutureExt as _, TryStreamExt as _};
+use highwater_storage::disk::{Disk, blocking};
+use highwater_types::{ClusterId, PartitionId, Random, RestorePointId, mutant};
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
+
+use crate::cache::Cache;
+use crate::{
+    ArchiveError, Bucket, BucketError, FormatError, Object, ObjectKey, ObjectRecord, ObjectWriter, Owner,
+    RestorePoint,
+};
+
+/// Includes the retries of the bucket's client.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// A slower transfer counts as stuck.
+const BYTES_PER_SECOND_MIN: u64 = 256 << 10;
+/// Sets the deadline for a restore point, whose size is unknown. This fits one that lists 30 TB.
+const POINT_BYTES_EXPECTED: u64 = 64 << 20;
+/// A lost object is reported for this long after the last attempt to read it.
+const LOSS_REMEMBERED: Duration = Duration::from_secs(60 * 60);
+const LOSSES_MAX: usize = 1000;
+
+type PointDownload = Shared<BoxFuture<'static, Result<Arc<RestorePoint>, ArchiveError>>>;
+
+/// The bucket of one node. All methods return an [`ArchiveError`] if it fails, or if an object is missing or damaged.
+pub struct Archive {
+    bucket: Arc<dyn Bucket>,
+    cluster: ClusterId,
+    /// Only tells whether work may move to another thread, which a simulation forbids.
+    disk: Arc<dyn Disk>,
+    random: Arc<dyn Random>,
+    pub(crate) cache: Cache,
+    /// All partitions of a restore need the same point.
+    last_point: Mutex<Option<(RestorePointId, PointDownload)>>,
+    losses: Mutex<BTreeMap<String, (ArchiveError, Instant)>>,
+    transfers: Mutex<Transfers>,
+}
+
+/// A node's traffic with the bucket since its start.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Transfers {
+    /// Of successful requests.
+    pub uploaded_bytes: u64,
+    /// Of successful requests.
+    pub downloaded_bytes: u64,
+    /// Requests that have failed even after retries.
+    pub failures: u64,
+}
+
+impl Archive {
+    /// Sends no request.
+    pub fn new(
+        bucket: Arc<dyn Bucket>,
+        cluster: ClusterId,
+        disk: Arc<dyn Disk>,
+        random: Arc<dyn Random>,
+    ) -> Arc<Self> {
+        let (cache, last_point, losses, transfers) = Default::default();
+        Arc::new(Self { bucket, cluster, disk, random, cache, last_point, losses, transfers })
+    }
+
+    /// Names the bucket, without credentials.
+    pub fn address(&self) -> String {
+        self.bucket.to_string()
+    }
+
+    /// Returns the cluster whose folder this node writes to.
+    pub fn cluster(&self) -> ClusterId {
+        self.cluster
+    }
+
+    /// Returns the counters for metrics.
+    pub fn transfers(&self) -> Transfers {
+        *self.transfers.lock()
+    }
+
+    /// Returns the objects that were recently found missing or damaged.
+    pub fn losses(&self) -> Vec<ArchiveError> {
+        self.losses.lock().values().map(|(error, _)| error.clone()).collect()
+    }
+
+    /// Stops reporting the objects that `is_replaced` accepts.
+    pub fn forget_losses(&self, is_replaced: impl Fn(&str) -> bool) {
+        self.losses.lock().retain(|key, _| !is_replaced(key));
+    }
+
+    /// Frees what has not been used for a while. Call this regularly.
+    pub fn free_memory(&self) {
+        self.cache.drop_idle();
+        self.last_point.lock().take_if(|(_, download)| download.peek().is_some());
+        self.losses.lock().retain(|_, (_, at)| at.elapsed() < LOSS_REMEMBERED);
+    }
+
+    /// Draws the key of a new object.
+    pub fn new_key(&self, partition: PartitionId, owner: Owner, metadata_version: u64) -> String {
+        ObjectKey { cluster: self.cluster, partition, owner, metadata_version, nonce: self.random.next_u64() }
+            .to_string()
+    }
+
+    /// Uploads an object, unless it has no batch. It is durable on return.
+    pub async fn upload(
+        &self,
+        key: String,
+        writer: ObjectWriter,
+    ) -> Result<Option<ObjectRecord>, ArchiveError> {
+        let Some((record, parts)) = writer.finish(key) else { return Ok(None) };
+        match self.put(&record.key, parts).await {
+            Err(error) if !mutant!(ReleasedBeforeUpload) => Err(error),
+            _ => Ok(Some(record)),
+        }
+    }
+
+    /// Downloads and checks a whole object.
+    pub async fn download(&self, record: &ObjectRecord) -> Result<Object, ArchiveError> {
+        let bytes = self.get(&record.key, None, record.file.size).await?;
+        let decoded = blocking(&*self.disk, move || Object::decode(bytes)).await;
+        let object = decoded.map_err(|reason| self.damaged(&record.key, reason))?;
+        if object.file.index_crc != record.file.index_crc {
+            return Err(self.damaged(&record.key, FormatError::Part("index")));
+        }
+        self.losses.lock().remove(&record.key);
+        Ok(object)
+    }
+
+    /// Lets the bucket copy an object to a new key.
+    pub async fn copy(&self, record: &ObjectRecord, key: String) -> Result<ObjectRecord, ArchiveError> {
+        self.assert_own(&key);
+        self.request("copy within", &record.key, record.file.size, self.bucket.copy(&record.key, &key)).await?;
+        Ok(ObjectRecord { key, ..record.clone() })
+    }
+
+    /// Returns a restore point, possibly from memory. The download goes on if the future is dropped.
+    pub async fn point(self: &Arc<Self>, id: RestorePointId) -> Result<Arc<RestorePoint>, ArchiveError> {
+        let download = {
+            let mut last = self.last_point.lock();
+            last.take_if(|(cached, download)| *cached != id || matches!(download.peek(), Some(Err(_))));
+            let (_, download) = last.get_or_insert_with(|| {
+                let download = Arc::clone(self).download_point(id).boxed().shared();
+                tokio::spawn(download.clone());
+                (id, download)
+            });
+            download.clone()
+        };
+        download.await
+    }
+
+    /// Downloads and checks a restore point.
+    pub async fn download_point(
+        self: Arc<Self>,
+        id: RestorePointId,
+    ) -> Result<Arc<RestorePoint>, ArchiveError> {
+        let key = id.to_string();
+        let bytes = self.get(&key, None, POINT_BYTES_EXPECTED).await?;
+        match blocking(&*self.disk, move || RestorePoint::decode_object(bytes)).await {
+            Ok(point) if point.key == key => Ok(Arc::new(point)),
+            other => Err(self.damaged(&key, other.err().unwrap_or(FormatError::Part("name")))),
+        }
+    }
+
+    /// Lists the restore points of a cluster, oldest first.
+    pub async fn points(&self, cluster: ClusterId) -> Result<Vec<RestorePointId>, ArchiveError> {
+        let mut points = self.list(&RestorePointId::folder(cluster), |key| RestorePointId::parse(&key)).await?;
+        points.sort_unstable();
+        Ok(points)
+    }
+
+    /// Lists the clusters that have a folder in the bucket.
+    pub async fn clusters(&self) -> Result<Vec<ClusterId>, ArchiveError> {
+        let folders = self.request("list", "", 0, self.bucket.folders()).await?;
+        Ok(folders.iter().filter_map(|folder| folder.parse().ok()).collect())
+    }
+
+    /// Returns what `select` makes of the keys below a folder.
+    pub async fn list<T>(
+        &self,
+        folder: &str,
+        select: impl Fn(String) -> Option<T>,
+    ) -> Result<Vec<T>, ArchiveError> {
+        let (mut keys, mut selected) = (self.bucket.list(folder), Vec::new());
+        while let Some(key) = self.request("list", folder, 0, keys.try_next()).await? {
+            selected.extend(select(key));
+        }
+        Ok(selected)
+    }
+
+    /// Deletes objects of this cluster.
+    pub async fn delete(&self, keys: &[String]) -> Result<(), ArchiveError> {
+        keys.iter().for_each(|key| self.assert_own(key));
+        // S3 takes up to 1,000 keys in one request.
+        for keys in keys.chunks(1000) {
+            self.request("delete from", "", 0, self.bucket.delete(keys.to_vec())).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores an object of this cluster. It is durable on return.
+    pub async fn put(&self, key: &str, parts: Vec<Bytes>) -> Result<(), ArchiveError> {
+        self.assert_own(key);
+        let bytes = parts.iter().map(|part| part.len() as u64).sum();
+        self.request("write to", key, bytes, self.bucket.put(key, parts)).await?;
+        self.transfers.lock().uploaded_bytes += bytes;
+        Ok(())
+    }
+
+    /// Reads bytes without checking them. `expected_bytes` sets the deadline.
+    pub async fn get(
+        &self,
+        key: &str,
+        range: Option<Range<u64>>,
+        expected_bytes: u64,
+    ) -> Result<Bytes, ArchiveError> {
+        let bytes = self.request("read from", key, expected_bytes, self.bucket.get(key, range)).await?;
+        self.transfers.lock().downloaded_bytes += bytes.len() as u64;
+        self.losses
+            .lock()
+            .retain(|lost, (error, _)| lost != key || !matches!(error, ArchiveError::Missing { .. }));
+        Ok(bytes)
+    }
+
+    pub(crate) fn damaged(&self, key: &str, reason: FormatError) -> ArchiveError {
+        self.noted(ArchiveError::Damaged { key: key.to_owned(), reason })
+    }
+
+    async fn request<T>(
+        &self,
+        action: &'static str,
+        key: &str,
+        bytes: u64,
+        request: impl Future<Output = Result<T, BucketError>>,
+    ) -> Result<T, ArchiveError> {
+        let limit = REQUEST_TIMEOUT + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
+        let reason = match timeout(limit, request).await {
+            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Err(BucketError::NotFound)) => {
+                return Err(self.noted(ArchiveError::Missing { key: key.to_owned() }));
+            }
+            Ok(Err(BucketError::Failed { reason })) => reason,
+            Err(_) => format!("no answer within {} s", limit.as_secs()),
+        };
+        self.transfers.lock().failures += 1;
+        Err(ArchiveError::Unavailable { action, bucket: self.address(), reason })
+    }
+
+    /// Remembers only objects with records. A restore point may simply have expired.
+    fn noted(&self, error: ArchiveError) -> ArchiveError {
+        let mut losses = self.losses.lock();
+        if let Some(key) =
+            error.lost_object().filter(|key| ObjectKey::parse(key).is_some() && losses.len() < LOSSES_MAX)
+        {
+            losses.insert(key.to_owned(), (error.clone(), Instant::now()));
+        }
+        error
+    }
+
+    fn assert_own(&self, key: &str) {
+        assert!(
+            key.starts_with(&format!("{}/", self.cluster)),
+            "a cluster changes only its own folder (B6), not {key}"
+        );
+    }
+}

@@ -1,0 +1,51 @@
+//! What a node needs of an object store.
+
+use std::fmt;
+use std::ops::Range;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+
+/// An object store. Keys are separated into folders by `/`. A request that has failed, or whose future was dropped, may still
+/// take effect at any later time. The text form names the bucket, and has no credentials.
+#[async_trait]
+pub trait Bucket: fmt::Display + Send + Sync + 'static {
+    /// Stores the concatenated parts. Readers see all of the object or nothing, and it is durable on return.
+    async fn put(&self, key: &str, parts: Vec<Bytes>) -> Result<(), BucketError>;
+
+    /// Reads an object or a part of it. Returns fewer bytes if the object ends early.
+    async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, BucketError>;
+
+    /// Copies an object within the store.
+    async fn copy(&self, from: &str, to: &str) -> Result<(), BucketError>;
+
+    /// Succeeds also for keys that do not exist.
+    async fn delete(&self, keys: Vec<String>) -> Result<(), BucketError>;
+
+    /// Returns the keys below a folder, at any depth and in any order.
+    fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>>;
+
+    /// Returns the names of the top folders.
+    async fn folders(&self) -> Result<Vec<String>, BucketError>;
+}
+
+impl fmt::Debug for dyn Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// Why a request has failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BucketError {
+    /// The store works, and has no such key.
+    #[error("there is no such object")]
+    NotFound,
+    /// The store is not reachable, or has refused the request.
+    #[error("{reason}")]
+    Failed {
+        /// Has no credentials.
+        reason: String,
+    },
+}

@@ -1,0 +1,30 @@
+//! What a cluster keeps in a bucket: the formats of objects and restore points, how records are read from there, and which
+//! objects may be deleted. `docs/internals/backup.md` has the rules B1 to B7.
+//!
+//! This crate never decides when to upload, and knows neither Raft nor S3.
+
+mod archive;
+mod bucket;
+mod cache;
+mod error;
+mod garbage;
+mod manifest;
+mod object;
+mod object_key;
+mod read;
+mod restore_point;
+mod sim_bucket;
+mod trailer;
+
+pub use archive::{Archive, Transfers};
+pub use bucket::{Bucket, BucketError};
+pub use cache::Download;
+pub use error::ArchiveError;
+pub use garbage::Roots;
+pub use manifest::{Bounds, Manifest, ManifestChange};
+pub use object::{Object, ObjectRecord, ObjectWriter};
+pub use object_key::{ObjectKey, Owner};
+pub use read::Read;
+pub use restore_point::{PartitionEntry, RestorePoint};
+pub use sim_bucket::{BucketFaults, SimBucket};
+pub use trailer::FormatError;

@@ -1,0 +1,95 @@
+//! Writes objects, and reads them back from a bucket that damages them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use highwater_archive::{
+    Archive, ArchiveError, BucketFaults, FormatError, Object, ObjectRecord, ObjectWriter, SimBucket,
+};
+use highwater_records::{Batch, BatchBuilder};
+use highwater_storage::disk::SimDisk;
+use highwater_types::{ClusterId, Offset, SystemRandom, TimestampMs};
+use uuid::Uuid;
+
+/// Stores an object whose record at each offset has that timestamp.
+async fn stored(records: i64, value_bytes: usize) -> (Arc<SimBucket>, Arc<Archive>, ObjectRecord) {
+    let (bucket, cluster) = (SimBucket::new(Arc::new(SystemRandom)), ClusterId(Uuid::from_u128(1)));
+    let archive = Archive::new(bucket.clone(), cluster, Arc::new(SimDisk::new(1)), Arc::new(SystemRandom));
+    let mut writer = ObjectWriter::default();
+    for offset in 0..records {
+        let mut builder = BatchBuilder::new();
+        builder.append(None, Some(&vec![7; value_bytes]), &[], TimestampMs(offset)).expect("it fits");
+        let bytes = [&offset.to_be_bytes(), &builder.build().expect("it has a record").bytes()[8..]].concat();
+        writer.append(Batch::parse(bytes.into()).expect("it is valid")).expect("it is intact");
+    }
+    let record = archive.upload(format!("{cluster}/object"), writer).await.expect("the bucket works");
+    (bucket, archive, record.expect("it has batches"))
+}
+
+/// Returns how far a reader comes, and what stops it.
+async fn read_all(archive: &Arc<Archive>, record: ObjectRecord) -> (i64, Option<ArchiveError>) {
+    let mut next = Offset::ZERO;
+    while next.0 < record.file.next {
+        match archive.read(std::slice::from_ref(&record), next, 1 << 20).await {
+            Ok(read) => assert_eq!(std::mem::replace(&mut next, read.next_offset), read.base_offset),
+            Err(error) => return (next.0, Some(error)),
+        }
+    }
+    (next.0, None)
+}
+
+fn flipped(bytes: &Bytes, position: usize) -> Bytes {
+    let mut bytes = bytes.to_vec();
+    bytes[position] ^= 1;
+    bytes.into()
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_flipped_bit_and_any_cut_is_noticed() {
+    let (bucket, _, record) = stored(3, 10).await;
+    let bytes = bucket.with_objects(|objects| objects[&record.key].clone());
+    assert_eq!(Object::decode(bytes.clone()).unwrap().batches.len(), 3);
+    for position in 0..bytes.len() {
+        assert!(
+            Object::decode(flipped(&bytes, position)).is_err()
+                && Object::decode(bytes.slice(..position)).is_err(),
+            "{position}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reader_stops_at_a_damaged_block_and_goes_on_once_the_object_is_back() {
+    let (bucket, archive, record) = stored(100, 100_000).await;
+    let intact = bucket
+        .with_objects(|objects| objects.insert(record.key.clone(), flipped(&objects[&record.key], 6_050_000)))
+        .unwrap();
+    let (reached, error) = read_all(&archive, record.clone()).await;
+    assert!(
+        matches!((reached, &error), (60, Some(ArchiveError::Damaged { reason: FormatError::Block(_), .. }))),
+        "{reached} {error:?}"
+    );
+    let find = async |time| {
+        archive.offset_for_time(std::slice::from_ref(&record), TimestampMs(time), Offset::ZERO).await
+    };
+    assert_eq!((find(60).await.err(), find(61).await), (error, Ok(Some((Offset(61), TimestampMs(61))))));
+
+    bucket.with_objects(|objects| objects.insert(record.key.clone(), intact));
+    tokio::time::advance(Duration::from_secs(2)).await;
+    assert_eq!(read_all(&archive, record).await, (100, None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn more_readers_than_the_cache_holds_download_each_byte_about_once() {
+    const READERS: u64 = 70;
+    let (bucket, archive, record) = stored(50, 100_000).await;
+    bucket.set_faults(BucketFaults { delay_max: Duration::from_millis(50), failure_percent: 0 });
+    let readers = (0..READERS).map(|reader| {
+        bucket.with_objects(|objects| objects.insert(reader.to_string(), objects[&record.key].clone()));
+        read_all(&archive, ObjectRecord { key: reader.to_string(), ..record.clone() })
+    });
+    assert!(join_all(readers).await.iter().all(|read| *read == (50, None)));
+    assert!(archive.transfers().downloaded_bytes < READERS * record.file.size * 11 / 10);
+}

@@ -1,0 +1,167 @@
+//! A node's work with the bucket: uploads, restore points, the deletion of garbage, and restores.
+//!
+//! | Task | Runs on | Responsibility |
+//! | --- | --- | --- |
+//! | [`check_bucket`] | each node | whether the bucket works, and is the cluster's |
+//! | [`upload`] | each leader of a partition | uploads, local retention, and the compaction of objects |
+//! | [`schedule_points`] | the metadata leader | restore points; [`take_point`] calls [`point_steps`] on each node |
+//! | [`sweep`] | the metadata leader | expiry and deletion |
+//!
+//! No task changes anything before the metadata has a claim, which needs the feature level.
+
+mod calls;
+mod check_bucket;
+mod choose_point;
+mod point_steps;
+mod restore;
+mod schedule_points;
+mod status;
+mod sweep;
+mod take_point;
+mod upload;
+mod verify;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
+use highwater_archive::{Archive, ArchiveError, RestorePoint};
+use highwater_controller::{BackupChange, MetadataCommand, MetadataImage, codec};
+use highwater_partition::Archiver;
+use highwater_types::{Clock, ErrorCode, Random};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+pub use self::choose_point::PointChoice;
+pub use self::restore::{RestoreTopic, Restored};
+pub use self::status::{BackupStatus, BucketReport};
+pub use self::verify::Verified;
+use crate::cluster::Cluster;
+use crate::error::BrokerError;
+use crate::leaders::Leaders;
+use crate::remote::Remote;
+use crate::replicas::LocalReplicas;
+use crate::transactions::Transactions;
+use crate::upkeep::Upkeep;
+
+/// Each of these transfers has up to one object in memory.
+const CONCURRENT_TRANSFERS: usize = 4;
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// The component for backup and tiered storage.
+pub struct Backups {
+    cluster: Arc<Cluster>,
+    leaders: Arc<Leaders>,
+    replicas: Arc<LocalReplicas>,
+    transactions: Arc<Transactions>,
+    remote: Arc<dyn Remote>,
+    clock: Arc<dyn Clock>,
+    random: Arc<dyn Random>,
+    stopping: CancellationToken,
+    problems: Mutex<BTreeMap<Work, String>>,
+    /// The point that an operator waits for.
+    wanted: Mutex<Option<calls::WantedPoint>>,
+    point_wanted: Notify,
+    /// The last full point for which the partitions have dropped their objects. Further attempts at it keep the new ones.
+    started_over: Mutex<i64>,
+}
+
+/// What can fail in the background. Each has at most one problem in the status.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Work {
+    Access,
+    Upload,
+    Copy,
+    Rewrite,
+    RestorePoint,
+    Sweep,
+}
+
+impl Backups {
+    pub(crate) fn new(upkeep: &Upkeep, transactions: Arc<Transactions>) -> Self {
+        let Upkeep { cluster, leaders, replicas, remote, clock, random, stopping, .. } = upkeep.clone();
+        let (problems, wanted, point_wanted, started_over) = Default::default();
+        Self {
+            cluster,
+            leaders,
+            replicas,
+            transactions,
+            remote,
+            clock,
+            random,
+            stopping,
+            problems,
+            wanted,
+            point_wanted,
+            started_over,
+        }
+    }
+
+    pub(crate) fn start(self: &Arc<Self>, every: Duration) -> Option<JoinHandle<()>> {
+        let backups = self.cluster.read_only().is_none().then(|| Arc::clone(self))?;
+        Some(tokio::spawn(async move {
+            let tasks = async {
+                // A node whose bucket was taken away still closes its manifests.
+                if backups.archive().is_err() {
+                    let _ = backups.cluster.watch().wait_for(|image| image.backup().claim.is_some()).await;
+                }
+                join_all([
+                    backups.copy_borrowed(every).boxed(),
+                    backups.watch_bucket(every).boxed(),
+                    backups.upload(every).boxed(),
+                    backups.rewrite(every).boxed(),
+                    backups.take_points(every).boxed(),
+                    backups.sweep(every).boxed(),
+                ])
+                .await
+            };
+            backups.stopping.run_until_cancelled(tasks).await;
+        }))
+    }
+
+    fn archive(&self) -> Result<&Arc<Archive>, ArchiveError> {
+        self.replicas.archive()
+    }
+
+    fn leads_metadata(&self) -> bool {
+        self.cluster.metadata_group().status().is_serving
+    }
+
+    /// Returns the partitions that this node serves.
+    fn archivers(&self) -> Vec<Archiver> {
+        let (partitions, image) = (self.replicas.partitions(), self.cluster.image());
+        let (version, is_backed_up) = (image.version().0, image.settings().is_backup_enabled());
+        partitions.iter().filter_map(|partition| partition.archiver(version, is_backed_up)).collect()
+    }
+
+    async fn propose(&self, change: BackupChange) -> Result<u64, BrokerError> {
+        Ok(self.cluster.propose(&MetadataCommand::ChangeBackup(change)).await?.version.0)
+    }
+
+    /// Keeps the outcome of some work for the status, and logs when it begins or stops to fail.
+    fn note(&self, work: Work, problem: Option<String>) {
+        let mut problems = self.problems.lock();
+        match (problems.remove(&work), &problem) {
+            (None, Some(problem)) => {
+                tracing::error!(?work, problem, "work with the bucket fails, and is tried again")
+            }
+            (Some(_), None) => tracing::info!(?work, "work with the bucket no longer fails"),
+            _ => {}
+        }
+        problems.extend(problem.map(|problem| (work, problem)));
+    }
+}
+
+fn metadata_of(point: &RestorePoint) -> Result<MetadataImage, BrokerError> {
+    let unusable =
+        |error| BrokerError::new(ErrorCode::Unsupported, format!("{} cannot be used: {error}", point.key));
+    codec::decode_snapshot(&point.metadata).map_err(unusable)
+}
+
+fn unavailable(message: impl Into<String>) -> BrokerError {
+    BrokerError::new(ErrorCode::Unavailable, message)
+}

@@ -1,0 +1,79 @@
+//! Checks that this node's bucket works, and that it is the one of the other nodes (B6).
+//!
+//! Without the claim, nodes with three local directories of the same name would delete records that only one of them has.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_archive::ArchiveError;
+use highwater_controller::{BackupChange, MetadataImage};
+use highwater_types::dynamic_settings::needs_bucket;
+use tokio::time::sleep;
+
+use super::{Backups, Work, unavailable};
+use crate::error::BrokerError;
+
+const CLAIM_TEXT: &[u8] = b"The nodes of a Highwater cluster recognize their bucket by this object.\n";
+
+impl Backups {
+    /// A bucket that fails does not keep the node from serving.
+    pub(super) async fn watch_bucket(&self, every: Duration) {
+        let Ok(archive) = self.archive() else { return };
+        while let Err(error) = self.try_each_right().await {
+            self.note(Work::Access, Some(error.to_string()));
+            sleep(every).await;
+        }
+        tracing::info!(bucket = archive.address(), "the bucket works");
+        loop {
+            let is_claimed = self.cluster.image().backup().claim.is_some();
+            let problem = if is_claimed { self.check_claim().await.err() } else { None };
+            self.note(Work::Access, problem.map(|error| error.message));
+            archive.free_memory();
+            sleep(every).await;
+        }
+    }
+
+    pub(super) async fn check_claim(&self) -> Result<(), BrokerError> {
+        let claim = self
+            .cluster
+            .image()
+            .backup()
+            .claim
+            .ok_or_else(|| unavailable("the cluster has not used its bucket yet"))?;
+        match self.archive()?.get(&self.key_of_claim(claim), None, 0).await {
+            Err(ArchiveError::Missing { key }) => Err(unavailable(format!(
+                "{} lacks {key}, so it is not the cluster's bucket: give all nodes the same storage.url, and share a \
+                 directory among them; if the bucket was lost, run `highwater backup create --full`",
+                self.archive()?.address()
+            ))),
+            found => Ok(found.map(drop)?),
+        }
+    }
+
+    /// Makes this node's bucket that of the cluster.
+    pub(super) async fn claim(&self, replaces: Option<u64>) -> Result<(), BrokerError> {
+        let claim = self.random.next_u64();
+        self.archive()?.put(&self.key_of_claim(claim), vec![Bytes::from_static(CLAIM_TEXT)]).await?;
+        self.propose(BackupChange::Claim { claim, replaces }).await.map(drop)
+    }
+
+    fn key_of_claim(&self, claim: u64) -> String {
+        format!("{}/claims/{claim:016x}", self.cluster.identity().0)
+    }
+
+    async fn try_each_right(&self) -> Result<(), ArchiveError> {
+        let (archive, (cluster, node)) = (self.archive()?, self.cluster.identity());
+        let (folder, key) = (format!("{cluster}/claims"), format!("{cluster}/claims/test-of-node-{node}"));
+        archive.put(&key, vec![Bytes::from_static(CLAIM_TEXT)]).await?;
+        archive.get(&key, None, 0).await?;
+        archive.list(&folder, Some).await?;
+        archive.delete(&[key]).await
+    }
+}
+
+/// Returns whether a setting or a restored topic needs the bucket.
+pub(super) fn is_needed(image: &MetadataImage) -> bool {
+    image.settings().iter().flat_map(|(_, values)| values).any(|(name, value)| needs_bucket(name, value))
+        || image.backup().borrows_since.is_some()
+        || image.topics().any(|topic| topic.config.is_remote_storage_enabled || topic.restored_from.is_some())
+}

@@ -1,0 +1,109 @@
+//! Lets the partitions that this node leads work with the bucket, one step each in turn.
+
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use highwater_partition::{Archiver, PartitionError};
+use highwater_types::ErrorCode;
+use highwater_types::dynamic_settings::CLEANER_MEMORY;
+use tokio::time::sleep;
+
+use super::{Backups, CONCURRENT_TRANSFERS, Work};
+
+impl Backups {
+    pub(super) async fn upload(&self, every: Duration) {
+        loop {
+            let mut due = self.archivers();
+            due.retain(Archiver::is_due);
+            if !due.is_empty() && self.check_claim().await.is_err() {
+                due.retain(Archiver::is_needless);
+            }
+            let steps: Vec<_> = due.iter().map(Archiver::advance).collect();
+            let outcomes = stream::iter(steps).buffered(CONCURRENT_TRANSFERS).collect().await;
+            if !self.note_round(Work::Upload, due, outcomes) {
+                sleep(every).await;
+            }
+        }
+    }
+
+    pub(super) async fn copy_borrowed(&self, every: Duration) {
+        loop {
+            let (mut due, mut outcomes) = (self.archivers(), Vec::new());
+            due.retain(|archiver| archiver.borrowed_bytes() > 0);
+            if !due.is_empty() && self.check_claim().await.is_ok() {
+                let steps: Vec<_> = due.iter().map(Archiver::copy_borrowed).collect();
+                outcomes = stream::iter(steps).buffered(CONCURRENT_TRANSFERS).collect().await;
+            }
+            if !self.note_round(Work::Copy, due, outcomes) {
+                sleep(every).await;
+            }
+        }
+    }
+
+    /// A pass of compaction may take hours, so this is a task of its own.
+    pub(super) async fn rewrite(&self, every: Duration) {
+        loop {
+            let (mut open, mut outcomes) = (self.archivers(), Vec::new());
+            open.retain(|archiver| {
+                archiver.partition().manifest().is_some_and(|manifest| manifest.bounds.is_open)
+            });
+            if !open.is_empty() && self.check_claim().await.is_ok() {
+                for archiver in &open {
+                    outcomes.push(self.rewrite_once(archiver).await);
+                }
+            }
+            if !self.note_round(Work::Rewrite, open, outcomes) {
+                sleep(every).await;
+            }
+        }
+    }
+
+    async fn rewrite_once(&self, archiver: &Archiver) -> Result<bool, PartitionError> {
+        let (memory, mut hash_key) =
+            (self.cluster.settings().number_on(self.cluster.node(), &CLEANER_MEMORY), [0; 16]);
+        self.random.fill(&mut hash_key);
+        let memory = usize::try_from(memory).unwrap_or(usize::MAX);
+        Ok(archiver.compact(memory, hash_key).await? | archiver.merge_small().await?)
+    }
+
+    /// Returns whether any partition has advanced.
+    fn note_round(
+        &self,
+        work: Work,
+        archivers: Vec<Archiver>,
+        outcomes: Vec<Result<bool, PartitionError>>,
+    ) -> bool {
+        let failed = archivers.iter().zip(&outcomes).find_map(|(archiver, outcome)| {
+            outcome
+                .as_ref()
+                .err()
+                .filter(|error| !passes_by_itself(error))
+                .map(|error| self.describe_failure(archiver, error))
+        });
+        self.note(work, failed);
+        outcomes.contains(&Ok(true))
+    }
+
+    pub(super) fn describe_failure(&self, archiver: &Archiver, error: &PartitionError) -> String {
+        let id = archiver.partition().id();
+        format!(
+            "{}-{}: {error}",
+            self.cluster.topic_name(id.topic).unwrap_or_else(|| id.topic.to_string()),
+            id.index
+        )
+    }
+}
+
+/// A change of the leader, for example, is no problem of the bucket.
+fn passes_by_itself(error: &PartitionError) -> bool {
+    matches!(
+        error,
+        PartitionError::Overtaken | PartitionError::Stopped | PartitionError::CompactionBehind { .. }
+    ) || matches!(
+        error.code(),
+        ErrorCode::NotLeader
+            | ErrorCode::LeaderNotAvailable
+            | ErrorCode::OffsetNotAvailable
+            | ErrorCode::Timeout
+    )
+}

@@ -1,0 +1,77 @@
+//! Downloads and checks the objects of a restore point, a few seconds' worth for each call.
+
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all};
+use highwater_archive::{ObjectRecord, PartitionEntry};
+use highwater_controller::MetadataImage;
+use highwater_types::RestorePointId;
+use tokio::time::Instant;
+
+use super::{Backups, CONCURRENT_TRANSFERS, PointChoice, metadata_of};
+use crate::error::BrokerError;
+
+const CALL_TIME: Duration = Duration::from_secs(2);
+/// Keeps an answer small if a whole folder is gone.
+const PROBLEMS_PER_CALL: usize = 1000;
+
+/// How far the check of a restore point has come.
+#[derive(Debug, Clone)]
+pub struct Verified {
+    /// The point that was chosen.
+    pub point: RestorePointId,
+    /// Number of all its objects.
+    pub objects: usize,
+    /// Size of all its records.
+    pub bytes: u64,
+    /// The next call skips this many objects.
+    pub checked_objects: usize,
+    /// Each missing or damaged object that this call has found, with its partition and offsets.
+    pub problems: Vec<String>,
+}
+
+impl Backups {
+    /// Checks the objects after the first `skipped` ones.
+    ///
+    /// # Errors
+    /// Returns an error if the point itself cannot be read, or if the bucket fails.
+    pub fn verify(&self, choice: PointChoice, skipped: usize) -> BoxFuture<'_, Result<Verified, BrokerError>> {
+        Box::pin(async move {
+            let (id, archive) = (self.choose_point(choice, true).await?, self.archive()?);
+            let point = if skipped == 0 {
+                archive.clone().download_point(id).await?
+            } else {
+                archive.point(id).await?
+            };
+            let (saved, until) = (metadata_of(&point)?, Instant::now() + CALL_TIME);
+            let objects: Vec<_> = point
+                .partitions
+                .iter()
+                .flat_map(|entry| entry.objects().map(move |object| (entry, object)))
+                .collect();
+            let (mut checked_objects, mut problems) = (skipped.min(objects.len()), Vec::new());
+            for some in objects[checked_objects..].chunks(CONCURRENT_TRANSFERS) {
+                let downloads: Vec<_> = some.iter().map(|(_, object)| archive.download(object)).collect();
+                for (outcome, (entry, object)) in join_all(downloads).await.into_iter().zip(some) {
+                    match outcome {
+                        Err(error) if error.lost_object().is_some() => {
+                            problems.push(format!("{}: {error}", place_of(&saved, entry, object)))
+                        }
+                        outcome => drop(outcome?),
+                    }
+                }
+                checked_objects += some.len();
+                if Instant::now() >= until || problems.len() >= PROBLEMS_PER_CALL {
+                    break;
+                }
+            }
+            let bytes = point.objects().map(|object| object.file.size).sum();
+            Ok(Verified { point: id, objects: objects.len(), bytes, checked_objects, problems })
+        })
+    }
+}
+
+fn place_of(saved: &MetadataImage, entry: &PartitionEntry, object: &ObjectRecord) -> String {
+    let name = entry.partition().and_then(|id| Some(format!("{}-{}", saved.topic(id.topic)?.name, id.index)));
+    format!("{}, offsets {} to {}", name.unwrap_or_default(), object.file.base, object.file.next - 1)
+}

@@ -1,0 +1,130 @@
+//! Encoding of the records and commands about the bucket.
+
+use highwater_types::{RestorePointId, TimestampMs, TopicId};
+
+use super::command::{read_placement, write_placement};
+use super::wire::{self, BackupKind};
+use super::{Reader, decode_snapshot, encode_snapshot};
+use crate::{BackupChange, BackupRecords, MetadataError, Pin, RestoredFrom};
+
+/// Returns `None` for a cluster without a bucket, whose snapshots older builds must be able to read.
+pub(super) fn write_records(records: &BackupRecords) -> Option<wire::Backup> {
+    let [newest, oldest, restored_from] =
+        [records.newest, records.oldest, records.restored_from].map(|point| Some(point?.to_string()));
+    let pins = records.pins.iter().map(|(topic, pin)| wire::Pin {
+        topic: write_topic(topic),
+        source: write_source(pin.source),
+        since: pin.since,
+    });
+    let BackupRecords { claim, stale_partitions, borrows_since, .. } = *records;
+    Some(wire::Backup {
+        claim,
+        newest,
+        stale_partitions,
+        oldest,
+        pins: pins.collect(),
+        full_at_ms: records.full_at.map(|at| at.0),
+        borrows_since,
+        restored_from,
+    })
+    .filter(|backup| *backup != wire::Backup::default())
+}
+
+pub(super) fn read_records(reader: Reader, backup: wire::Backup) -> Result<BackupRecords, MetadataError> {
+    let point = |key: Option<String>| key.map(|key| read_point(reader, &key)).transpose();
+    let mut records = BackupRecords {
+        claim: backup.claim,
+        full_at: backup.full_at_ms.map(TimestampMs),
+        borrows_since: backup.borrows_since,
+        newest: point(backup.newest)?,
+        stale_partitions: backup.stale_partitions,
+        oldest: point(backup.oldest)?,
+        restored_from: point(backup.restored_from)?,
+        ..BackupRecords::default()
+    };
+    for pin in backup.pins {
+        records.pins.insert(
+            reader.topic(&pin.topic)?,
+            Pin { source: read_source(reader, &pin.source)?, since: pin.since },
+        );
+    }
+    Ok(records)
+}
+
+pub(super) fn write_source(source: RestoredFrom) -> wire::RestoredFrom {
+    wire::RestoredFrom {
+        point: source.point.to_string(),
+        topic: write_topic(&source.topic),
+        partitions: source.partitions,
+    }
+}
+
+pub(super) fn read_source(reader: Reader, source: &wire::RestoredFrom) -> Result<RestoredFrom, MetadataError> {
+    Ok(RestoredFrom {
+        point: read_point(reader, &source.point)?,
+        topic: reader.topic(&source.topic)?,
+        partitions: source.partitions,
+    })
+}
+
+pub(super) fn write_change(change: &BackupChange) -> wire::ChangeBackup {
+    let kind = match change.clone() {
+        BackupChange::Claim { claim, replaces } => BackupKind::Claim(wire::Claim { claim, replaces }),
+        BackupChange::RecordPoint { point, stale_partitions, is_full, self_contained_at } => {
+            BackupKind::RecordPoint(wire::RecordPoint {
+                point: point.to_string(),
+                stale_partitions,
+                is_full,
+                self_contained_at,
+            })
+        }
+        BackupChange::Expire { oldest, unpinned } => BackupKind::Expire(wire::Expire {
+            oldest: oldest.to_string(),
+            unpinned: unpinned.iter().map(write_topic).collect(),
+        }),
+        BackupChange::RestoreTopic { topic, name, placement, overrides, at, source } => {
+            let (topic, placement) = (write_topic(&topic), write_placement(&placement));
+            let create = wire::CreateTopic { topic, name, placement, overrides, internal: false, at_ms: at.0 };
+            BackupKind::RestoreTopic(wire::RestoreTopic { create, source: write_source(source) })
+        }
+        BackupChange::RestoreCluster(planned) => BackupKind::RestoreCluster(encode_snapshot(&planned).into()),
+    };
+    wire::ChangeBackup { kind: Some(kind) }
+}
+
+pub(super) fn read_change(reader: Reader, change: wire::ChangeBackup) -> Result<BackupChange, MetadataError> {
+    Ok(match reader.present(change.kind, "kind that this build knows")? {
+        BackupKind::Claim(wire::Claim { claim, replaces }) => BackupChange::Claim { claim, replaces },
+        BackupKind::RecordPoint(wire::RecordPoint { point, stale_partitions, is_full, self_contained_at }) => {
+            BackupChange::RecordPoint {
+                point: read_point(reader, &point)?,
+                stale_partitions,
+                is_full,
+                self_contained_at,
+            }
+        }
+        BackupKind::Expire(wire::Expire { oldest, unpinned }) => BackupChange::Expire {
+            oldest: read_point(reader, &oldest)?,
+            unpinned: unpinned.iter().map(|topic| reader.topic(topic)).collect::<Result<_, _>>()?,
+        },
+        BackupKind::RestoreTopic(wire::RestoreTopic { create, source }) => BackupChange::RestoreTopic {
+            topic: reader.topic(&create.topic)?,
+            name: create.name,
+            placement: read_placement(&create.placement),
+            overrides: create.overrides,
+            at: TimestampMs(create.at_ms),
+            source: read_source(reader, &source)?,
+        },
+        BackupKind::RestoreCluster(planned) => {
+            BackupChange::RestoreCluster(Box::new(decode_snapshot(&planned)?))
+        }
+    })
+}
+
+fn write_topic(topic: &TopicId) -> Vec<u8> {
+    topic.0.as_bytes().to_vec()
+}
+
+fn read_point(reader: Reader, key: &str) -> Result<RestorePointId, MetadataError> {
+    reader.present(RestorePointId::parse(key), "valid name of a restore point")
+}

@@ -1,0 +1,113 @@
+//! Decides about restore points and restores.
+
+use std::sync::Arc;
+
+use highwater_types::{ClusterId, RestorePointId, TopicId};
+
+use super::create_topic::{self, NewTopic};
+use super::{Decision, Effect, delete_topic};
+use crate::{
+    BackupChange, BackupRecords, MetadataDelta, MetadataError, MetadataImage, Outcome, Pin, RestoredFrom,
+};
+
+pub(super) fn change(
+    image: &MetadataImage,
+    cluster: ClusterId,
+    change: &BackupChange,
+) -> Result<Decision, MetadataError> {
+    let (mut records, mut effects) = (BackupRecords::clone(image.backup()), Vec::new());
+    let since = image.version().next().0;
+    match change {
+        BackupChange::Claim { claim, replaces } => {
+            records.claim = if records.claim == *replaces { Some(*claim) } else { records.claim }
+        }
+        BackupChange::RecordPoint { point, .. } if records.newest == Some(*point) => {}
+        BackupChange::RecordPoint { point, stale_partitions, is_full, self_contained_at } => {
+            if (point.cluster, point.number) != (cluster, records.next_number()) {
+                return Err(MetadataError::RestorePointOvertaken { number: point.number });
+            }
+            (records.newest, records.stale_partitions) = (Some(*point), *stale_partitions);
+            records.full_at = is_full.then_some(point.at).or(records.full_at);
+            records.borrows_since.take_if(|since| Some(*since) <= *self_contained_at);
+        }
+        BackupChange::Expire { oldest, unpinned } => expire(&mut records, *oldest, unpinned),
+        BackupChange::RestoreTopic { topic, name, placement, overrides, at, source } => {
+            let new = NewTopic { id: *topic, name, placement, overrides, internal: false, at: *at };
+            effects = restore_topic(image, new, *source)?;
+            if source.point.cluster == cluster && !effects.is_empty() {
+                if !records.retains(source.point) {
+                    return Err(MetadataError::RestorePointExpired { number: source.point.number });
+                }
+                records.pins.insert(*topic, Pin { source: *source, since });
+            } else if !effects.is_empty() {
+                records.borrows_since = Some(since);
+            }
+        }
+        BackupChange::RestoreCluster(planned) if planned.backup().restored_from == records.restored_from => {}
+        BackupChange::RestoreCluster(planned) => {
+            effects = restore_cluster(image, planned)?;
+            (records.restored_from, records.borrows_since) = (planned.backup().restored_from, Some(since));
+        }
+    }
+    effects.extend((records != **image.backup()).then(|| Effect::Backup(Arc::new(records))));
+    let mut after = image.clone();
+    after.evolve(effects.clone());
+    Ok(Decision { outcome: Outcome::Done, effects, changes: MetadataDelta::between(image, &after).changes })
+}
+
+/// Topics keep their ids in a restore. A second one would reuse ids whose objects count as garbage.
+pub(crate) fn check_empty(image: &MetadataImage) -> Result<(), MetadataError> {
+    if let Some(point) = image.backup().restored_from {
+        return Err(MetadataError::AlreadyRestored { cluster: point.cluster, number: point.number });
+    }
+    let topic = image.topics().find(|topic| !topic.name.is_internal());
+    topic.map_or(Ok(()), |topic| Err(MetadataError::ClusterNotEmpty { topic: topic.name.clone() }))
+}
+
+pub(crate) fn restore_topic(
+    image: &MetadataImage,
+    new: NewTopic<'_>,
+    source: RestoredFrom,
+) -> Result<Vec<Effect>, MetadataError> {
+    let mut effects = create_topic::create(image, new)?.effects;
+    if let [Effect::Topic(topic)] = &mut effects[..] {
+        Arc::make_mut(topic).restored_from = Some(source);
+    }
+    Ok(effects)
+}
+
+/// Clients that reach the new nodes early make them create internal topics. The restored ones take their names.
+pub(crate) fn without_topics(image: &MetadataImage) -> Vec<Effect> {
+    image.topics().map(|topic| Effect::Deleted(delete_topic::deleted(topic, topic.created_at))).collect()
+}
+
+fn expire(records: &mut BackupRecords, oldest: RestorePointId, unpinned: &[TopicId]) {
+    let precedes = |newest: RestorePointId| oldest.cluster == newest.cluster && oldest.number < newest.number;
+    if records.retains(oldest) && records.newest.is_some_and(precedes) {
+        records.oldest = Some(oldest);
+        records.pins.retain(|topic, _| !unpinned.contains(topic));
+    }
+}
+
+fn restore_cluster(image: &MetadataImage, planned: &MetadataImage) -> Result<Vec<Effect>, MetadataError> {
+    check_empty(image)?;
+    if let Some(gone) = planned.nodes().find(|node| image.node(node.id).is_none()) {
+        return Err(MetadataError::UnknownNode { node: gone.id });
+    }
+    if let Some(used) = planned
+        .topics()
+        .find(|topic| image.topic(topic.id).is_some() || image.deleted_topic(topic.id).is_some())
+    {
+        return Err(MetadataError::TopicIdUsed { topic: used.id });
+    }
+    let mut effects = without_topics(image);
+    effects.extend(planned.topics().cloned().map(Effect::Topic));
+    effects.extend([
+        Effect::Version(planned.version()),
+        Effect::Access(Arc::clone(planned.access())),
+        Effect::Routing(Arc::clone(planned.routing())),
+        Effect::Settings(Arc::clone(planned.settings())),
+        Effect::NextProducerId(planned.next_producer_id().max(image.next_producer_id())),
+    ]);
+    Ok(effects)
+}

@@ -1,0 +1,107 @@
+//! Fits the metadata of a restore point to the nodes of another cluster, of any size.
+
+use std::sync::Arc;
+
+use highwater_types::topic_config::ConfigOverrides;
+use highwater_types::{NodeId, ProducerId, RestorePointId};
+
+use crate::decision::backup::{check_empty, restore_topic, without_topics};
+use crate::decision::{Effect, NewTopic};
+use crate::{
+    AccessRecords, BackupRecords, MetadataError, MetadataImage, MetadataVersion, NodeMode, RestoredFrom,
+    SettingsRecords, SettingsScope, TopicRecord, place,
+};
+
+/// The lost cluster went on giving out producer ids after its last point, and their producers may still run.
+const PRODUCER_IDS_SKIPPED: i64 = 1 << 32;
+/// Delayed messages, stragglers and running clients wait for versions of the lost cluster's metadata.
+const VERSIONS_SKIPPED: u64 = 1_000_000;
+/// A topic gets this many replicas by default, if there are enough nodes.
+const USUAL_REPLICAS: usize = 3;
+const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+
+/// Returns the image that `current` should have after a restore. Its own users, quotas and nodes' settings take precedence.
+///
+/// # Errors
+/// Returns an error if the cluster is not empty, or cannot take a topic.
+pub fn plan_cluster_restore(
+    current: &MetadataImage,
+    saved: &MetadataImage,
+    point: RestorePointId,
+    seed: u64,
+) -> Result<MetadataImage, MetadataError> {
+    check_empty(current)?;
+    let mut planned = current.clone();
+    planned.evolve(without_topics(current));
+    planned.evolve(vec![
+        Effect::Version(MetadataVersion(saved.version().0 + VERSIONS_SKIPPED)),
+        Effect::Backup(Arc::new(BackupRecords { restored_from: Some(point), ..BackupRecords::default() })),
+        Effect::Settings(Arc::new(merged_settings(current, saved))),
+        Effect::Access(Arc::new(merged_access(current.access(), saved.access()))),
+        Effect::NextProducerId(ProducerId(saved.next_producer_id().0.saturating_add(PRODUCER_IDS_SKIPPED))),
+        Effect::Routing(Arc::clone(saved.routing())),
+    ]);
+    for topic in saved.topics() {
+        let (placement, overrides) = &restored_topic(&planned, saved, topic, seed)?;
+        let (name, internal) = (topic.name.as_str(), topic.name.is_internal());
+        let new = NewTopic { id: topic.id, name, placement, overrides, internal, at: topic.created_at };
+        planned.evolve(restore_topic(
+            &planned,
+            new,
+            RestoredFrom { point, topic: topic.id, partitions: topic.partition_count() },
+        )?);
+    }
+    Ok(planned)
+}
+
+/// Returns the replicas and the settings that a topic of `saved` gets in `current`.
+///
+/// # Errors
+/// Returns an error if no node takes replicas.
+pub fn restored_topic(
+    current: &MetadataImage,
+    saved: &MetadataImage,
+    topic: &TopicRecord,
+    seed: u64,
+) -> Result<(Vec<Vec<NodeId>>, ConfigOverrides), MetadataError> {
+    let before = topic.replication_factor() as usize;
+    let wanted = if before >= usable_nodes(saved) { before.max(USUAL_REPLICAS) } else { before };
+    let replicas = wanted.min(usable_nodes(current));
+    let placement = place(&current.placement_nodes(), topic.partition_count(), replicas as u32, seed)?;
+    Ok((placement, fitted(&topic.overrides, replicas)))
+}
+
+fn usable_nodes(image: &MetadataImage) -> usize {
+    image.nodes().filter(|node| node.mode != NodeMode::Draining).count()
+}
+
+/// Lowers `min.insync.replicas` to a majority of the replicas.
+fn fitted(settings: &ConfigOverrides, replicas: usize) -> ConfigOverrides {
+    let mut settings = settings.clone();
+    if let Some(value) = settings.get_mut(MIN_INSYNC_REPLICAS) {
+        *value = value.parse().unwrap_or(1).min(replicas / 2 + 1).to_string();
+    }
+    settings
+}
+
+fn merged_settings(current: &MetadataImage, saved: &MetadataImage) -> SettingsRecords {
+    let mut settings = SettingsRecords::clone(current.settings());
+    for (scope, values) in saved.settings().iter().filter(|(scope, _)| !matches!(scope, SettingsScope::Node(_)))
+    {
+        let mut merged = settings.get(scope).clone();
+        merged.extend(fitted(values, usable_nodes(current)));
+        settings.set(scope.clone(), merged);
+    }
+    settings
+}
+
+fn merged_access(current: &AccessRecords, saved: &AccessRecords) -> AccessRecords {
+    let mut access = saved.clone();
+    access.users.extend(current.users.clone());
+    access.quotas.extend(current.quotas.clone());
+    access.revocations.extend(current.revocations.clone());
+    for rule in current.rules.iter() {
+        access.rules.add(rule.clone());
+    }
+    access
+}

@@ -1,0 +1,26 @@
+//! What a client may do with backups. A restore can reveal any record and create any user, so it needs the highest right.
+
+use highwater_broker::{BackupStatus, BrokerError, PointChoice, RestoreTopic, Restored, Verified};
+use highwater_types::{ClusterId, RestorePointId, TimestampMs};
+
+use super::Grant;
+use crate::delegate::delegate;
+use crate::to;
+
+impl<'a> Grant<'a, to::DescribeCluster> {
+    delegate! { backups: Backups =>
+        async fn backup_status() -> Option<BackupStatus>;
+        async fn list_points(cluster: Option<ClusterId>) -> Result<Vec<RestorePointId>, BrokerError>;
+    }
+}
+
+impl<'a> Grant<'a, to::AlterCluster> {
+    delegate! { backups: Backups =>
+        async fn backup_status() -> Option<BackupStatus>;
+        async fn create_point(since: Option<TimestampMs>, is_full: bool)
+            -> Result<(TimestampMs, Option<RestorePointId>), BrokerError>;
+        async fn verify(choice: PointChoice, skipped: usize) -> Result<Verified, BrokerError>;
+        async fn restore_cluster(choice: PointChoice, validate_only: bool) -> Result<Restored, BrokerError>;
+        async fn restore_topic(request: RestoreTopic) -> Result<Restored, BrokerError>;
+    }
+}

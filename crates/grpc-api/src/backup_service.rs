@@ -1,0 +1,147 @@
+//! The `BackupService`: the API for restore points and restores.
+
+use std::collections::BTreeMap;
+
+use highwater_gateway::convert::broker_error::status;
+use highwater_gateway::{BackupStatus, BrokerError, PointChoice, RestoreTopic, Restored, to};
+use highwater_proto::v1;
+use highwater_proto::v1::backup_service_server::BackupService;
+use highwater_types::{ClusterId, Gather as _, RestorePointId, TimestampMs};
+use tonic::{Request, Response, Status};
+
+use crate::Api;
+
+#[tonic::async_trait]
+impl BackupService for Api {
+    async fn create_restore_point(
+        &self,
+        request: Request<v1::CreateRestorePointRequest>,
+    ) -> Result<Response<v1::CreateRestorePointResponse>, Status> {
+        let session = self.session(&request);
+        let (grant, request) =
+            (session.grant(to::AlterCluster, "CreateRestorePoint").map_err(status)?, request.into_inner());
+        let (since, taken) =
+            grant.create_point(request.since_ms.map(TimestampMs), request.is_full).await.map_err(status)?;
+        let status = grant.backup_status().await.map(backup_status);
+        Ok(Response::new(v1::CreateRestorePointResponse { since_ms: since.0, point: taken.map(point), status }))
+    }
+
+    async fn list_restore_points(
+        &self,
+        request: Request<v1::ListRestorePointsRequest>,
+    ) -> Result<Response<v1::ListRestorePointsResponse>, Status> {
+        let session = self.session(&request);
+        let (grant, request) =
+            (session.grant(to::DescribeCluster, "ListRestorePoints").map_err(status)?, request.into_inner());
+        let points = grant.list_points(cluster(&request.cluster_id)?).await.map_err(status)?;
+        Ok(Response::new(v1::ListRestorePointsResponse { points: points.into_iter().map(point).collect() }))
+    }
+
+    async fn verify_restore_point(
+        &self,
+        request: Request<v1::VerifyRestorePointRequest>,
+    ) -> Result<Response<v1::VerifyRestorePointResponse>, Status> {
+        let session = self.session(&request);
+        let (grant, request) =
+            (session.grant(to::AlterCluster, "VerifyRestorePoint").map_err(status)?, request.into_inner());
+        let verified =
+            grant.verify(choice(request.choice)?, request.checked_objects as usize).await.map_err(status)?;
+        Ok(Response::new(v1::VerifyRestorePointResponse {
+            point: Some(point(verified.point)),
+            objects: verified.objects as u64,
+            size_bytes: verified.bytes,
+            checked_objects: verified.checked_objects as u64,
+            problems: verified.problems,
+        }))
+    }
+
+    async fn restore_cluster(
+        &self,
+        request: Request<v1::RestoreClusterRequest>,
+    ) -> Result<Response<v1::RestoreClusterResponse>, Status> {
+        let session = self.session(&request);
+        let (grant, request) =
+            (session.grant(to::AlterCluster, "RestoreCluster").map_err(status)?, request.into_inner());
+        let restored =
+            grant.restore_cluster(choice(request.choice)?, request.validate_only).await.map_err(status)?;
+        Ok(Response::new(v1::RestoreClusterResponse { restore: Some(restore(&restored)) }))
+    }
+
+    async fn restore_topic(
+        &self,
+        request: Request<v1::RestoreTopicRequest>,
+    ) -> Result<Response<v1::RestoreTopicResponse>, Status> {
+        let session = self.session(&request);
+        let (grant, request) =
+            (session.grant(to::AlterCluster, "RestoreTopic").map_err(status)?, request.into_inner());
+        let new_name = if request.new_name.is_empty() { request.topic.clone() } else { request.new_name };
+        let (point, configs) = (choice(request.choice)?, request.configs.into_iter().gather());
+        let restored = grant
+            .restore_topic(RestoreTopic { point, name: request.topic, new_name, configs })
+            .await
+            .map_err(status)?;
+        Ok(Response::new(v1::RestoreTopicResponse { restore: Some(restore(&restored)) }))
+    }
+}
+
+/// Adds up the reports of the nodes. A problem that several have is named once.
+pub(crate) fn backup_status(status: BackupStatus) -> v1::BackupStatus {
+    let mut all = v1::BackupStatus {
+        bucket: status.bucket,
+        interval_ms: status.interval.map(|interval| interval.as_millis() as u64),
+        newest: status.newest.map(|(newest, _)| point(newest)),
+        age_ms: status.newest.map(|(_, age)| age.as_millis() as u64),
+        stale_partitions: status.stale_partitions,
+        needs_source: status.needs_source,
+        ..v1::BackupStatus::default()
+    };
+    let mut problems = BTreeMap::<String, Vec<String>>::new();
+    for (node, report) in status.reports.into_iter().gather::<BTreeMap<_, _>>() {
+        all.backlog_bytes += report.backlog_bytes;
+        all.cold_bytes += report.cold_bytes;
+        all.borrowed_bytes += report.borrowed_bytes;
+        all.lost_objects.extend(report.lost_objects);
+        report
+            .problems
+            .into_iter()
+            .for_each(|problem| problems.entry(problem).or_default().push(node.to_string()));
+    }
+    for (problem, nodes) in problems {
+        all.problems.push(format!(
+            "node{} {}: {problem}",
+            if nodes.len() > 1 { "s" } else { "" },
+            nodes.join(", ")
+        ));
+    }
+    all.lost_objects.sort_unstable();
+    all.lost_objects.dedup();
+    all
+}
+
+fn cluster(id: &str) -> Result<Option<ClusterId>, Status> {
+    let invalid =
+        |_| status(BrokerError::invalid_request("that is no cluster id; `highwater backup list` shows them"));
+    (!id.is_empty()).then(|| id.parse().map_err(invalid)).transpose()
+}
+
+fn choice(choice: Option<v1::RestorePointChoice>) -> Result<PointChoice, Status> {
+    let v1::RestorePointChoice { cluster_id, number, until_ms } = choice.unwrap_or_default();
+    Ok(PointChoice { cluster: cluster(&cluster_id)?, until: until_ms.map(TimestampMs), number })
+}
+
+fn point(id: RestorePointId) -> v1::RestorePoint {
+    v1::RestorePoint { cluster_id: id.cluster.to_string(), number: id.number, taken_at_ms: id.at.0 }
+}
+
+fn restore(restored: &Restored) -> v1::Restore {
+    v1::Restore {
+        point: Some(point(restored.point)),
+        topics: restored.topics as u64,
+        queues: restored.queues as u64,
+        users: restored.users as u64,
+        size_bytes: restored.bytes,
+        stale_partitions: restored.stale_partitions as u64,
+        pending_partitions: restored.pending_partitions as u64,
+        metadata_version: restored.metadata_version,
+    }
+}

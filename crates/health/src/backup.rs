@@ -1,0 +1,117 @@
+//! The cluster's use of its bucket, and what is wrong with it.
+//!
+//! A bucket that fails gives a notice, because the cluster goes on serving and may still be restarted node by node.
+
+use std::time::Duration;
+
+use highwater_proto::v1;
+use highwater_types::wording::{bytes, counted, span};
+use serde::{Deserialize, Serialize};
+
+use crate::findings::cluster_finding;
+use crate::{Finding, FindingKind};
+
+/// A point may miss one turn, and take a minute.
+const OVERDUE_INTERVALS: u64 = 2;
+const OVERDUE_MARGIN_MS: u64 = 60_000;
+/// More than a busy cluster writes between two rounds of uploads.
+const BACKLOG_NOTICE_BYTES: u64 = 4 << 30;
+
+/// See [`v1::BackupStatus`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the fields are those of the message")]
+pub struct Backup {
+    pub bucket: String,
+    pub interval_ms: Option<u64>,
+    pub age_ms: Option<u64>,
+    pub stale_partitions: u32,
+    pub backlog_bytes: u64,
+    pub cold_bytes: u64,
+    pub borrowed_bytes: u64,
+    pub needs_source: bool,
+    pub problems: Vec<String>,
+    pub lost_objects: Vec<String>,
+}
+
+impl From<v1::BackupStatus> for Backup {
+    fn from(status: v1::BackupStatus) -> Self {
+        Self {
+            bucket: status.bucket,
+            interval_ms: status.interval_ms,
+            age_ms: status.age_ms,
+            stale_partitions: status.stale_partitions,
+            backlog_bytes: status.backlog_bytes,
+            cold_bytes: status.cold_bytes,
+            borrowed_bytes: status.borrowed_bytes,
+            needs_source: status.needs_source,
+            problems: status.problems,
+            lost_objects: status.lost_objects,
+        }
+    }
+}
+
+impl Backup {
+    /// Says how old the backup is.
+    pub fn summary(&self) -> String {
+        match (self.interval_ms, self.age_ms) {
+            (None, _) => "off: `highwater cluster set backup.enable=true` turns it on".to_owned(),
+            (_, None) => "there is no restore point yet".to_owned(),
+            (_, Some(age_ms)) => {
+                format!("the newest restore point is {} old", span(Duration::from_millis(age_ms)))
+            }
+        }
+    }
+
+    pub(crate) fn losses(&self) -> impl Iterator<Item = Finding> {
+        let next = "`highwater backup verify` names the records. Put the object back; or, if the nodes still have its \
+                    records, run `highwater backup create --full`";
+        self.lost_objects.iter().map(|loss| cluster_finding(FindingKind::ObjectLost, loss, next))
+    }
+
+    pub(crate) fn notices(&self) -> Vec<Finding> {
+        let next = "producers are not affected, and records stay on the nodes until they are uploaded: watch the free disk space";
+        let mut found: Vec<_> = self
+            .problems
+            .iter()
+            .map(|problem| cluster_finding(FindingKind::BucketFails, problem, next))
+            .collect();
+        if found.is_empty() && self.backlog_bytes >= BACKLOG_NOTICE_BYTES {
+            let message = format!(
+                "the bucket is {} behind: it is slow, or gets old records for the first time",
+                bytes(self.backlog_bytes)
+            );
+            found.push(cluster_finding(FindingKind::BucketFails, &message, next));
+        }
+        let limit_ms = self.interval_ms.map(|interval_ms| OVERDUE_INTERVALS * interval_ms + OVERDUE_MARGIN_MS);
+        if limit_ms.is_some_and(|limit_ms| self.age_ms.is_none_or(|age_ms| age_ms > limit_ms)) {
+            found.push(cluster_finding(
+                FindingKind::BackupOverdue,
+                &self.summary(),
+                "`highwater backup create` shows what it waits for",
+            ));
+        }
+        if self.stale_partitions > 0 {
+            let message = format!(
+                "the newest restore point has an older state of {}",
+                counted(self.stale_partitions.into(), "partition")
+            );
+            found.push(cluster_finding(
+                FindingKind::BackupOverdue,
+                &message,
+                "only a partition with a leader and readable records is backed up",
+            ));
+        }
+        if self.needs_source {
+            let message = match self.borrowed_bytes {
+                0 => "a restore needs its source until the next restore point".to_owned(),
+                left => format!("a restore has yet to copy {} within the bucket", bytes(left)),
+            };
+            found.push(cluster_finding(
+                FindingKind::RestoreCopying,
+                &message,
+                "all records can be read already; keep the folder of the lost cluster",
+            ));
+        }
+        found
+    }
+}

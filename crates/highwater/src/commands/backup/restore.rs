@@ -1,0 +1,127 @@
+//! `highwater backup restore` and `topic restore`. The cluster does the work, so either may be interrupted.
+
+use clap::Args;
+use highwater_cli::args::{OutputFormat, config};
+use highwater_cli::error::CliError;
+use highwater_cli::examples;
+use highwater_cli::output::{bytes, counted, escaped, print_json, print_text};
+use highwater_client::{Client, v1};
+use serde_json::json;
+
+use super::{PointArgs, exactly, named, point_json, warn_of_stale};
+use crate::confirm::confirm;
+use crate::wait::{PollResult, Wait, WaitArgs};
+
+#[derive(Debug, Args)]
+#[command(after_help = examples!(
+    "highwater backup restore                                 # on new nodes with the old storage.url",
+    "highwater backup restore --at -2h --yes",
+))]
+pub(crate) struct ClusterArgs {
+    #[command(flatten)]
+    choice: PointArgs,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = examples!(
+    "highwater topic restore orders                           # after it was deleted",
+    "highwater topic restore orders --at -2h --as orders-before --config retention.ms=-1",
+))]
+pub(crate) struct TopicArgs {
+    /// Name that the topic had
+    name: String,
+    /// Bring the topic back under this name
+    #[arg(long = "as", value_name = "NAME")]
+    new_name: Option<String>,
+    #[command(flatten)]
+    choice: PointArgs,
+    /// Replace a saved config, such as retention.ms=-1 for records that have expired since; may be repeated
+    #[arg(long = "config", value_name = "NAME=VALUE", value_parser = config::parse)]
+    configs: Vec<(String, String)>,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+pub(super) async fn cluster(args: ClusterArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+    let call = async |choice, validate_only| {
+        let request = v1::RestoreClusterRequest { choice: Some(choice), validate_only };
+        Ok::<_, CliError>(client.admin().restore_cluster(&request).await?.restore.unwrap_or_default())
+    };
+    let plan = call(args.choice.choice(), true).await?;
+    let point = plan.point.unwrap_or_default();
+    let what = format!(
+        "{}, {} and {}",
+        counted(plan.topics, "topic"),
+        counted(plan.queues, "queue"),
+        counted(plan.users, "user")
+    );
+    warn_of_stale(plan.stale_partitions);
+    if plan.metadata_version.is_none() {
+        let source = format!("{}, taken by cluster {}", named(&point), point.cluster_id);
+        confirm(
+            &format!(
+                "This fills the cluster from {source}: {what}, with {} of records.",
+                bytes(plan.size_bytes)
+            ),
+            args.yes,
+        )?;
+    }
+    let restore = finish(&args.wait, async || call(exactly(&point), false).await).await?;
+    print(&what, restore, format)
+}
+
+pub(crate) async fn topic(args: TopicArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+    let new_name = args.new_name.unwrap_or_else(|| args.name.clone());
+    let (choice, configs) = (Some(args.choice.choice()), args.configs.into_iter().collect());
+    let mut request = v1::RestoreTopicRequest { topic: args.name, choice, new_name, configs };
+    let call = async || {
+        let restore = client.admin().restore_topic(&request).await?.restore.unwrap_or_default();
+        request.choice = restore.point.as_ref().map(exactly);
+        Ok(restore)
+    };
+    let restore = finish(&args.wait, call).await?;
+    warn_of_stale(restore.stale_partitions);
+    print(&format!("topic {}", escaped(&request.new_name)), restore, format)
+}
+
+/// Repeats the call until all partitions have a leader.
+async fn finish(
+    args: &WaitArgs,
+    mut call: impl AsyncFnMut() -> Result<v1::Restore, CliError>,
+) -> Result<v1::Restore, CliError> {
+    let hint = "the cluster goes on with it; `highwater cluster status` shows what it waits for".to_owned();
+    let poll = async || {
+        let restore = call().await?;
+        Ok(match restore.pending_partitions {
+            pending @ 1.. if args.is_wanted() => {
+                PollResult::Pending(format!("starting {}", counted(pending, "partition")))
+            }
+            _ => PollResult::Done(restore),
+        })
+    };
+    Wait::new(args, "the restore is not complete".to_owned(), hint).until(poll).await
+}
+
+fn print(what: &str, restore: v1::Restore, format: OutputFormat) -> Result<(), CliError> {
+    let point = restore.point.unwrap_or_default();
+    match format {
+        OutputFormat::Json => print_json(&json!({
+            "point": point_json(&point),
+            "topics": restore.topics,
+            "queues": restore.queues,
+            "users": restore.users,
+            "size_bytes": restore.size_bytes,
+            "stale_partitions": restore.stale_partitions,
+            "pending_partitions": restore.pending_partitions,
+        })),
+        OutputFormat::Table => {
+            let done = if restore.pending_partitions == 0 { "restored" } else { "started to restore" };
+            print_text(&format!("{done} {what} from {}\n", named(&point)))
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! What a replica knows about its records in the bucket. Only the manifest is replicated.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use highwater_archive::{Archive, Manifest, ManifestChange};
+use highwater_types::Offset;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+#[derive(Default)]
+pub(crate) struct ArchiveState {
+    pub(crate) archive: OnceLock<Arc<Archive>>,
+    manifest: Mutex<Option<Arc<Manifest>>>,
+    /// One more than the first cold offset, or 0. Each request to any topic needs this, so it takes no lock.
+    cold_start: AtomicI64,
+    /// The log start that a restore point has seen, and when.
+    pub(crate) hold: Mutex<Option<(Offset, Instant)>>,
+    /// Held from reading the manifest to changing it, so that a leader's tasks do not outdate each other's uploads.
+    pub(crate) turn: tokio::sync::Mutex<()>,
+}
+
+impl ArchiveState {
+    pub(crate) fn manifest(&self) -> Option<Arc<Manifest>> {
+        self.manifest.lock().clone()
+    }
+
+    pub(crate) fn cold_start(&self) -> Option<Offset> {
+        Some(Offset(self.cold_start.load(Ordering::Acquire) - 1)).filter(|start| start.0 >= 0)
+    }
+
+    /// Returns the log start, or the earlier one that a restore point still needs.
+    pub(crate) fn needed_from(&self, log_start: Offset) -> Offset {
+        self.hold.lock().map_or(log_start, |(held, _)| held.min(log_start))
+    }
+
+    /// Returns how far the objects are compacted, if tombstones have to wait for that.
+    pub(crate) fn clean_below(&self) -> Option<Offset> {
+        self.manifest()
+            .filter(|manifest| manifest.bounds.is_open)
+            .map(|manifest| Offset(manifest.bounds.clean_below))
+    }
+
+    /// Returns the new local start, or `None` if the change is refused.
+    pub(crate) fn apply(&self, change: ManifestChange) -> Option<Offset> {
+        let next = self.manifest().unwrap_or_default().changed(change)?;
+        let local_start = next.bounds.cold().end;
+        self.update(|manifest| *manifest = Some(Arc::new(next)));
+        Some(local_start)
+    }
+
+    pub(crate) fn raise_start(&self, log_start: Offset) {
+        self.update(|manifest| {
+            if let Some(Manifest { bounds, .. }) = manifest.as_mut().map(Arc::make_mut) {
+                bounds.start = bounds.start.max(log_start.0);
+            }
+        });
+    }
+
+    pub(crate) fn restore(&self, restored: Option<Manifest>) {
+        *self.hold.lock() = None;
+        self.update(|manifest| *manifest = restored.map(Arc::new));
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Option<Arc<Manifest>>)) {
+        let mut manifest = self.manifest.lock();
+        change(&mut manifest);
+        let cold = manifest.as_ref().map(|manifest| manifest.bounds.cold()).filter(|cold| !cold.is_empty());
+        self.cold_start.store(cold.map_or(0, |cold| cold.start.0 + 1), Ordering::Release);
+    }
+}

@@ -1,0 +1,48 @@
+//! Names restore points.
+
+use std::fmt;
+
+use crate::{ClusterId, TimestampMs};
+
+/// Identifies a restore point. Its text form is its key in the bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct RestorePointId {
+    /// The cluster that took it.
+    pub cluster: ClusterId,
+    /// Counts from 1. An attempt that the metadata did not record may leave a second point with the same number.
+    pub number: u64,
+    /// The point has everything that was acknowledged before this time.
+    pub at: TimestampMs,
+    /// Tells two attempts apart.
+    pub nonce: u32,
+    /// False while backup is off. Such a point only lists the objects in use, so that the others can be deleted.
+    pub is_restorable: bool,
+}
+
+impl RestorePointId {
+    /// Returns the folder of a cluster's points.
+    pub fn folder(cluster: ClusterId) -> String {
+        format!("{cluster}/points")
+    }
+
+    /// Returns `None` for any other key.
+    pub fn parse(key: &str) -> Option<Self> {
+        let (cluster, name) = key.split_once("/points/")?;
+        let mut parts = name.split('.');
+        let id = Self {
+            cluster: cluster.parse().ok()?,
+            number: parts.next()?.parse().ok()?,
+            at: TimestampMs(parts.next()?.parse().ok()?),
+            nonce: u32::from_str_radix(parts.next()?, 16).ok()?,
+            is_restorable: parts.next()? == "point",
+        };
+        (id.to_string() == key).then_some(id)
+    }
+}
+
+impl fmt::Display for RestorePointId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = if self.is_restorable { "point" } else { "inventory" };
+        write!(f, "{}/{:010}.{}.{:08x}.{kind}", Self::folder(self.cluster), self.number, self.at.0, self.nonce)
+    }
+}

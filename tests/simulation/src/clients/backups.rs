@@ -1,0 +1,147 @@
+//! Backs up and tiers all topics while the bucket misbehaves. Checks that recorded restore points stay whole, and that a restored
+//! topic has what was acknowledged before its point.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_archive::{BucketFaults, RestorePoint, SimBucket};
+use highwater_client::v1::{self, OffsetPlace};
+use highwater_client::{Client, ClientError, ConsumerConfig, Record, StartPosition};
+use highwater_promises::Violation;
+use highwater_types::{Offset, PartitionIndex, RestorePointId};
+use tokio::time::{sleep, timeout};
+
+use super::{CALL_TIMEOUT, Phase, Shared};
+use crate::partition::TopicPartition;
+
+const SOURCE: &str = "t0";
+const PARTITION: PartitionIndex = PartitionIndex(0);
+const PAUSE: Duration = Duration::from_millis(200);
+
+pub(super) async fn prepare(shared: &Shared, client: &Client) {
+    let chance = shared.chance("backup settings");
+    let settings = [
+        ("backup.enable", "true"),
+        ("backup.interval.ms", "1000"),
+        ("backup.retention.ms", *chance.pick(&["0", "3000"])),
+        ("remote.storage.enable", *chance.pick(&["true", "true", "false"])),
+        ("local.retention.bytes", *chance.pick(&["0", "8192"])),
+    ];
+    let set = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let request = v1::AlterClusterSettingsRequest { set, ..Default::default() };
+    while client.admin().alter_cluster_settings(request.clone()).await.is_err() {
+        sleep(PAUSE).await;
+    }
+}
+
+pub(super) async fn run(shared: Arc<Shared>, bucket: Arc<SimBucket>) {
+    let (client, chance) = (shared.client("backups"), shared.chance("backups"));
+    let restores = async {
+        sleep(Duration::from_millis(chance.within(2000..8000))).await;
+        let acknowledged = restore(&shared, &client, "restored").await;
+        // By then, the point has usually expired.
+        shared.reach(Phase::Settle).await;
+        compare(&shared, &client, "restored", acknowledged).await;
+        shared.in_flight.send_modify(|count| *count -= 1);
+    };
+    let faults = async {
+        while shared.is_loading() {
+            let delay_max = Duration::from_millis(*chance.pick(&[4, 10, 10, 40, 400]));
+            let faults = BucketFaults { delay_max, failure_percent: *chance.pick(&[0, 0, 0, 5, 30, 100]) };
+            shared.trace.note(format_args!("{faults:?}"));
+            bucket.set_faults(faults);
+            sleep(Duration::from_millis(chance.within(200..2500))).await;
+        }
+        bucket.set_faults(BucketFaults::default());
+    };
+    let watch = async {
+        loop {
+            match lost_object(&bucket) {
+                Some(loss) => return shared.add(Violation::Lost, loss),
+                None => sleep(PAUSE).await,
+            }
+        }
+    };
+    tokio::join!(restores, faults, watch);
+}
+
+/// Looks at the newest point, and at those of its predecessors that are still there.
+fn lost_object(bucket: &SimBucket) -> Option<String> {
+    bucket.with_objects(|objects| {
+        let mut key = objects.keys().rev().find(|key| RestorePointId::parse(key).is_some())?.clone();
+        loop {
+            let point = RestorePoint::decode_object(objects.get(&key)?.clone()).expect("a node has written it");
+            if let Some(lost) = point.objects().find(|object| !objects.contains_key(&object.key)) {
+                return Some(format!("{key} lists {}, which is not in the bucket", lost.key));
+            }
+            key = point.previous;
+        }
+    })
+}
+
+/// Returns the offset that the copy must reach.
+async fn restore(shared: &Shared, client: &Client, name: &str) -> Offset {
+    let source = TopicPartition { topic: SOURCE.to_owned(), partition: PARTITION };
+    let (admin, acknowledged) = (client.admin(), shared.history.lock().acknowledged_end(&source));
+    let mut create = v1::CreateRestorePointRequest::default();
+    loop {
+        if let Ok(Ok(answer)) = timeout(CALL_TIMEOUT, admin.create_restore_point(&create)).await {
+            create.since_ms = Some(answer.since_ms);
+            if answer.point.is_some() {
+                break;
+            }
+        }
+        sleep(PAUSE).await;
+    }
+    let request =
+        v1::RestoreTopicRequest { topic: SOURCE.to_owned(), new_name: name.to_owned(), ..Default::default() };
+    loop {
+        match timeout(CALL_TIMEOUT, admin.restore_topic(&request)).await {
+            Ok(Ok(v1::RestoreTopicResponse { restore: Some(restore) }))
+                if restore.stale_partitions == 0 && shared.has_right_clocks =>
+            {
+                return acknowledged;
+            }
+            _ if admin.describe_topic(name, false).await.is_ok() => return Offset::ZERO,
+            _ => sleep(PAUSE).await,
+        }
+    }
+}
+
+async fn compare(shared: &Shared, client: &Client, name: &str, acknowledged: Offset) {
+    let ((copy, end), (source, _)) = loop {
+        match timeout(CALL_TIMEOUT, async { tokio::try_join!(read(client, name), read(client, SOURCE)) }).await
+        {
+            Ok(Ok(both)) => break both,
+            Ok(Err(error)) => shared.trace.note(format_args!("{name} cannot be compared: {error}")),
+            Err(_) => shared.trace.note(format_args!("{name} is not compared in time")),
+        }
+        sleep(PAUSE).await;
+    };
+    shared.trace.note(format_args!("{name} has {} records below {end}", copy.len()));
+    if end < acknowledged {
+        shared.add(
+            Violation::Lost,
+            format!("{name} ends at {end}, but {acknowledged} was acknowledged before its point"),
+        );
+    }
+    if let Some((offset, _)) = source.range(..end).find(|(offset, record)| copy.get(offset) != Some(record)) {
+        shared.add(Violation::Corrupted, format!("{name} differs from {SOURCE} at offset {offset}"));
+    }
+}
+
+async fn read(client: &Client, topic: &str) -> Result<(BTreeMap<Offset, Record>, Offset), ClientError> {
+    let admin = client.admin();
+    let end = admin.offsets(topic, &[PARTITION], OffsetPlace::Latest).await?[0].unwrap_or_default();
+    let mut next = admin.offsets(topic, &[PARTITION], OffsetPlace::Earliest).await?[0].unwrap_or_default();
+    let mut consumer =
+        client.consumer(topic, &[PARTITION], ConsumerConfig::starting_at(StartPosition::Earliest)).await?;
+    let mut records = BTreeMap::new();
+    while next < end {
+        let batch = consumer.next_batch().await?.ok_or(ClientError::Closed)?;
+        next = batch.next_offset;
+        records.extend(batch.records.into_iter().map(|record| (record.offset, record)));
+    }
+    Ok((records, end))
+}
