@@ -48,6 +48,7 @@ var (
 	rate        = flag.Int("rate", 0, "records per second; 0 means as many as possible")
 	backlog     = flag.Int("backlog", 16, "MiB that may be unacknowledged; a deeper backlog makes the batches larger")
 	fill        = flag.Int("fill", 0, "only write this many records")
+	readCount   = flag.Int("read", 0, "only read this many records, from the start")
 	keys        = flag.Int("keys", 0, "with -fill: choose each key at random among this many; 0 means that all differ")
 	transactors = flag.Int("transactors", 0, "only commit transactions, with this many producers")
 	setting     = flag.String("set", "", "only change this setting of the topic")
@@ -70,6 +71,8 @@ func main() {
 		check(err)
 	case *setting != "":
 		changeSetting(ctx)
+	case *readCount > 0:
+		readTopic(ctx)
 	case *fill > 0:
 		fillTopic()
 	case *transactors > 0:
@@ -196,6 +199,15 @@ func produce(ctx context.Context, producer *kgo.Client, nextValue func() []byte,
 	}
 	check(producer.Flush(ctx))
 	return records
+}
+
+func readTopic(ctx context.Context) {
+	client := connect(kgo.ConsumeTopics(*topic))
+	for count := 0; count < *readCount; {
+		fetches := client.PollFetches(ctx)
+		check(fetches.Err())
+		count += fetches.NumRecords()
+	}
 }
 
 func connect(options ...kgo.Opt) *kgo.Client {
