@@ -130,6 +130,22 @@ groups:
           summary: "transaction {{ $labels.transactional_id }} has held readers back for {{ $value | humanizeDuration }}"
           description: "`highwater transaction describe` shows its partitions. Restart its producer, or abort it if that is gone for good."
 
+      - alert: HighwaterBackupOld
+        expr: highwater_backup_interval_seconds unless highwater_backup_age_seconds < 2 * highwater_backup_interval_seconds + 60
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "the newest restore point is overdue, or there is none"
+          description: "`highwater cluster status` shows its age, and `highwater backup create` what the next one waits for."
+
+      - alert: HighwaterBucketFails
+        expr: highwater_bucket_problems > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the bucket, or has found a lost object"
+          description: "`highwater cluster status` names the cause. Records stay on the nodes meanwhile, so watch the free disk space."
+
       - alert: HighwaterCertificateExpires
         expr: highwater_certificate_expires_seconds - time() < 30 * 86400
         for: 1h

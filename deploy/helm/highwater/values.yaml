@@ -10,6 +10,9 @@ nodes: 3
 # Secret with the files node-1.toml, node-2.toml and so on, and admin.toml, as `highwater cluster prepare` wrote them.
 secret: highwater-nodes
 
+# Optional secret with variables for all nodes, such as HIGHWATER_STORAGE_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+envSecret: ""
+
 storage:
   # Disk size of each node. To change it later, enlarge the volume claims instead.
   size: 100Gi

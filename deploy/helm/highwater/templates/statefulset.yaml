@@ -60,6 +60,11 @@ spec:
         - name: highwater
           image: "{{ .Values.image }}:{{ .Values.tag | default .Chart.AppVersion }}"
           args: [serve, --config, /etc/highwater/node-$(NODE).toml]
+          {{- with .Values.envSecret }}
+          envFrom:
+            - secretRef:
+                name: {{ . | quote }}
+          {{- end }}
           env:
             - name: NODE
               valueFrom:
