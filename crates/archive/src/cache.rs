@@ -27,10 +27,12 @@ const DROPPED_AFTER: Duration = Duration::from_secs(60);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 const ROOM_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The key of an object, and the start and the end of a part.
+type Name = (String, u64, u64);
 type Outcome = watch::Receiver<Option<Result<Bytes, ArchiveError>>>;
 
 #[derive(Default)]
-pub(crate) struct Cache(Mutex<BTreeMap<(String, u64), Part>>);
+pub(crate) struct Cache(Mutex<BTreeMap<Name, Part>>);
 
 struct Part {
     outcome: Outcome,
@@ -82,7 +84,7 @@ impl Cache {
         range: Range<u64>,
         need: Need,
     ) -> Result<Result<Bytes, ArchiveError>, Download> {
-        let (mut parts, name, now) = (self.0.lock(), (key.to_owned(), range.start), Instant::now());
+        let (mut parts, name, now) = (self.0.lock(), name(key, &range), Instant::now());
         if let Some(part) =
             parts.get_mut(&name).filter(|part| part.failed_at.is_none_or(|at| now < at + RETRY_AFTER))
         {
@@ -115,16 +117,20 @@ impl Cache {
         Err(Download(Some(outcome)))
     }
 
+    pub(crate) fn has(&self, key: &str, range: &Range<u64>) -> bool {
+        self.0.lock().contains_key(&name(key, range))
+    }
+
     /// Notes that a reader has reached the end of a part.
-    pub(crate) fn finish(&self, key: &str, start: u64) {
-        self.0.lock().entry((key.to_owned(), start)).and_modify(|part| part.is_finished = true);
+    pub(crate) fn finish(&self, key: &str, range: &Range<u64>) {
+        self.0.lock().entry(name(key, range)).and_modify(|part| part.is_finished = true);
     }
 
     /// Lets a part with a wrong checksum be downloaded again.
-    pub(crate) fn distrust(&self, key: &str, start: u64) {
+    pub(crate) fn distrust(&self, key: &str, range: &Range<u64>) {
         self.0
             .lock()
-            .entry((key.to_owned(), start))
+            .entry(name(key, range))
             .and_modify(|part| part.failed_at = part.failed_at.or(Some(Instant::now())));
     }
 
@@ -133,8 +139,12 @@ impl Cache {
     }
 }
 
+fn name(key: &str, range: &Range<u64>) -> Name {
+    (key.to_owned(), range.start, range.end)
+}
+
 /// Keeps the most recently used of the parts that nobody reads.
-fn evict(parts: &mut BTreeMap<(String, u64), Part>) {
+fn evict(parts: &mut BTreeMap<Name, Part>) {
     let mut unused: Vec<_> = parts.iter().filter(|(_, part)| !part.is_in_use()).collect();
     unused.sort_by_key(|(_, part)| part.used_at);
     let mut kept_bytes = 0;

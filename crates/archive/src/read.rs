@@ -13,7 +13,8 @@ use crate::{Archive, ArchiveError, Download, FormatError, ObjectRecord};
 
 /// One request gets the blocks that begin within this many bytes. S3 then spends about as long sending as seeking.
 const PART_BYTES: u64 = 4 << 20;
-const PARTS_AHEAD: usize = 4;
+/// Nobody waits for a part that is read ahead, so it can be larger. Stores charge money or CPU time for each request.
+const LARGE_PART_BYTES: u64 = 4 * PART_BYTES;
 /// A smaller read is a lookup, after which the reader will probably not go on.
 const READ_AHEAD_BYTES_MIN: usize = 16 << 10;
 
@@ -111,8 +112,9 @@ impl Archive {
         bytes_max: usize,
     ) -> Result<LogSlices, Read> {
         let (index, key) = (self.index(object)?, &object.key);
-        let (range, blocks) =
-            parts_from(&index, from).next().ok_or_else(|| self.damaged(key, FormatError::Part("index")))?;
+        let (range, blocks) = parts_from(&index, from, self.part_bytes(key, &index, from))
+            .next()
+            .ok_or_else(|| self.damaged(key, FormatError::Part("index")))?;
         let bytes = self.cache.get(self, key, range.clone(), Need::Now)??;
         let mut out = LogSlices::empty(from);
         for block in blocks.iter().filter(|block| block.next > from) {
@@ -120,35 +122,48 @@ impl Archive {
                 Err(_) if !out.is_empty() => break,
                 checked => checked.and_then(|block| Ok(out.fill_from(&block, from, bytes_max)?)),
             };
-            if is_full.map_err(|reason| self.damaged_part(key, range.start, reason))? {
+            if is_full.map_err(|reason| self.damaged_part(key, &range, reason))? {
                 break;
             }
         }
         if blocks.last().is_some_and(|last| last.next == out.next_offset) {
-            self.cache.finish(key, range.start);
+            self.cache.finish(key, &range);
         }
         Ok(out)
     }
 
-    fn read_ahead(self: &Arc<Self>, objects: &[ObjectRecord], from: Offset) {
-        let mut left = 1 + PARTS_AHEAD;
-        for object in objects {
-            let Some(Ok(index)) = (left > 0).then(|| self.index(object)) else { return };
-            for (range, _) in parts_from(&index, from).take(left) {
-                drop(self.cache.get(self, &object.key, range, Need::Soon));
-                left -= 1;
-            }
+    /// Returns the size of the part from which a reader gets the record at `from`.
+    fn part_bytes(&self, key: &str, index: &BlockIndex, from: Offset) -> u64 {
+        let is_read_ahead = parts_from(index, from, LARGE_PART_BYTES)
+            .next()
+            .is_some_and(|(range, _)| self.cache.has(key, &range));
+        if is_read_ahead { LARGE_PART_BYTES } else { PART_BYTES }
+    }
+
+    /// Downloads the two parts after the reader's. They are small until the next large one begins.
+    fn read_ahead(self: &Arc<Self>, objects: &[ObjectRecord], mut next: Offset) -> Option<()> {
+        for is_ahead in [false, true, true] {
+            let object = objects.iter().find(|object| object.file.next > next.0)?;
+            let index = self.index(object).ok()?;
+            let (large, _) = parts_from(&index, next, LARGE_PART_BYTES).next()?;
+            let begins_large = is_ahead && index.blocks_from(next).first()?.start == large.start;
+            let bytes =
+                if begins_large { LARGE_PART_BYTES } else { self.part_bytes(&object.key, &index, next) };
+            let (range, blocks) = parts_from(&index, next, bytes).next()?;
+            drop(self.cache.get(self, &object.key, range, Need::Soon));
+            next = blocks.last()?.next;
         }
+        Some(())
     }
 
     fn index(self: &Arc<Self>, object: &ObjectRecord) -> Result<BlockIndex, Read> {
         let bytes = self.cache.get(self, &object.key, index_range(object), Need::Index)??;
         Ok(decode_index(&object.file, &bytes)
-            .map_err(|reason| self.damaged_part(&object.key, object.file.size, reason))?)
+            .map_err(|reason| self.damaged_part(&object.key, &index_range(object), reason))?)
     }
 
-    fn damaged_part(&self, key: &str, start: u64, reason: FormatError) -> ArchiveError {
-        self.cache.distrust(key, start);
+    fn damaged_part(&self, key: &str, range: &Range<u64>, reason: FormatError) -> ArchiveError {
+        self.cache.distrust(key, range);
         self.damaged(key, reason)
     }
 }
@@ -158,9 +173,14 @@ fn index_range(object: &ObjectRecord) -> Range<u64> {
 }
 
 /// Returns the parts that end after `from`. All readers cut an object at the same places.
-fn parts_from(index: &BlockIndex, from: Offset) -> impl Iterator<Item = (Range<u64>, &[Block])> {
-    let parts =
-        index.blocks_from(Offset::ZERO).chunk_by(|one, next| one.start / PART_BYTES == next.start / PART_BYTES);
+fn parts_from(
+    index: &BlockIndex,
+    from: Offset,
+    part_bytes: u64,
+) -> impl Iterator<Item = (Range<u64>, &[Block])> {
+    let parts = index
+        .blocks_from(Offset::ZERO)
+        .chunk_by(move |one, next| one.start / part_bytes == next.start / part_bytes);
     parts.filter_map(move |blocks| {
         Some((blocks.first()?.start..blocks.last().filter(|last| last.next > from)?.end, blocks))
     })

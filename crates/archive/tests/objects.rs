@@ -82,6 +82,13 @@ async fn a_reader_stops_at_a_damaged_block_and_goes_on_once_the_object_is_back()
 }
 
 #[tokio::test(start_paused = true)]
+async fn small_and_large_parts_do_not_overlap() {
+    let (_, archive, record) = stored(400, 100_000).await;
+    assert_eq!(read_all(&archive, record.clone()).await, (400, None));
+    assert_eq!(archive.transfers().downloaded_bytes, record.file.size + u64::from(record.index_bytes));
+}
+
+#[tokio::test(start_paused = true)]
 async fn more_readers_than_the_cache_holds_download_each_byte_about_once() {
     const READERS: u64 = 70;
     let (bucket, archive, record) = stored(50, 100_000).await;
