@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
 import json
 import shutil
@@ -81,7 +82,7 @@ def cold_records(minio: Minio, start: Start, rounds: int) -> Iterator[str]:
         return f"--from {point['cluster_id']} --point {point['number']}"
 
     small = fill(1)
-    yield reading(minio, source, rounds)
+    yield from reading(minio, source, rounds)
     large = fill(LARGE_GIB - 1)
     source.destroy()
 
@@ -98,19 +99,18 @@ def cold_records(minio: Minio, start: Start, rounds: int) -> Iterator[str]:
         yield row(f"{what}, with {LARGE_GIB} GiB", f"{rounded(ours)} s", "1 GiB", spread(ratios))
 
 
-def reading(minio: Minio, nodes: Nodes, rounds: int) -> str:
+def reading(minio: Minio, nodes: Nodes, rounds: int) -> Iterator[str]:
     urls = [f"http://127.0.0.1:{minio.port}/{file.relative_to(minio.root.parent)}" for file in minio.objects("*.records")]
     signed = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", ":".join(KEYS.values()), "-Hx-amz-content-sha256:UNSIGNED-PAYLOAD"]
 
     def download() -> None:
         subprocess.run(["curl", "-fsS", "--noproxy", "*", *signed, *urls], stdout=subprocess.DEVNULL, check=True)
 
-    def read() -> None:
-        kafka_load("load", measured(nodes), "-read", RECORDS_PER_GIB)
-
-    pairs = [(timed(read), timed(download)) for _ in range(1 + rounds)][1:]
-    rate = rounded(1024 / median(ours for ours, _ in pairs))
-    return row("reading cold records", f"{rate} MiB/s", "downloading their objects", spread([theirs / ours for ours, theirs in pairs]))
+    for what, option in [("fetching cold batches", "-fetch"), ("also decoding them, with franz-go", "-read")]:
+        read = functools.partial(kafka_load, "load", measured(nodes), option, RECORDS_PER_GIB)
+        pairs = [(timed(read), timed(download)) for _ in range(1 + rounds)][1:]
+        rate = rounded(1024 / median(ours for ours, _ in pairs))
+        yield row(what, f"{rate} MiB/s", "downloading their objects", spread([theirs / ours for ours, theirs in pairs]))
 
 
 def idle(minio: Minio, start: Start, rounds: int) -> Iterator[str]:

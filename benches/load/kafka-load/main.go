@@ -5,6 +5,7 @@
 //	kafka-load -brokers … -partitions 100 -create    creates the topic, and waits until each partition accepts a record
 //	kafka-load -brokers … [-size 1024] [-rate 1000]  loads it
 //	kafka-load -brokers … -fill 10000 [-keys 1000]   only writes this many records, and measures their acknowledgements
+//	kafka-load -brokers … -read 10000                only reads this many records
 //	kafka-load -brokers … -transactors 16            only commits transactions that span -partitions partitions
 //	kafka-load -brokers … -set name=value            changes a setting of the topic
 //	kafka-load -brokers … -delete                    deletes it
@@ -49,6 +50,7 @@ var (
 	backlog     = flag.Int("backlog", 16, "MiB that may be unacknowledged; a deeper backlog makes the batches larger")
 	fill        = flag.Int("fill", 0, "only write this many records")
 	readCount   = flag.Int("read", 0, "only read this many records, from the start")
+	fetchCount  = flag.Int("fetch", 0, "like -read, from one broker and partition, without decoding the records")
 	keys        = flag.Int("keys", 0, "with -fill: choose each key at random among this many; 0 means that all differ")
 	transactors = flag.Int("transactors", 0, "only commit transactions, with this many producers")
 	setting     = flag.String("set", "", "only change this setting of the topic")
@@ -73,6 +75,8 @@ func main() {
 		changeSetting(ctx)
 	case *readCount > 0:
 		readTopic(ctx)
+	case *fetchCount > 0:
+		fetchBatches()
 	case *fill > 0:
 		fillTopic()
 	case *transactors > 0:
@@ -199,15 +203,6 @@ func produce(ctx context.Context, producer *kgo.Client, nextValue func() []byte,
 	}
 	check(producer.Flush(ctx))
 	return records
-}
-
-func readTopic(ctx context.Context) {
-	client := connect(kgo.ConsumeTopics(*topic))
-	for count := 0; count < *readCount; {
-		fetches := client.PollFetches(ctx)
-		check(fetches.Err())
-		count += fetches.NumRecords()
-	}
 }
 
 func connect(options ...kgo.Opt) *kgo.Client {
