@@ -17,6 +17,9 @@ pub(crate) fn explain(error: &object_store::Error, secrets: &[String]) -> Bucket
         Some(code) => {
             format!("{code}: {}", advice(code).or(element("Message")).unwrap_or("the store gives no reason"))
         }
+        None if cause.contains("UnknownIssuer") => {
+            format!("{cause}; name the store's authority in SSL_CERT_FILE")
+        }
         None => cause,
     };
     let reason = secrets.iter().fold(reason, |reason, secret| reason.replace(secret, "…"));
