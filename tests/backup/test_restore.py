@@ -150,8 +150,8 @@ def test_a_cluster_that_is_recovered_from_one_node_takes_its_cold_records_along(
     for program in nodes.programs:
         program.stop()
     nodes.run(f"recover --unsafe --data {nodes.folder}/1 --yes")
-    nodes.programs = nodes.programs[:1]
-    nodes.start()
+    nodes.programs[0].start()
+    wait_for("it serves", lambda: nodes.attempt("topic describe t").returncode == 0)
     wait_for("the objects are copied", lambda: not nodes.backup()["needs_source"])
     shutil.rmtree(directory.root / before)
     assert read(nodes, "t") == values(0, 1000)
