@@ -196,7 +196,7 @@ pub(crate) fn for_restore(
     let (mut applier, applied) = PartitionApplier::new();
     applier.restore(state)?;
     *applied.producers.lock() = ProducerState::default();
-    applied.transactions.lock().log_start = log_start;
+    applied.transactions.lock().prepare_restore(log_start);
     applied.archive.restore(manifest);
     Ok(applier.snapshot())
 }

@@ -192,6 +192,16 @@ impl TransactionState {
         }
     }
 
+    /// Forgets the numbers of ended transactions. In another cluster, the same ids belong to other producers.
+    pub(crate) fn prepare_restore(&mut self, log_start: Offset) {
+        self.log_start = log_start;
+        self.last_markers.clear();
+        self.producers.retain(|_, entry| {
+            *entry = Entry { open: entry.open, ..Entry::default() };
+            entry.open.is_some()
+        });
+    }
+
     fn forget_longest_idle(&mut self) {
         let (_, producer) = self.last_markers.pop_first().expect("there is a marker");
         let entry = &self.producers[&producer];

@@ -59,7 +59,7 @@ impl<R: Replica> Partition<R> {
 
     /// Returns whether a transaction was open in the restore point that this partition comes from. No marker will arrive.
     pub fn is_restored(&self, open: &OpenTransaction) -> bool {
-        self.manifest().is_some_and(|manifest| open.first_offset.0 < manifest.bounds.restored_end)
+        self.inner.applied.archive.is_restored(open.first_offset)
     }
 
     /// Aborts a transaction if it is still open. Its coordinator must have denied it after [`Partition::open_transactions`].

@@ -34,7 +34,13 @@ impl<R: Replica> Appender<R> {
         let is_sequenced = batch.producer_id().is_some() && !batch.is_control();
         if is_sequenced
             && batch.is_transactional()
-            && !self.partition.applied.transactions.lock().admits(batch.producer_id(), batch.producer_epoch())
+            && (self.has_restored_transaction(batch.producer_id())
+                || !self
+                    .partition
+                    .applied
+                    .transactions
+                    .lock()
+                    .admits(batch.producer_id(), batch.producer_epoch()))
         {
             self.refuse_head(&PartitionError::NotAdmitted);
             return ControlFlow::Continue(());
@@ -86,12 +92,22 @@ impl<R: Replica> Appender<R> {
         config: &TopicConfig,
         round: &mut Round<R>,
     ) -> ControlFlow<()> {
+        if self.has_restored_transaction(marker.producer) {
+            self.refuse_head(&PartitionError::NotAdmitted);
+            return ControlFlow::Continue(());
+        }
         let verdict = self.partition.applied.transactions.lock().check_marker(marker);
         if verdict == MarkerVerdict::Unverified {
             self.refuse_head(&PartitionError::MarkerUnverified);
             return ControlFlow::Continue(());
         }
         self.propose_marker((verdict == MarkerVerdict::New).then_some(marker), config, round)
+    }
+
+    /// Such a transaction is aborted soon. Until then, a producer that still runs would continue it, or commit it.
+    fn has_restored_transaction(&self, producer: ProducerId) -> bool {
+        let open = self.partition.applied.transactions.lock().open_of(producer);
+        open.is_some_and(|open| self.partition.applied.archive.is_restored(open.first_offset))
     }
 
     /// Without a marker, the request at the head of the queue succeeds at once.

@@ -21,6 +21,11 @@ pub(crate) struct ArchiveState {
 }
 
 impl ArchiveState {
+    /// Returns whether the record at `offset` comes from a restore point.
+    pub(crate) fn is_restored(&self, offset: Offset) -> bool {
+        self.manifest().is_some_and(|manifest| offset.0 < manifest.bounds.restored_end)
+    }
+
     pub(crate) fn manifest(&self) -> Option<Arc<Manifest>> {
         self.manifest.lock().clone()
     }
