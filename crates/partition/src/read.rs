@@ -185,7 +185,7 @@ impl<R: Replica> Partition<R> {
         }
     }
 
-    async fn try_read_batches(
+    pub(crate) async fn try_read_batches(
         &self,
         from: Offset,
         below: Offset,

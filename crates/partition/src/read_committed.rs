@@ -1,8 +1,11 @@
 //! Decides which of the fetched batches belong to aborted transactions (T5).
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use highwater_records::{Batch, TransactionScan, split_compacted_batches};
 use highwater_types::Offset;
+use tokio::time::{Instant, timeout_at};
 
 use crate::replica::Replica;
 use crate::transaction_state::SHORT_BYTES_MAX;
@@ -12,6 +15,8 @@ use crate::{Fetched, Partition, PartitionError};
 const LOOK_AHEAD_STEP_BYTES: usize = 64 << 10;
 /// Has a margin, because batches can grow when compaction compresses them again.
 const LOOK_AHEAD_BYTES_MAX: u64 = 2 * SHORT_BYTES_MAX;
+/// The other partitions of a fetch wait as well.
+const DOWNLOAD_WAIT: Duration = Duration::from_millis(100);
 
 /// What a reader sees of transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,8 +52,9 @@ impl<R: Replica> Partition<R> {
                 scan.abort_known(&state.long_aborts);
                 (state.short_aborts.clone(), state.log_start)
             };
-            if short_aborts.start < end && end <= short_aborts.end {
-                self.look_ahead(&mut scan, end).await?;
+            if short_aborts.start < end && end <= short_aborts.end && !self.look_ahead(&mut scan, end).await? {
+                (fetched.batches, fetched.next_offset, fetched.is_downloading) = (Vec::new(), offset, true);
+                return Ok(());
             }
             if offset < log_start {
                 return Err(changed(offset));
@@ -71,17 +77,25 @@ impl<R: Replica> Partition<R> {
     }
 
     /// Looks for the markers of the batches below `end`. A transaction whose marker is not near is committed.
-    async fn look_ahead(&self, scan: &mut TransactionScan, end: Offset) -> Result<(), PartitionError> {
+    /// Returns `false` if they are still being downloaded.
+    async fn look_ahead(&self, scan: &mut TransactionScan, end: Offset) -> Result<bool, PartitionError> {
+        let deadline = Instant::now() + DOWNLOAD_WAIT;
         let (below, mut next, mut bytes) = (self.inner.replica.watermarks().high_watermark(), end, 0);
         while !scan.is_decided() && bytes < LOOK_AHEAD_BYTES_MAX {
             if next >= below {
                 return Err(changed(end));
             }
-            let (read, _) = self.read_batches(next, below, LOOK_AHEAD_STEP_BYTES).await?;
+            let (read, _) = match self.try_read_batches(next, below, LOOK_AHEAD_STEP_BYTES).await? {
+                Ok(read) => read,
+                Err(download) => match timeout_at(deadline, download.wait()).await {
+                    Ok(()) => continue,
+                    Err(_) => return Ok(false),
+                },
+            };
             parse(next, &read.slices)?.iter().for_each(|batch| scan.add(batch, end));
             (next, bytes) = (if read.is_empty() { below } else { read.next_offset }, bytes + read.bytes as u64);
         }
-        Ok(())
+        Ok(true)
     }
 }
 
