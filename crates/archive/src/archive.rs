@@ -28,6 +28,8 @@ const POINT_BYTES_EXPECTED: u64 = 64 << 20;
 /// A lost object is reported for this long after the last attempt to read it.
 const LOSS_REMEMBERED: Duration = Duration::from_secs(60 * 60);
 const LOSSES_MAX: usize = 1000;
+/// Topics may be restored from several points at once.
+const RECENT_POINTS_MAX: usize = 16;
 
 type PointDownload = Shared<BoxFuture<'static, Result<Arc<RestorePoint>, ArchiveError>>>;
 
@@ -40,7 +42,7 @@ pub struct Archive {
     random: Arc<dyn Random>,
     pub(crate) cache: Cache,
     /// All partitions of a restore need the same point.
-    last_point: Mutex<Option<(RestorePointId, PointDownload)>>,
+    recent_points: Mutex<BTreeMap<RestorePointId, PointDownload>>,
     losses: Mutex<BTreeMap<String, (ArchiveError, Instant)>>,
     transfers: Mutex<Transfers>,
 }
@@ -64,8 +66,8 @@ impl Archive {
         disk: Arc<dyn Disk>,
         random: Arc<dyn Random>,
     ) -> Arc<Self> {
-        let (cache, last_point, losses, transfers) = Default::default();
-        Arc::new(Self { bucket, cluster, disk, random, cache, last_point, losses, transfers })
+        let (cache, recent_points, losses, transfers) = Default::default();
+        Arc::new(Self { bucket, cluster, disk, random, cache, recent_points, losses, transfers })
     }
 
     /// Names the bucket, without credentials.
@@ -96,7 +98,7 @@ impl Archive {
     /// Frees what has not been used for a while. Call this regularly.
     pub fn free_memory(&self) {
         self.cache.drop_idle();
-        self.last_point.lock().take_if(|(_, download)| download.peek().is_some());
+        self.recent_points.lock().retain(|_, download| download.peek().is_none());
         self.losses.lock().retain(|_, (_, at)| at.elapsed() < LOSS_REMEMBERED);
     }
 
@@ -141,12 +143,13 @@ impl Archive {
     /// Returns a restore point, possibly from memory. The download goes on if the future is dropped.
     pub async fn point(self: &Arc<Self>, id: RestorePointId) -> Result<Arc<RestorePoint>, ArchiveError> {
         let download = {
-            let mut last = self.last_point.lock();
-            last.take_if(|(cached, download)| *cached != id || matches!(download.peek(), Some(Err(_))));
-            let (_, download) = last.get_or_insert_with(|| {
+            let mut recent = self.recent_points.lock();
+            let has_room = recent.len() < RECENT_POINTS_MAX || recent.contains_key(&id);
+            recent.retain(|_, download| download.peek().is_none_or(|point| point.is_ok() && has_room));
+            let download = recent.entry(id).or_insert_with(|| {
                 let download = Arc::clone(self).download_point(id).boxed().shared();
                 tokio::spawn(download.clone());
-                (id, download)
+                download
             });
             download.clone()
         };
