@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from bucket_clusters import page, wait_for
+from bucket_clusters import PATIENCE_SECONDS, page, wait_for
 from clients import TIERED, channel, consumer, producer, read, read_with_kafka, values, wait_until_cold, write
 from confluent_kafka import KafkaException
 from pika.exceptions import AMQPError
@@ -223,7 +223,50 @@ def test_a_restore_aborts_open_transactions_and_brings_back_no_deleted_key(direc
     assert nodes.run("consume copy --table") == "b\tkept\nc\tnew\n"
 
 
-def test_verify_finds_damage_and_a_full_point_repairs_it_or_fills_a_new_bucket(directory, start):
+def commit(writer, topic, value):
+    writer.begin_transaction()
+    writer.produce(topic, value)
+    writer.commit_transaction(PATIENCE_SECONDS)
+
+
+def test_a_running_producer_does_not_continue_its_restored_transaction(directory, start):
+    nodes = start(directory.url, HIGHWATER_MAINTENANCE_INTERVAL="8s")
+    nodes.run("cluster set backup.enable=true")
+    nodes.run("topic create t")
+    writer = producer(nodes, transactional_id="writer")
+    writer.init_transactions()
+    writer.begin_transaction()
+    writer.produce("t", "aborted")
+    writer.flush()
+    nodes.run("backup create")
+    writer.abort_transaction()
+    nodes.run("topic restore t --as copy")
+    commit(writer, "copy", "committed")
+    wait_for("the marker is written", lambda: read(nodes, "copy"))
+    assert read(nodes, "copy") == ["committed"]
+
+
+def test_a_topic_of_another_cluster_keeps_its_retention_and_takes_new_transactions(directory, start):
+    source, nodes = start(directory.url), start(directory.url)
+    source.run("cluster set backup.enable=true")
+    source.run("topic create t")
+    # Both get the same producer id.
+    writers = [producer(cluster, transactional_id="writer") for cluster in (source, nodes)]
+    for writer in writers:
+        writer.init_transactions()
+    for value in "abc":
+        commit(writers[0], "t", value)
+    restore = f"topic restore t --from {source.json('backup create')['point']['cluster_id']}"
+    nodes.run("cluster set retention.ms=1")
+    for _ in range(2):
+        nodes.run(f"{restore} --config segment.ms=1h")
+    assert "exists" in nodes.attempt(f"{restore} --config segment.ms=2h").stderr
+    assert "604800000" in [entry["value"] for entry in nodes.json("topic describe t")["configs"] if entry["name"] == "retention.ms"]
+    commit(writers[1], "t", "d")
+    wait_for("all records are readable", lambda: read(nodes, "t") == list("abcd"))
+
+
+def test_verify_finds_and_repairs_damage_and_a_full_point_fills_a_new_bucket(directory, start):
     nodes = start(directory.url)
     assert "backup is off" in nodes.attempt("backup create").stderr
     nodes.run("cluster set backup.enable=true")
@@ -238,10 +281,10 @@ def test_verify_finds_damage_and_a_full_point_repairs_it_or_fills_a_new_bucket(d
     for command, says in [("backup verify", "t-0, offsets 0 to"), (f"inspect {damaged}", "block at byte 0 is damaged")]:
         failed = nodes.attempt(command)
         assert failed.returncode == 1 and says in failed.stdout + failed.stderr
-    for loses_all in False, True:
-        if loses_all:
+    for options in "", "--full":
+        if options:
             shutil.rmtree(damaged.parents[2])
-        nodes.run("backup create --full")
+        nodes.run(f"backup create {options}")
         assert nodes.json("backup verify")["size_bytes"] > 200_000
         nodes.run("cluster status")
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_types::topic_config::ConfigOverrides;
+use highwater_types::topic_config::{ConfigOverrides, Setting};
 use highwater_types::{NodeId, ProducerId, RestorePointId};
 
 use crate::decision::backup::{check_empty, restore_topic, without_topics};
@@ -19,6 +19,8 @@ const VERSIONS_SKIPPED: u64 = 1_000_000;
 /// A topic gets this many replicas by default, if there are enough nodes.
 const USUAL_REPLICAS: usize = 3;
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+/// A topic keeps its values of these, because other defaults could delete the restored records at once.
+const RETENTION_SETTINGS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
 
 /// Returns the image that `current` should have after a restore. Its own users, quotas and nodes' settings take precedence.
 ///
@@ -68,7 +70,15 @@ pub fn restored_topic(
     let wanted = if before >= usable_nodes(saved) { before.max(USUAL_REPLICAS) } else { before };
     let replicas = wanted.min(usable_nodes(current));
     let placement = place(&current.placement_nodes(), topic.partition_count(), replicas as u32, seed)?;
-    Ok((placement, fitted(&topic.overrides, replicas)))
+    let mut overrides = fitted(&topic.overrides, replicas);
+    let [then, now] = [saved, current].map(|image| image.changed_defaults(None, topic).effective());
+    for name in RETENTION_SETTINGS.into_iter().filter(|name| then.get(*name) != now.get(*name)) {
+        let built_in = Setting::find(name).expect("it is a setting of topics").default;
+        overrides
+            .entry(name.to_owned())
+            .or_insert_with(|| then.get(name).map_or(built_in, String::as_str).to_owned());
+    }
+    Ok((placement, overrides))
 }
 
 fn usable_nodes(image: &MetadataImage) -> usize {

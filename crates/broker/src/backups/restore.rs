@@ -7,7 +7,7 @@ use highwater_controller::{
     plan_cluster_restore, restored_topic,
 };
 use highwater_types::limits::BATCH_BYTES_MAX;
-use highwater_types::{ConfigOverrides, ErrorCode, RestorePointId, TopicId};
+use highwater_types::{ConfigOverrides, ErrorCode, RestorePointId, TopicConfig, TopicId};
 
 use super::calls::Action;
 use super::{Backups, PointChoice, metadata_of, unavailable};
@@ -116,7 +116,8 @@ impl Backups {
             };
             let source = RestoredFrom { point: id, topic: topic.id, partitions: topic.partition_count() };
             match image.topic_by_name(&request.new_name) {
-                Some(present) if present.restored_from == Some(source) => {}
+                Some(present)
+                    if present.restored_from == Some(source) && has_settings(present, &request.configs) => {}
                 Some(present) => {
                     let message = format!(
                         "topic '{}' exists: restore it under another name with --as, or delete it first",
@@ -174,6 +175,12 @@ impl Backups {
             ))),
         }
     }
+}
+
+fn has_settings(topic: &TopicRecord, settings: &ConfigOverrides) -> bool {
+    let mut wanted = topic.overrides.clone();
+    wanted.extend(settings.clone());
+    TopicConfig::from_overrides(&wanted).is_ok_and(|wanted| wanted == topic.config)
 }
 
 fn pending(topic: &TopicRecord) -> usize {

@@ -201,7 +201,7 @@ impl Backups {
         }
     }
 
-    async fn ask(
+    pub(super) async fn ask(
         &self,
         node: NodeId,
         step: Step,
@@ -247,7 +247,9 @@ fn deleted_topics(previous: &RestorePoint, image: &MetadataImage) -> BTreeMap<St
 /// Returns whether the cluster is certain to need nothing in the folder of another one.
 fn is_self_contained(id: RestorePointId, point: &RestorePoint, image: &MetadataImage) -> bool {
     let own = id.cluster.to_string();
+    let mut may_return = image.deleted_topics().filter_map(|deleted| deleted.restorable.as_ref());
     point.objects().all(|object| object.key.starts_with(&own))
+        && may_return.all(|topic| topic.restored_from.is_none())
         && image.partitions().all(|(id, topic, partition)| {
             let has_answered = topic.name.as_str() == GROUPS_TOPIC || point.entry(id).is_some();
             has_answered && partition.phase == PartitionPhase::Ready

@@ -1,13 +1,15 @@
 //! Downloads and checks the objects of a restore point, a few seconds' worth for each call.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use highwater_archive::{ObjectRecord, PartitionEntry};
 use highwater_controller::MetadataImage;
-use highwater_types::RestorePointId;
+use highwater_types::{PartitionId, RestorePointId};
 use tokio::time::Instant;
 
+use super::calls::Step;
 use super::{Backups, CONCURRENT_TRANSFERS, PointChoice, metadata_of};
 use crate::error::BrokerError;
 
@@ -50,12 +52,14 @@ impl Backups {
                 .flat_map(|entry| entry.objects().map(move |object| (entry, object)))
                 .collect();
             let (mut checked_objects, mut problems) = (skipped.min(objects.len()), Vec::new());
+            let mut affected = BTreeSet::new();
             for some in objects[checked_objects..].chunks(CONCURRENT_TRANSFERS) {
                 let downloads: Vec<_> = some.iter().map(|(_, object)| archive.download(object)).collect();
                 for (outcome, (entry, object)) in join_all(downloads).await.into_iter().zip(some) {
                     match outcome {
                         Err(error) if error.lost_object().is_some() => {
-                            problems.push(format!("{}: {error}", place_of(&saved, entry, object)))
+                            problems.push(format!("{}: {error}", place_of(&saved, entry, object)));
+                            affected.extend(entry.partition().filter(|_| id.cluster == archive.cluster()));
                         }
                         outcome => drop(outcome?),
                     }
@@ -65,9 +69,18 @@ impl Backups {
                     break;
                 }
             }
+            join_all(affected.into_iter().map(|partition| self.upload_again(partition))).await;
             let bytes = point.objects().map(|object| object.file.size).sum();
             Ok(Verified { point: id, objects: objects.len(), bytes, checked_objects, problems })
         })
+    }
+
+    /// The leader checks only an object's index before it deletes the local records, which may be the last good copy.
+    async fn upload_again(&self, partition: PartitionId) {
+        let Some(leader) = self.leaders.current(&self.replicas, partition) else { return };
+        if let Err(error) = self.ask(leader, Step::StartOver, 0, vec![PartitionEntry::new(partition)]).await {
+            tracing::warn!(%partition, %error, "cannot replace a lost object; run `highwater backup create --full`");
+        }
     }
 }
 
