@@ -324,7 +324,7 @@ def test_an_idle_cluster_uploads_only_its_points_even_after_a_restart(directory,
 
 def test_the_first_format_is_restored(directory, start):
     """The sample has a tiered topic, a tail, a group, a queue and a user. It must never be written again."""
-    with tarfile.open(Path(__file__).parents[1] / "released/bucket-format-1.tar.gz") as archive:
+    with tarfile.open(Path(__file__).with_name("bucket-format-1.tar.gz")) as archive:
         archive.extractall(directory.root)
     nodes = start(directory.url, HIGHWATER_GROUPS_OFFSETS_RETENTION="3650d")
     nodes.run("backup verify")
