@@ -261,7 +261,7 @@ def test_a_topic_of_another_cluster_keeps_its_retention_and_takes_new_transactio
     for _ in range(2):
         nodes.run(f"{restore} --config segment.ms=1h")
     assert "exists" in nodes.attempt(f"{restore} --config segment.ms=2h").stderr
-    assert "604800000" in [entry["value"] for entry in nodes.json("topic describe t")["configs"] if entry["name"] == "retention.ms"]
+    assert nodes.json("topic describe t")["configs"]["retention.ms"]["value"] == "604800000"
     commit(writers[1], "t", "d")
     wait_for("all records are readable", lambda: read(nodes, "t") == list("abcd"))
 

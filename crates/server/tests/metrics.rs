@@ -10,6 +10,7 @@ use highwater_kafka::Api;
 use highwater_kafka::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
+use highwater_server::NodeConfig;
 
 use crate::support::kafka_client::KafkaClient;
 use crate::support::secure_node::SecureNode;
@@ -280,6 +281,7 @@ async fn the_dashboard_and_the_alerts_use_only_existing_metrics() {
     // A node with certificates exposes one more metric.
     page.series.extend(Page::of(&SecureNode::start(&[]).await.node).await.series);
     page.series.extend(page_with_old_transaction().await.series);
+    page.series.extend(page_with_backup().await.series);
     let mut labels: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (name, of, _) in &page.series {
         labels.entry(name).or_default().extend(of.keys().map(String::as_str));
@@ -357,4 +359,26 @@ async fn a_call_that_is_cancelled_before_its_message_arrives_is_no_failure_of_th
     soon("the call to end", until_one("highwater_requests_total")).await;
     let cancelled = [("method", "Produce"), ("code", "CANCELLED")];
     assert_eq!(Page::of(&node).await.sum("highwater_requests_total", &cancelled), 1.0);
+}
+
+async fn page_with_backup() -> Page {
+    let [bucket, data] = [(); 2].map(|()| tempfile::tempdir().expect("a temporary directory"));
+    let storage_url = Some(format!("file://{}", bucket.path().display()).parse().expect("an address"));
+    let node = TestNode::start_in(data, |config| NodeConfig { storage_url, ..config }).await;
+    let admin = Client::connect([node.node.grpc_address().to_string()]).expect("an address").admin();
+    let set = [("backup.enable".to_owned(), "true".to_owned())].into();
+    admin
+        .alter_cluster_settings(v1::AlterClusterSettingsRequest { set, reset: Vec::new() })
+        .await
+        .expect("changed");
+    soon("a metric has the age of a restore point", async {
+        loop {
+            let page = Page::of(&node).await;
+            if page.series.iter().any(|(name, ..)| name == "highwater_backup_age_seconds") {
+                return page;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    })
+    .await
 }

@@ -186,9 +186,13 @@ fn more_in_sync_replicas_than_a_majority_are_refused() {
 fn describe_lists_every_setting_with_an_effect_and_the_overrides() {
     let defaults = overrides(&[("retention.ms", "6"), ("segment.ms", "6")]);
     let entries = TopicConfig::describe(&overrides(&[("flush.ms", "5"), ("retention.ms", "5")]), &defaults);
-    assert_eq!(entries.len(), SETTINGS.len() + 1 - 4, "four settings have an effect only with compaction");
+    assert_eq!(entries.len(), SETTINGS.len() + 1 - 8, "four settings need compaction, and four need tiering");
     assert_eq!(
-        TopicConfig::describe(&overrides(&[("cleanup.policy", "compact")]), &defaults).len(),
+        TopicConfig::describe(
+            &overrides(&[("cleanup.policy", "compact"), ("remote.storage.enable", "true")]),
+            &defaults
+        )
+        .len(),
         SETTINGS.len()
     );
     assert!(entries.iter().map(|entry| entry.setting.name).is_sorted());
