@@ -289,6 +289,27 @@ def test_verify_finds_and_repairs_damage_and_a_full_point_fills_a_new_bucket(dir
         nodes.run("cluster status")
 
 
+def test_a_replica_that_lacked_the_bucket_starts_while_the_metadata_keeps_changing(directory, tmp_path, start):
+    mount, numbers = tmp_path / "mount", itertools.count(10**9)
+    mount.symlink_to(directory.root)
+    nodes = start(directory.url, directory.url, mount.as_uri())
+    nodes.run("cluster set backup.enable=true")
+    nodes.run("topic create t")
+    write(nodes, "t", ["old"])
+    nodes.run("backup create")
+    mount.unlink()
+    wait_for("another node restores", lambda: nodes.attempt("topic restore t --as copy").returncode == 0)
+    log = nodes.folder / "node-3.log"
+    wait_for("the replica waits for the bucket", lambda: "its restore waits" in log.read_text())
+    mount.symlink_to(directory.root)
+
+    def has_started():
+        nodes.run(f"topic alter t --set retention.ms={next(numbers)}")
+        return "is started now" in log.read_text()
+
+    wait_for("the replica has started", has_started, 30)
+
+
 def test_a_partition_without_a_leader_keeps_its_older_state(directory, start):
     nodes = start(*[directory.url] * 3)
     nodes.run("cluster set backup.enable=true")

@@ -8,6 +8,7 @@ use futures_util::{StreamExt as _, stream};
 use highwater_controller::{MetadataChange, MetadataDelta, MetadataImage};
 use highwater_types::{TopicId, limits};
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
 
 use crate::replicas::LocalReplicas;
 
@@ -29,14 +30,20 @@ impl ReplicaReconciler {
 
     /// Applies each new metadata image, and retries failed starts.
     pub(super) async fn run(mut self) {
+        // One deadline for all turns, because the metadata may change more often than that.
+        let mut retry_at = None;
         loop {
-            let has_failed = !self.replicas.topics_to_retry().is_empty();
+            let due = retry_at.unwrap_or_else(|| Instant::now() + RETRY_AFTER);
+            retry_at = (!self.replicas.topics_to_retry().is_empty()).then_some(due);
             tokio::select! {
                 changed = self.images.changed() => match changed {
                     Ok(()) => self.catch_up().await,
                     Err(_) => break,
                 },
-                () = tokio::time::sleep(RETRY_AFTER), if has_failed => self.retry_starts().await,
+                () = sleep_until(due), if retry_at.is_some() => {
+                    self.retry_starts().await;
+                    retry_at = None;
+                }
             }
         }
     }
