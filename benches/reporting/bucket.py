@@ -82,7 +82,8 @@ def cold_records(minio: Minio, start: Start, rounds: int) -> Iterator[str]:
         return f"--from {point['cluster_id']} --point {point['number']}"
 
     small = fill(1)
-    yield from reading(minio, source, rounds)
+    # A turn takes only a second, so single ones vary a lot.
+    yield from reading(minio, source, 5 * rounds)
     large = fill(LARGE_GIB - 1)
     source.destroy()
 

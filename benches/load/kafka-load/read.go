@@ -14,7 +14,8 @@ import (
 const (
 	// The last version whose response header is only the correlation id.
 	plainFetchVersion = 11
-	fetchBytes        = 8 << 20
+	// The default of max.partition.fetch.bytes.
+	fetchBytes = 1 << 20
 )
 
 func readTopic(ctx context.Context) {
