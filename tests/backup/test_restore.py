@@ -20,6 +20,13 @@ class Programs:
     def __init__(self, nodes):
         self.nodes, self.numbers, self.is_writing = nodes, itertools.count(), True
         self.produced, self.committed, self.published, self.finished = [], [], [], []
+        self.committing = threading.Lock()
+
+    def lose_cluster(self):
+        """Between two commits, because librdkafka does not return from one while all nodes are gone."""
+        with self.committing:
+            self.nodes.destroy()
+            self.stopping.set()
 
     @contextmanager
     def running(self):
@@ -46,8 +53,10 @@ class Programs:
         reader.subscribe(["orders"])
         while not self.stopping.wait(0.1 * self.is_writing):
             if records := [record.value() for record in reader.consume(3 if self.is_writing else 500, 0.1) if not record.error()]:
-                reader.commit(asynchronous=False)
-                self.committed += records
+                with self.committing:
+                    if not self.stopping.is_set():
+                        reader.commit(asynchronous=False)
+                        self.committed += records
 
     def publish(self):
         opened = channel(self.nodes)
@@ -87,7 +96,7 @@ def test_three_nodes_lose_all_their_disks_under_load(bucket, start):
         nodes.run("backup create")
         done = set(programs.committed + programs.finished)
         wait_for("they have gone on", lambda: len(programs.committed + programs.finished) > len(done) + 30)
-        nodes.destroy()
+        programs.lose_cluster()
 
     nodes.start()
     assert "1 topic, 1 queue and 1 user" in nodes.attempt("backup restore").stderr and nodes.json("topic list") == []
