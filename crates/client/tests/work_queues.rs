@@ -184,17 +184,16 @@ async fn a_stopped_worker_finishes_what_it_has_begun_and_leaves_the_rest() {
     until_length(&client, "emails", 2).await;
 }
 
-async fn serve(data: &Path, grpc: Option<SocketAddr>) -> Node {
+async fn serve(data: &Path, grpc: SocketAddr) -> Node {
     let config = NodeConfig::local(data.to_owned()).on_free_ports();
-    let grpc = grpc.unwrap_or(config.grpc);
     soon(Node::start(NodeConfig { grpc, ..config })).await.expect("the node starts")
 }
 
 #[tokio::test]
 async fn a_worker_continues_after_its_node_has_restarted() {
     let data = tempfile::tempdir().expect("a directory");
-    let node = serve(data.path(), None).await;
-    let address = node.grpc_address();
+    let address = highwater_launcher::free_address().expect("a free port");
+    let node = serve(data.path(), address).await;
     let client = Client::connect([address.to_string()]).expect("a client");
     soon(client.admin().create_queue(NewQueue::new("jobs"))).await.expect("created");
     let (done, mut handled) = mpsc::unbounded_channel();
@@ -206,7 +205,7 @@ async fn a_worker_continues_after_its_node_has_restarted() {
     assert_eq!(soon(handled.recv()).await.as_deref(), Some("before"));
     until_length(&client, "jobs", 0).await;
     soon(node.shutdown()).await.expect("a clean shutdown");
-    let _node = serve(data.path(), Some(address)).await;
+    let _node = serve(data.path(), address).await;
     soon(client.queue("jobs").put("after")).await.expect("put");
     assert_eq!(soon(handled.recv()).await.as_deref(), Some("after"));
     soon(worker.stop()).await.expect("stopped in good order");

@@ -1,9 +1,10 @@
 //! Tests `cluster init` and `recover` with real node processes.
 
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
+
+use highwater_launcher::free_address;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_highwater");
 /// Timeout for every wait. Even slow machines need much less.
@@ -23,11 +24,7 @@ struct Running {
 impl Machines {
     fn new(nodes: usize) -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        // Keep all listeners open until every port is known, so that no port is assigned twice.
-        let held: Vec<TcpListener> =
-            (0..nodes * 3).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-        let port = |listener: &TcpListener| listener.local_addr().expect("it is bound").port();
-        let ports = held.chunks(3).map(|three| [port(&three[0]), port(&three[1]), port(&three[2])]).collect();
+        let ports = (0..nodes).map(|_| [(); 3].map(|()| free_address().expect("a free port").port())).collect();
         Self { folder, ports }
     }
 

@@ -2,7 +2,7 @@
 //! The voters run in this process and communicate over real sockets.
 
 use std::collections::BTreeSet;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use highwater_proto::internal::v1::{IdentifyRequest, NodeState, cluster_service_client::ClusterServiceClient};
@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::support::{batch, produce, soon, until_healthy_at};
+use crate::support::{batch, free_address, produce, soon, until_healthy_at};
 
 /// Interval between checks of a condition.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -28,10 +28,7 @@ struct Voters {
 
 impl Voters {
     fn new() -> Self {
-        // Keep all listeners open until all ports are known, so that no port is chosen twice.
-        let held: Vec<TcpListener> =
-            (0..3).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-        let grpc = held.iter().map(|listener| listener.local_addr().expect("bound")).collect();
+        let grpc = (0..3).map(|_| free_address()).collect();
         let disks = (0..3).map(|_| tempfile::tempdir().expect("a temporary directory")).collect();
         Self { grpc, disks, seeds: Vec::new() }
     }
@@ -180,7 +177,7 @@ async fn a_founder_with_an_erased_disk_joins_its_old_cluster() {
 #[tokio::test]
 async fn a_founder_with_an_erased_disk_waits_for_an_unreachable_seed() {
     let mut voters = Voters::new();
-    let later = TcpListener::bind("127.0.0.1:0").expect("a free port").local_addr().expect("bound");
+    let later = free_address();
     let nodes = running((1..=3).map(|id| voters.start(id)).collect()).await;
     let founded = one_cluster(&nodes, &[1, 2, 3]).await;
     // A fourth node joins. Then all nodes stop, and the first three restart with erased disks.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Output, Stdio};
 use std::sync::mpsc;
@@ -11,6 +10,7 @@ use std::time::Duration;
 
 use highwater_client::{Client, ClientError, ProducerRecord, TransactionConfig};
 use highwater_launcher::NodeProcess;
+use highwater_launcher::free_address;
 use serde_json::Value;
 
 use crate::released::classic_groups::{self, Joined};
@@ -195,10 +195,7 @@ struct Machines {
 
 impl Machines {
     fn new() -> Self {
-        // Keep all listeners open until every port is known, so that no port is assigned twice.
-        let held: Vec<TcpListener> =
-            (0..NODES * 3).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-        let ports = held.iter().map(|listener| listener.local_addr().expect("it is bound").port()).collect();
+        let ports = (0..NODES * 3).map(|_| free_address().expect("a free port").port()).collect();
         Self { folder: tempfile::tempdir().expect("a temporary folder"), ports }
     }
 

@@ -67,9 +67,8 @@ pub(crate) async fn three_nodes() -> Vec<TestNode> {
     nodes
 }
 
-/// Returns an address that nothing listens on at the moment.
 pub(crate) fn free_address() -> SocketAddr {
-    std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a free port")
+    highwater_launcher::free_address().expect("a free port")
 }
 
 /// Shortens the maintenance interval, so that tests do not wait long for maintenance.
