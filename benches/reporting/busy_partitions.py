@@ -3,43 +3,58 @@
 from __future__ import annotations
 
 import functools
+import itertools
 import json
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 
 from .measurement import SIZES, Turns, heading, kafka_load, latency, queue_load, rounded, row, warmed_up
 from .servers import Cluster, Servers
 
-CONTENTS = {"json": "JSON", "zeros": "zeros"}
-# Zeros stand for the one repeated value of many load generators. With 1,000 partitions, batches are too small for it to matter.
-WORKLOADS = [
-    *((partitions, size, content) for partitions, size in [(1, 1024), (100, 100), (100, 1024)] for content in CONTENTS),
-    (1000, 100, "json"),
-    (1000, 1024, "json"),
-]
+# Many load generators send one random value over and over.
+CONTENTS = {"json": " of JSON", "repeated": ", repeated"}
+# Partitions, and the size of a value.
+WORKLOADS = [(100, 100), (100, 1024), (1, 1024)]
+MANY_PARTITIONS = [(1000, 100), (1000, 1024)]
+# A burst of 5 s fits into the page cache, so Kafka does not touch the disk during it.
+SUSTAINED = ["-for=13s", "-lead-in=3s"]
 FANOUT_QUEUES = 200
 OVERLOAD_PARTITIONS, OVERLOAD_TIME = 1000, "10s"
 BACKLOGS_MIB = [16, 128, 512]
 
 
 def busy_partitions(servers: Servers, rounds: int) -> Iterator[str]:
+    clusters = [servers.highwater(3), warmed_up(servers.kafka(3))]
+    # Full speed takes other paths through Kafka, which the JVM has to compile too.
+    measured(clusters[1:], 2, 100, "-size=100", "-for=30s")
+    yield heading("partitions", "values", "records/s", "to Kafka", "CPU time to Kafka")
+    for (partitions, size), content in itertools.product(WORKLOADS, CONTENTS):
+        turns = measured(clusters, rounds, partitions, "-size", size, "-content", content, *SUSTAINED)
+        yield rates(partitions, SIZES[size] + CONTENTS[content], turns)
+
+
+def bursts(servers: Servers, rounds: int) -> Iterator[str]:
     clusters, others = contenders(servers, "Kafka", warmed_up(servers.kafka(3)))
-
-    def measured(partitions: int, size: int, content: str, rate: int = 0) -> Turns:
-        load = functools.partial(kafka_load, f"busy-{partitions}-{size}-{content}-{rate}")
-        for cluster in clusters:
-            load(cluster, "-create", "-partitions", partitions)
-        turns = Turns(clusters, lambda cluster: load(cluster, "-size", size, "-content", content, "-rate", rate), rounds)
-        for cluster in clusters:
-            load(cluster, "-delete")
-        return turns
-
-    steady = measured(100, 1024, "json", rate=1000)
+    steady = measured(clusters, rounds, 100, "-rate=1000")
     yield heading("partitions", "values", "records/s", *others, "CPU time to Kafka")
-    for partitions, size, content in WORKLOADS:
-        turns, values = measured(partitions, size, content), f"{SIZES[size]} of {CONTENTS[content]}"
-        yield row(f"{partitions:,}", values, turns.ours("rate"), *turns.ratios("rate"), turns.ratio("cpu_us"))
+    for partitions, size in sorted(WORKLOADS + MANY_PARTITIONS):
+        yield rates(partitions, SIZES[size] + CONTENTS["json"], measured(clusters, rounds, partitions, "-size", size))
     yield from latency("at 1,000 records/s over 100 partitions", others, steady)
+
+
+def measured(clusters: list[Cluster], rounds: int, partitions: int, *options: object) -> Turns:
+    load = functools.partial(kafka_load, f"busy-{time.monotonic_ns()}")
+    for cluster in clusters:
+        load(cluster, "-create", "-partitions", partitions)
+    turns = Turns(clusters, lambda cluster: load(cluster, *options), rounds)
+    for cluster in clusters:
+        load(cluster, "-delete")
+    return turns
+
+
+def rates(partitions: int, values: str, turns: Turns) -> str:
+    return row(f"{partitions:,}", values, turns.ours("rate"), *turns.ratios("rate"), turns.ratio("cpu_us"))
 
 
 def fanout(servers: Servers, rounds: int) -> Iterator[str]:

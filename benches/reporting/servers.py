@@ -101,6 +101,7 @@ class Servers:
                 "offsets.topic.replication.factor": nodes,
                 # These shorten only the time before a measurement.
                 "log.cleaner.backoff.ms": 500,
+                "log.segment.delete.delay.ms": 1000,
                 "group.initial.rebalance.delay.ms": 0,
             })
             run(kafka_tools(), "format", "--cluster-id", KAFKA_CLUSTER_ID, "--config", settings)

@@ -45,7 +45,7 @@ var (
 	partitions  = flag.Int("partitions", 100, "partitions of the topic")
 	replicas    = flag.Int("replicas", 3, "replicas of a new topic")
 	size        = flag.Int("size", 1024, "size of a value, in bytes")
-	content     = flag.String("content", "json", "what values consist of: json, random or zeros")
+	content     = flag.String("content", "json", "what values consist of: json, random or repeated")
 	rate        = flag.Int("rate", 0, "records per second; 0 means as many as possible")
 	backlog     = flag.Int("backlog", 16, "MiB that may be unacknowledged; a deeper backlog makes the batches larger")
 	fill        = flag.Int("fill", 0, "only write this many records")
@@ -55,13 +55,14 @@ var (
 	transactors = flag.Int("transactors", 0, "only commit transactions, with this many producers")
 	setting     = flag.String("set", "", "only change this setting of the topic")
 	duration    = flag.Duration("for", 5*time.Second, "how long to produce")
+	leadIn      = flag.Duration("lead-in", 0, "the rate leaves out this much at the start of -for")
 )
 
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
-	if *size < dueTimeBytes || *duration <= 0 {
-		log.Fatalf("-size must be at least %d, and -for must be positive", dueTimeBytes)
+	if *size < dueTimeBytes || *leadIn < 0 || *duration <= *leadIn {
+		log.Fatalf("-size must be at least %d, and -for must be longer than -lead-in, which cannot be negative", dueTimeBytes)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), *duration+patience)
 	defer cancel()
@@ -133,7 +134,7 @@ func fillTopic() {
 	}
 	check(producer.Flush(ctx))
 	if *rate > 0 {
-		report(latencies, time.Since(began))
+		report(latencies, len(latencies), time.Since(began))
 	}
 }
 
@@ -154,8 +155,13 @@ func measure(ctx context.Context) {
 		allAcknowledged()
 	}()
 	var latencies []time.Duration
+	early := 0
 	receive := func(record *kgo.Record) {
-		latencies = append(latencies, time.Since(began)-time.Duration(binary.LittleEndian.Uint64(record.Value)))
+		now := time.Since(began)
+		if now < *leadIn {
+			early++
+		}
+		latencies = append(latencies, now-time.Duration(binary.LittleEndian.Uint64(record.Value)))
 	}
 	for producing.Err() == nil {
 		consumer.PollFetches(producing).EachRecord(receive)
@@ -163,14 +169,14 @@ func measure(ctx context.Context) {
 	for records := <-produced; len(latencies) < records; check(ctx.Err()) {
 		consumer.PollFetches(ctx).EachRecord(receive)
 	}
-	report(latencies, time.Since(began))
+	report(latencies, len(latencies)-early, time.Since(began)-*leadIn)
 }
 
-func report(latencies []time.Duration, elapsed time.Duration) {
+func report(latencies []time.Duration, counted int, elapsed time.Duration) {
 	slices.Sort(latencies)
 	check(json.NewEncoder(os.Stdout).Encode(map[string]float64{
 		"records": float64(len(latencies)),
-		"rate":    float64(len(latencies)) / elapsed.Seconds(),
+		"rate":    float64(counted) / elapsed.Seconds(),
 		"p50_ms":  latencies[len(latencies)/2].Seconds() * 1000,
 		"p99_ms":  latencies[len(latencies)*99/100].Seconds() * 1000,
 	}))

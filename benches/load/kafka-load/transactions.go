@@ -32,7 +32,8 @@ func measureTransactions(ctx context.Context) {
 		})
 	}
 	running.Wait()
-	report(slices.Concat(latencies...), time.Since(began))
+	all := slices.Concat(latencies...)
+	report(all, len(all), time.Since(began))
 }
 
 func commit(ctx context.Context, client *kgo.Client) time.Duration {

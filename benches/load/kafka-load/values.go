@@ -19,17 +19,17 @@ func values(content string, size int) func() []byte {
 		switch content {
 		case "json":
 			pool = appendOrder(pool)
-		case "random":
+		case "random", "repeated":
 			pool = binary.LittleEndian.AppendUint64(pool, rand.Uint64())
-		case "zeros":
-			pool = append(pool, 0)
 		default:
-			log.Fatalf("-content must be json, random or zeros, not %q", content)
+			log.Fatalf("-content must be json, random or repeated, not %q", content)
 		}
 	}
 	position := 0
 	return func() []byte {
-		position = (position + size) % poolBytes
+		if content != "repeated" {
+			position = (position + size) % poolBytes
+		}
 		return slices.Clone(pool[position:][:size])
 	}
 }
