@@ -40,7 +40,7 @@ fn released_metrics_keep_their_names_types_and_labels() {
     assert_released_facts_hold("metrics.txt", &facts);
 }
 
-fn page(address: &str) -> String {
+pub(super) fn page(address: &str) -> String {
     let mut stream = TcpStream::connect(address).expect("the node listens for HTTP");
     write!(stream, "GET /metrics HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n")
         .expect("it takes a request");

@@ -9,11 +9,11 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use highwater_client::{Client, ClientError, ProducerRecord, TransactionConfig};
-use highwater_launcher::NodeProcess;
-use highwater_launcher::free_address;
+use highwater_launcher::{NodeProcess, free_address};
 use serde_json::Value;
 
 use crate::released::classic_groups::{self, Joined};
+use crate::released::metrics;
 use crate::support::node::{BINARY, program, stderr};
 use crate::support::waiting::wait_for;
 
@@ -52,6 +52,7 @@ fn upgrade(released: &Path) {
     let mut nodes: Vec<NodeProcess> = (0..NODES).map(|node| machines.start(released, node)).collect();
     machines.wait_until_healthy();
     machines.stdout(&["topic", "create", "orders", "--partitions", "4", "--replication-factor", "3"]);
+    machines.stdout(&["topic", "create", "large", "--partitions", "1", "--replication-factor", "3"]);
 
     let is_first_release = machines.status()["feature_level"] == FIRST_RELEASE_LEVEL;
 
@@ -121,6 +122,7 @@ fn check_mixed_cluster(machines: &Machines, node: usize, is_first_release: bool)
     assert_eq!(versions.collect::<BTreeSet<_>>().len(), 2, "the status tells the builds apart");
     let refused = machines.run(&["produce", "orders", "--atomic"], &machines.grpc(node));
     assert!(stderr(&refused).contains("finish the upgrade"), "{}", stderr(&refused));
+    check_journal_is_not_compressed(machines, node);
     // Old nodes do not know every call that a new one makes for a new queue.
     if !is_first_release {
         let create = machines.run(&["queue", "create", &format!("new-{node}")], &machines.grpc(node));
@@ -138,6 +140,14 @@ fn check_mixed_cluster(machines: &Machines, node: usize, is_first_release: bool)
         });
         machines.wait_until_healthy();
     }
+}
+
+/// The node may still go back to the released build, which could not read such a journal.
+fn check_journal_is_not_compressed(machines: &Machines, node: usize) {
+    let lines = machines.folder.path().join("large.txt");
+    std::fs::write(&lines, format!("{}\n", "x".repeat(300_000)).repeat(20)).expect("the folder exists");
+    machines.stdout(&["produce", "large", &lines.display().to_string()]);
+    assert!(metrics::page(&machines.http(node)).contains("\nhighwater_journal_saved_bytes_total 0\n"));
 }
 
 fn fill_table(machines: &Machines) {
@@ -195,7 +205,7 @@ struct Machines {
 
 impl Machines {
     fn new() -> Self {
-        let ports = (0..NODES * 3).map(|_| free_address().expect("a free port").port()).collect();
+        let ports = (0..NODES * 4).map(|_| free_address().expect("a free port").port()).collect();
         Self { folder: tempfile::tempdir().expect("a temporary folder"), ports }
     }
 
@@ -205,6 +215,10 @@ impl Machines {
 
     fn kafka(&self, node: usize) -> String {
         format!("127.0.0.1:{}", self.ports[2 * NODES + node])
+    }
+
+    fn http(&self, node: usize) -> String {
+        format!("127.0.0.1:{}", self.ports[3 * NODES + node])
     }
 
     fn servers(&self) -> String {
@@ -223,7 +237,7 @@ impl Machines {
             "--listen-peer",
             &peer,
             "--listen-http",
-            "127.0.0.1:0",
+            &self.http(node),
         ]);
         if binary == Path::new(BINARY) {
             command.args(["--listen-kafka", &self.kafka(node)]);

@@ -1,8 +1,8 @@
-//! Compresses record batches while the disk is slower than LZ4. Each record goes to the journal and to a segment, so this
+//! Compresses record batches while the disk is slow. Each record goes to the journal and to a segment, so this
 //! saves at most half of the bytes written.
 //!
 //! Slow syncs of large commit batches earn the time that compression may use. A fast disk earns none, and neither does a light
-//! load. Invariant: `|budget| ≤ BUDGET_SECONDS_MAX`.
+//! load. Batches that are cheaper to compress than to write earn time too. Invariant: `|budget| ≤ BUDGET_SECONDS_MAX`.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -16,8 +16,11 @@ use super::options::JournalOptions;
 
 /// A smaller batch repeats too little of itself.
 const FRAME_BYTES_MIN: usize = 2 << 10;
-/// About the speed of LZ4 on JSON. A disk that is as fast has nothing to gain.
-const LZ4_BYTES_PER_SECOND: f64 = 500e6;
+/// The segments take the other half of a disk, so this is one of about 160 MB/s. On a faster one, compressing JSON delays a
+/// commit by more than it saves.
+const SLOW_BYTES_PER_SECOND: f64 = 80e6;
+/// What one core can checksum, copy and send to the device.
+const WRITTEN_BYTES_PER_SECOND: f64 = 1e9;
 /// The budget earns this share of the time by which a sync was slower than that.
 const EARNED_SHARE: f64 = 0.5;
 /// A fruitless attempt is charged this many times, so that encrypted or random values are only sampled.
@@ -58,10 +61,11 @@ impl Compressor {
             if self.budget.is_some_and(|budget| budget <= 0.0) {
                 break;
             }
-            let (compressed, cost) = with_cost(|| frame.compressed());
-            self.add(-cost * if compressed.is_some() { 1.0 } else { FRUITLESS_FACTOR });
+            let (compressed, running, preempted) = timed(|| frame.compressed());
+            let shrunk = compressed.as_ref().map_or(0, |compressed| frame.len() - compressed.len());
+            self.add(-charge(shrunk, running, preempted));
+            saved += shrunk;
             if let Some(compressed) = compressed {
-                saved += frame.len() - compressed.len();
                 *frame = Cow::Owned(compressed);
             }
         }
@@ -71,7 +75,7 @@ impl Compressor {
 
     pub(super) fn note_sync(&mut self, took: Duration) {
         let Some(bytes) = self.unsynced_bytes.take() else { return };
-        let on_fast_disk = f64::from(u32::try_from(bytes).unwrap_or(u32::MAX)) / LZ4_BYTES_PER_SECOND;
+        let on_fast_disk = seconds_for(bytes, SLOW_BYTES_PER_SECOND);
         self.add((took.as_secs_f64() - on_fast_disk).max(0.0) * EARNED_SHARE);
     }
 
@@ -81,13 +85,26 @@ impl Compressor {
     }
 }
 
-/// Returns the result of `work`, and the seconds to charge for it.
-fn with_cost<T>(work: impl FnOnce() -> T) -> (T, f64) {
+/// Returns the seconds that an attempt takes from the budget. They are negative if it has saved CPU time.
+fn charge(saved_bytes: usize, running: Duration, preempted: Duration) -> f64 {
+    let net = running.as_secs_f64() - seconds_for(saved_bytes, WRITTEN_BYTES_PER_SECOND);
+    if net < 0.0 {
+        return net;
+    }
+    (net + preempted.as_secs_f64() * PREEMPTED_FACTOR) * if saved_bytes > 0 { 1.0 } else { FRUITLESS_FACTOR }
+}
+
+fn seconds_for(bytes: usize, bytes_per_second: f64) -> f64 {
+    f64::from(u32::try_from(bytes).unwrap_or(u32::MAX)) / bytes_per_second
+}
+
+/// Returns the result of `work`, its CPU time, and its time without a core.
+fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration, Duration) {
     let cpu_time = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
     let (cpu_before, began) = (cpu_time(), Instant::now());
     let result = work();
     let (elapsed, running) = (began.elapsed(), cpu_time().saturating_sub(cpu_before));
-    (result, running.as_secs_f64() + elapsed.saturating_sub(running).as_secs_f64() * PREEMPTED_FACTOR)
+    (result, running, elapsed.saturating_sub(running))
 }
 
 #[cfg(test)]
@@ -115,8 +132,16 @@ mod tests {
 
     #[test]
     fn only_large_commits_to_a_slow_disk_are_compressed() {
-        assert!(compresses(500_000, Duration::from_millis(4)));
-        assert!(!compresses(500_000, Duration::from_micros(500)), "a disk of 1 GB/s");
-        assert!(!compresses(50_000, Duration::from_millis(4)), "a light load");
+        assert!(compresses(500_000, Duration::from_millis(10)));
+        assert!(!compresses(500_000, Duration::from_millis(4)), "syncs of 125 MB/s");
+        assert!(!compresses(50_000, Duration::from_millis(10)), "a light load");
+    }
+
+    #[test]
+    fn a_busy_node_goes_on_compressing_only_what_is_cheaper_to_compress_than_to_write() {
+        let preempted = Duration::from_millis(3);
+        assert!(charge(990_000, Duration::from_micros(300), preempted) < 0.0, "a repeated value");
+        assert!(charge(750_000, Duration::from_millis(2), preempted) > BUDGET_SECONDS_MAX, "JSON");
+        assert!(charge(0, Duration::from_millis(1), Duration::ZERO) > BUDGET_SECONDS_MAX, "random values");
     }
 }
