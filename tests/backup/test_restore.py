@@ -166,6 +166,41 @@ def test_a_cluster_that_is_recovered_from_one_node_takes_its_cold_records_along(
     assert read(nodes, "t") == values(0, 1000)
 
 
+def test_a_recovered_cluster_needs_its_old_folder_while_a_tiered_topic_can_be_undeleted(directory, start):
+    nodes = start(*[directory.url] * 3)
+    nodes.run("cluster set backup.enable=true")
+    nodes.run(f"topic create t {TIERED}")
+    write(nodes, "t", values(0, 1000))
+    wait_until_cold(nodes)
+    nodes.run("topic delete t --yes")
+    for program in nodes.programs:
+        program.stop()
+    nodes.run(f"recover --unsafe --data {nodes.folder}/1 --yes")
+    nodes.programs[0].start()
+    wait_for("it takes a point", lambda: nodes.attempt("backup create").returncode == 0)
+    assert nodes.backup()["needs_source"]
+    nodes.run("topic undelete t")
+    assert read(nodes, "t") == values(0, 1000)
+
+
+def test_a_restored_topic_that_is_deleted_during_its_copy_still_needs_its_source(directory, start):
+    source, nodes = start(directory.url), start(directory.url)
+    source.run("cluster set backup.enable=true")
+    source.run("topic create t")
+    write(source, "t", ["old"])
+    source.run("backup create")
+    # The copy cannot finish without this object.
+    [tail] = directory.objects("*.tail")
+    hidden = tail.rename(directory.root / "hidden")
+    nodes.run("backup restore --yes")
+    nodes.run("topic delete t --yes")
+    hidden.rename(tail)
+    wait_for("it takes a point", lambda: nodes.attempt("backup create").returncode == 0)
+    assert nodes.backup()["needs_source"]
+    nodes.run("topic undelete t")
+    assert read(nodes, "t") == ["old"]
+
+
 def test_a_cluster_is_restored_at_other_sizes_and_outlives_its_source(directory, start):
     nodes = start(*[directory.url] * 3)
     nodes.run("cluster set backup.enable=true")

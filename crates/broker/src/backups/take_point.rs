@@ -249,7 +249,7 @@ fn is_self_contained(id: RestorePointId, point: &RestorePoint, image: &MetadataI
     let own = id.cluster.to_string();
     let mut may_return = image.deleted_topics().filter_map(|deleted| deleted.restorable.as_ref());
     point.objects().all(|object| object.key.starts_with(&own))
-        && may_return.all(|topic| topic.restored_from.is_none())
+        && may_return.all(|topic| topic.restored_from.is_none() && !topic.config.is_remote_storage_enabled)
         && image.partitions().all(|(id, topic, partition)| {
             let has_answered = topic.name.as_str() == GROUPS_TOPIC || point.entry(id).is_some();
             has_answered && partition.phase == PartitionPhase::Ready
