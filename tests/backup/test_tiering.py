@@ -4,6 +4,7 @@ import os
 import signal
 import time
 
+import pytest
 from bucket_clusters import KEYS, Directory, page, wait_for
 from clients import TIERED, channel, consumer, producer, read, read_with_kafka, values, wait_until_cold, write
 from confluent_kafka import TopicPartition
@@ -51,6 +52,34 @@ def test_an_outage_delays_no_producer_and_deletes_nothing(bucket, start):
     wait_until_cold(nodes)
     assert read(nodes, "t") == values(0, 2000)
     wait_for("the problem is gone", lambda: not nodes.backup()["problems"])
+
+
+@pytest.mark.parametrize("is_backed_up", [False, True])
+def test_records_that_expire_during_an_outage_wait_for_the_bucket(directory, start, is_backed_up):
+    nodes = start(directory.url)
+    nodes.run("cluster set disk.nearly.full.percent=100 topic.undelete.ms=0")
+    nodes.run(f"topic create t --config retention.ms=1 --config remote.storage.enable={str(not is_backed_up).lower()}")
+    if is_backed_up:
+        nodes.run("cluster set backup.enable=true backup.interval.ms=1000")
+        nodes.run("backup create")
+    write(nodes, "t", ["early"])
+    wait_for("retention works", lambda: not nodes.local_bytes())
+    directory.stop()
+    if is_backed_up:
+        wait_for("a restore point is overdue", lambda: nodes.backup()["age_ms"] > 2000)
+        last = nodes.backup()["newest"]["number"]
+    write(nodes, "t", values(0, 100))
+    # The same round of maintenance enforces retention and erases deleted topics.
+    for rounds in range(1, 3):
+        nodes.run("topic create gone")
+        nodes.run("topic delete gone --yes")
+        wait_for("a round is over", lambda: nodes.programs[0].log.read_text().count("removed a deleted topic") == rounds)
+    assert read(nodes, "t") == values(0, 100)
+    directory.start()
+    wait_for("retention goes on", lambda: not nodes.local_bytes())
+    if is_backed_up:
+        nodes.run(f"topic restore t --point {last + 1} --as saved --config retention.ms=-1")
+        assert read(nodes, "saved") == values(0, 100)
 
 
 def test_a_bucket_that_hangs_does_not_delay_the_other_partitions_of_a_fetch(s3, start):

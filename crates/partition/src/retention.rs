@@ -27,11 +27,15 @@ impl<R: Replica> Partition<R> {
     /// start past all segments that can be deleted under `retention.ms` and `retention.bytes`. Does nothing if
     /// this node is not serving the partition. Cancel-safe. Closing a segment can block on disk I/O.
     ///
+    /// The log start does not pass `uploaded_end` (see [`crate::Archiver::uploaded_end`]). Later records that have expired
+    /// become due for an upload instead.
+    ///
     /// # Errors
     /// Returns an error if the segment could not be closed or the log start could not be moved.
     pub async fn enforce_retention(
         &self,
         now: TimestampMs,
+        uploaded_end: Option<Offset>,
         deadline: Instant,
     ) -> Result<RetentionPass, PartitionError> {
         if self.inner.serving_status().is_err() {
@@ -40,7 +44,12 @@ impl<R: Replica> Partition<R> {
         let replica = &self.inner.replica;
         let rolled = replica.roll_if_expired(now)?;
         let watermarks = self.inner.watermarks();
-        let moved = retained_from(&self.files(), watermarks, &self.config(), now);
+        let expired = retained_from(&self.files(), watermarks, &self.config(), now);
+        let held_back = |end: &Offset| uploaded_end.is_some_and(|uploaded| uploaded < *end);
+        *self.inner.applied.archive.expired_end.lock() = expired.map(|(end, _)| end).filter(held_back);
+        let moved = expired
+            .map(|(end, reason)| (end.min(uploaded_end.unwrap_or(end)), reason))
+            .filter(|(end, _)| *end > watermarks.log_start());
         if let Some((offset, reason)) = moved {
             self.move_log_start(offset, reason, deadline).await?;
         }

@@ -210,7 +210,7 @@ async fn the_log_start_moves_by_committed_entries_and_survives_a_power_cut() {
         retention_bytes: Some(20 << 10),
         ..TopicConfig::default()
     }));
-    let pass = node.partition.enforce_retention(START, soon()).await.unwrap();
+    let pass = node.partition.enforce_retention(START, None, soon()).await.unwrap();
     let (retained_from, reason) = pass.moved.unwrap();
     assert_eq!(reason, LogStartReason::RetentionBytes);
     let watermarks = node.partition.describe().watermarks;

@@ -1,10 +1,12 @@
 //! Tests the deletion of topics, and of records by size, by age and on request. Each deletion frees disk space
 //! and affects no other data.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_proto::v1;
-use highwater_storage::disk::RealDisk;
+use highwater_server::{NodeConfig, NodeData, NodeEnvironment};
+use highwater_storage::disk::{RealDisk, SimDisk};
 use highwater_storage::{Durability, LogId, NewEntry, NewPayload, RaftLogOptions, SegmentOptions};
 use highwater_types::{
     Clock as _, PartitionId, PartitionIndex, RaftGroupId, RaftIndex, SystemClock, SystemRandom, Term, TopicId,
@@ -197,4 +199,40 @@ async fn followers_free_the_disk_space_of_deleted_records_without_further_writes
     .await;
     let has_one_segment = |node: &TestNode| log_files(&node.partition_directory(&topic, 0)).len() == 1;
     until("every replica has only the last segment", || nodes.iter().all(has_one_segment)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_waits_for_a_missing_bucket_until_the_disk_is_full() {
+    let (disk, folder) = (SimDisk::new(1), tempfile::tempdir().expect("a temporary directory"));
+    let data = NodeData::Disk(Arc::new(disk.for_process()));
+    let storage_url = Some(format!("file://{}/missing", folder.path().display()).parse().expect("an address"));
+    let node = TestNode::start_on(
+        |config| NodeConfig { storage_url, ..busy_upkeep(config) },
+        async |parts| NodeEnvironment { data, ..parts },
+    )
+    .await;
+    let until_empty = async |topic| {
+        let mut log = node.log().await;
+        while bounds(&mut log, topic, 0).await != Ok((1, 1)) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let mut log = node.log().await;
+    for (topic, is_tiered, retention) in
+        [("kept", "true", "-1"), ("expired", "true", "1"), ("local", "false", "1")]
+    {
+        node.create(
+            topic,
+            1,
+            &[("remote.storage.enable", is_tiered), ("local.retention.ms", "1"), ("retention.ms", retention)],
+        )
+        .await;
+        append(&mut log, topic, 0, b"old").await;
+    }
+    soon("retention has run", until_empty("local")).await;
+    assert_eq!(bounds(&mut log, "expired", 0).await, Ok((0, 1)));
+
+    disk.set_capacity(Some(disk.owned_bytes() + (1 << 20)));
+    soon("the expired record makes room", until_empty("expired")).await;
+    assert_eq!(values(&mut log, "kept", 0, 0).await, [b"old".to_vec()]);
 }

@@ -178,7 +178,8 @@ pub const CLUSTER_SETTINGS: &[Setting] = &[
         DISK_NEARLY_FULL,
         number(20, 100),
         "90",
-        "Share of a disk, in percent, at which deleted topics are erased early and replicas move to other nodes.",
+        "Share of a disk, in percent, at which deleted topics are erased early, replicas move to other nodes, \
+         and retention no longer waits for the bucket.",
     ),
     Setting::without_field(
         TOPIC_UNDELETE,

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_partition::{Partition, PartitionError};
-use highwater_types::{Clock, Offset, PartitionId, limits};
+use highwater_types::dynamic_settings::{BACKUP_INTERVAL, DISK_NEARLY_FULL};
+use highwater_types::{Clock, Offset, PartitionId, RestorePointId, limits};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::Checkpoints;
@@ -26,6 +27,8 @@ pub(super) struct Maintenance {
     /// The log starts for which a checkpoint was taken. If a segment cannot be freed yet, this avoids another one in each
     /// round.
     checkpointed: BTreeMap<PartitionId, Offset>,
+    /// As of the previous round.
+    newest_point: Option<RestorePointId>,
 }
 
 impl Maintenance {
@@ -36,7 +39,8 @@ impl Maintenance {
         checkpoints: Checkpoints,
     ) -> Self {
         let removal = ReplicaRemoval::new(Arc::clone(&cluster), Arc::clone(&replicas));
-        Self { cluster, replicas, clock, checkpoints, removal, checkpointed: BTreeMap::new() }
+        let newest_point = cluster.image().backup().newest;
+        Self { cluster, replicas, clock, checkpoints, removal, checkpointed: BTreeMap::new(), newest_point }
     }
 
     /// Runs maintenance rounds at intervals of `every`.
@@ -50,8 +54,14 @@ impl Maintenance {
     }
 
     async fn run_round(&mut self) {
+        let awaits_uploads = self.can_await_uploads().await;
+        let awaits_point = awaits_uploads && self.is_point_due();
+        let (version, is_backed_up) = (self.cluster.version(), self.cluster.settings().is_backup_enabled());
         for partition in self.replicas.partitions() {
-            self.enforce_retention(&partition).await;
+            if !awaits_point && let Some(archiver) = partition.archiver(version, is_backed_up) {
+                self.enforce_retention(&partition, awaits_uploads.then(|| archiver.uploaded_end()).flatten())
+                    .await;
+            }
             partition.forget_idle_producers();
             partition.end_abandoned_hold();
         }
@@ -71,9 +81,31 @@ impl Maintenance {
         self.removal.remove_moved_replicas().await;
     }
 
-    async fn enforce_retention(&self, partition: &Partition) {
+    /// Retention waits for the bucket only while the disk has room. Otherwise, expired records would stop the producers.
+    async fn can_await_uploads(&self) -> bool {
+        if self.replicas.archive().is_err() {
+            return false;
+        }
+        let disk = self.replicas.disk_use().await;
+        !disk.is_full && !disk.reaches(self.cluster.settings().number_of_cluster(DISK_NEARLY_FULL))
+    }
+
+    /// Records that expire during an outage of the bucket must get into the next restore point. Each new point allows one
+    /// round, even if it took longer than the interval.
+    fn is_point_due(&mut self) -> bool {
+        let image = self.cluster.image();
+        let (newest, settings) = (image.backup().newest, image.settings());
+        let age = |point: RestorePointId| Duration::from_millis(point.at.0.abs_diff(self.clock.now().0));
+        std::mem::replace(&mut self.newest_point, newest) == newest
+            && settings.is_backup_enabled()
+            && newest.is_some_and(|point| {
+                point.is_restorable && age(point) >= settings.duration_of_cluster(BACKUP_INTERVAL)
+            })
+    }
+
+    async fn enforce_retention(&self, partition: &Partition, uploaded_end: Option<Offset>) {
         let deadline = Instant::now() + Duration::from_millis(limits::ADMIN_TIMEOUT_MS);
-        match partition.enforce_retention(self.clock.now(), deadline).await {
+        match partition.enforce_retention(self.clock.now(), uploaded_end, deadline).await {
             Ok(pass) => {
                 if let Some((log_start, reason)) = pass.moved {
                     tracing::info!(partition = %partition.id(), %log_start, ?reason, "retention moved the log start");

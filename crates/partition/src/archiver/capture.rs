@@ -97,6 +97,7 @@ impl Archiver {
             return Err(PartitionError::Overtaken);
         }
         self.partition.end_hold(Duration::ZERO);
+        *self.state().captured_end.lock() = Some((self.term, end));
         let state = for_restore(&applied.state, start, None).expect("this build has encoded the state");
         Ok(Some(PartitionEntry { start: start.0, end: end.0, term: self.term.0, state, ..entry }))
     }

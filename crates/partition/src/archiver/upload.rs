@@ -30,6 +30,14 @@ impl Archiver {
         self.due_records(&self.manifest()).map_or(0, |offsets| self.partition.log().bytes_in(offsets))
     }
 
+    /// Returns the first offset that is not in the bucket, if the partition's records belong there.
+    pub fn uploaded_end(&self) -> Option<Offset> {
+        let manifest = self.manifest();
+        let captured = self.state().captured_end.lock().filter(|(term, _)| *term == self.term);
+        let end = captured.map_or(Offset::ZERO, |(_, end)| end).max(Offset(manifest.bounds.end));
+        self.wants_uploads(&manifest).then_some(end)
+    }
+
     /// Returns whether the manifest is of no more use. [`Archiver::advance`] then closes it, without the bucket.
     pub fn is_needless(&self) -> bool {
         let manifest = self.manifest();
@@ -50,6 +58,7 @@ impl Archiver {
 
     async fn start_over_in_turn(&self) -> Result<(), PartitionError> {
         let (manifest, archive) = (self.manifest(), self.partition.archive()?);
+        *self.state().captured_end.lock() = None;
         if manifest.bounds.is_open {
             self.commit(rewound(&manifest)).await?;
         }
@@ -163,8 +172,12 @@ impl Archiver {
         if offsets.is_empty() || !self.wants_uploads(manifest) {
             return None;
         }
-        let awaited =
-            self.partition.local_retention_end().max(Some(self.partition.compaction_goals().clean_below));
+        let expired_end = *self.state().expired_end.lock();
+        let awaited = self
+            .partition
+            .local_retention_end()
+            .max(expired_end)
+            .max(Some(self.partition.compaction_goals().clean_below));
         (awaited > Some(offsets.start) || log.bytes_in(offsets.clone()) >= self.object_bytes())
             .then_some(offsets)
     }

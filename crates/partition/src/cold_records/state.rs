@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use highwater_archive::{Archive, Manifest, ManifestChange};
-use highwater_types::Offset;
+use highwater_types::{Offset, Term};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -16,6 +16,10 @@ pub(crate) struct ArchiveState {
     cold_start: AtomicI64,
     /// The log start that a restore point has seen, and when.
     pub(crate) hold: Mutex<Option<(Offset, Instant)>>,
+    /// Where this replica last ended its uploads for a restore point, and in which term.
+    pub(crate) captured_end: Mutex<Option<(Term, Offset)>>,
+    /// The end of the expired records, if retention waits for their upload.
+    pub(crate) expired_end: Mutex<Option<Offset>>,
     /// Held from reading the manifest to changing it, so that a leader's tasks do not outdate each other's uploads.
     pub(crate) turn: tokio::sync::Mutex<()>,
 }

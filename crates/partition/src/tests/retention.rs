@@ -23,7 +23,7 @@ async fn three_segments(settings: &[(&str, &str)]) -> Scenario {
 
 async fn enforce(scenario: &Scenario, after_ms: i64) -> RetentionPass {
     let now = TimestampMs(START.0 + after_ms);
-    let pass = scenario.partition.enforce_retention(now, in_a_minute());
+    let pass = scenario.partition.enforce_retention(now, None, in_a_minute());
     pass.await.unwrap()
 }
 
