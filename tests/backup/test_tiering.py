@@ -67,7 +67,7 @@ def test_records_that_expire_during_an_outage_wait_for_the_bucket(directory, sta
     directory.stop()
     if is_backed_up:
         wait_for("a restore point is overdue", lambda: nodes.backup()["age_ms"] > 2000)
-        last = nodes.backup()["newest"]["number"]
+        last = max(int(point.name.split(".")[0]) for point in directory.root.parent.glob("**/*.point"))
     write(nodes, "t", values(0, 100))
     # The same round of maintenance enforces retention and erases deleted topics.
     for rounds in range(1, 3):
