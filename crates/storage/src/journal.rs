@@ -31,6 +31,7 @@ mod direct_write;
 mod error;
 pub mod file_name;
 pub mod frame;
+mod live_file;
 mod metrics;
 mod options;
 mod position;

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 
 use super::file_name::{self, FileKind};
 use super::frame::{COMMIT_BATCH_HEADER_LEN, FIRST_COMMIT_BATCH_POSITION};
+use super::live_file::LiveFile;
 use super::options::JournalOptions;
 use crate::disk::{Disk, DiskFile};
 
@@ -134,14 +135,14 @@ impl JournalFiles {
 }
 
 /// Turns a spare file of at least `capacity` bytes into the live file of `generation`. If there is no such
-/// spare file, prepares one first. Returns the file and its length. The file's name is durable on return.
+/// spare file, prepares one first. The file's name is durable on return.
 pub(super) fn take_file(
     disk: &dyn Disk,
     directory: &Path,
     files: &Mutex<JournalFiles>,
     generation: u64,
     capacity: u64,
-) -> io::Result<(Arc<dyn DiskFile>, u64)> {
+) -> io::Result<LiveFile> {
     let mut spare = files.lock().take_spare(capacity);
     if spare.is_none() {
         prepare_spare(disk, directory, files, capacity, Pace::Fast)?;
@@ -153,7 +154,7 @@ pub(super) fn take_file(
     disk.sync_dir(directory)?;
     // The file's full capacity counts toward the size of the live files, even while the file is empty.
     files.lock().live.insert(generation, spare.capacity);
-    Ok((disk.open(&path)?, spare.capacity))
+    Ok(LiveFile::new(disk.open(&path)?, spare.capacity))
 }
 
 /// Turns all journal files older than generation `first` into spare files. Deletes a file instead if it is

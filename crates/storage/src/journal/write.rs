@@ -5,7 +5,7 @@
 //! by a header in the journal.
 
 use std::borrow::Cow;
-use std::io::{self, IoSlice};
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -18,12 +18,13 @@ use super::error::JournalError;
 use super::frame::{
     COMMIT_BATCH_HEADER_LEN, CommitBatchHeader, FIRST_COMMIT_BATCH_POSITION, FileHeader, Frame, Origin, align,
 };
+use super::live_file::LiveFile;
 use super::metrics::JournalMetrics;
 use super::options::JournalOptions;
 use super::position::{Position, Progress, ResumePoint};
 use super::spare_files::{JournalFiles, take_file};
 use super::sync::SyncState;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::Disk;
 
 /// The only writer of the journal. Held by the submission queue while not in use.
 pub(super) struct Writer {
@@ -33,9 +34,8 @@ pub(super) struct Writer {
     /// Size of a new file, unless a commit batch needs a larger one.
     file_bytes: u64,
     journal_id: u64,
-    pub(super) file: Arc<dyn DiskFile>,
+    pub(super) file: LiveFile,
     generation: u64,
-    capacity: u64,
     /// Position of the next commit batch in `file`.
     position: u64,
     pub(super) synced: SyncState,
@@ -58,16 +58,16 @@ impl Writer {
         start: &ResumePoint,
     ) -> io::Result<Self> {
         let first_bytes = options.first_file_bytes;
-        let (file, capacity) = take_file(&*disk, &directory, &files, start.generation, first_bytes)?;
+        let mut file = take_file(&*disk, &directory, &files, start.generation, first_bytes)?;
         let header = FileHeader {
             generation: start.generation,
             first_lsn: start.next_lsn,
-            capacity,
+            capacity: file.capacity(),
             journal_id: start.journal_id,
             durable_lsn: start.durable_lsn,
             origin: Origin::Recovery,
         };
-        file.write_all_at(&mut [IoSlice::new(&header.encode())], 0)?;
+        file.write([&header.encode()[..]], 0)?;
         file.sync_data()?;
         Ok(Self {
             compressor: Compressor::new(options, disk.is_simulated()),
@@ -78,7 +78,6 @@ impl Writer {
             journal_id: start.journal_id,
             file,
             generation: start.generation,
-            capacity,
             position: FIRST_COMMIT_BATCH_POSITION,
             synced: SyncState::new(start.next_lsn, start.durable_lsn),
             stated_lsn: start.durable_lsn,
@@ -100,7 +99,7 @@ impl Writer {
 
     /// Returns the size of the current file, in bytes.
     pub(super) fn capacity(&self) -> u64 {
-        self.capacity
+        self.file.capacity()
     }
 
     /// Returns the number of frames that this writer has written.
@@ -115,7 +114,7 @@ impl Writer {
 
     /// Returns the space left in the current file, in bytes, not counting the header that ends the file.
     pub(super) fn room_in_file(&self) -> u64 {
-        self.capacity.saturating_sub(self.position + COMMIT_BATCH_HEADER_LEN as u64)
+        self.capacity().saturating_sub(self.position + COMMIT_BATCH_HEADER_LEN as u64)
     }
 
     /// Returns whether a commit batch with `len` bytes of frames fits in the current file.
@@ -187,10 +186,8 @@ impl Writer {
             last_in_file,
         };
         let head = header.encode(self.journal_id);
-        let mut slices = Vec::with_capacity(2 * frames.len() + 1);
-        slices.push(IoSlice::new(&head));
-        slices.extend(parts().filter(|part| !part.is_empty()).map(IoSlice::new));
-        self.file.write_all_at(&mut slices, self.position).map_err(|source| self.write_error(source))?;
+        let slices = [&head[..]].into_iter().chain(parts());
+        self.file.write(slices, self.position).map_err(|source| self.write_error(source))?;
         let written = self.next();
         let end = header.end(self.position);
         self.bytes += end - self.position;
@@ -207,24 +204,22 @@ impl Writer {
         let capacity =
             (FIRST_COMMIT_BATCH_POSITION + needed + COMMIT_BATCH_HEADER_LEN as u64).max(self.file_bytes);
         let generation = self.generation + 1;
-        let (file, capacity) = take_file(&*self.disk, &self.directory, &self.files, generation, capacity)
+        let mut file = take_file(&*self.disk, &self.directory, &self.files, generation, capacity)
             .map_err(|source| self.write_error(source))?;
         self.write_commit_batch(&[], 0, true)?;
         self.sync()?;
         let header = FileHeader {
             generation,
             first_lsn: self.synced.next_lsn(),
-            capacity,
+            capacity: file.capacity(),
             journal_id: self.journal_id,
             durable_lsn: self.synced.durable_lsn(),
             // Only the file created by recovery has `Origin::Recovery`.
             origin: Origin::Continued,
         };
-        file.write_all_at(&mut [IoSlice::new(&header.encode())], 0)
-            .map_err(|source| self.write_error(source))?;
+        file.write([&header.encode()[..]], 0).map_err(|source| self.write_error(source))?;
         self.file = file;
         self.generation = generation;
-        self.capacity = capacity;
         self.position = FIRST_COMMIT_BATCH_POSITION;
         Ok(())
     }

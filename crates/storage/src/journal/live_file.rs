@@ -1,0 +1,85 @@
+//! Writes a journal file from front to back, without making the kernel read it.
+//!
+//! A spare file waits long enough to drop out of the page cache. A write to part of a page would then wait until the rest
+//! has been read from the device. The first write to each page therefore fills that page up with zeros.
+
+use std::io::{self, IoSlice};
+use std::sync::Arc;
+
+use crate::disk::DiskFile;
+
+/// Also the usual block of a file system, which is all that it reads of a larger page.
+const PAGE_BYTES: u64 = 4096;
+static ZEROS: [u8; PAGE_BYTES as usize] = [0; _];
+
+/// The file that the journal currently writes. Invariant: `end ≤ capacity`.
+pub(super) struct LiveFile {
+    file: Arc<dyn DiskFile>,
+    capacity: u64,
+    /// End of the last write, without its zeros. The rest of the file is free space.
+    end: u64,
+}
+
+impl LiveFile {
+    pub(super) fn new(file: Arc<dyn DiskFile>, capacity: u64) -> Self {
+        Self { file, capacity, end: 0 }
+    }
+
+    pub(super) fn capacity(&self) -> u64 {
+        self.capacity
+    }
+
+    /// Writes `parts` at `position`, which may leave a gap after the last write.
+    pub(super) fn write<'a>(
+        &mut self,
+        parts: impl IntoIterator<Item = &'a [u8]>,
+        position: u64,
+    ) -> io::Result<()> {
+        let filled = self.end.next_multiple_of(PAGE_BYTES);
+        let before = if position > filled { position % PAGE_BYTES } else { 0 };
+        let mut slices: Vec<_> = [zeros(before)].into_iter().chain(parts).map(IoSlice::new).collect();
+        let end = position - before + slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
+        assert!(self.end <= position && end <= self.capacity, "{position}..{end} is free space of the file");
+        if end > filled {
+            slices.push(IoSlice::new(zeros(end.next_multiple_of(PAGE_BYTES).min(self.capacity) - end)));
+        }
+        slices.retain(|slice| !slice.is_empty());
+        self.end = end;
+        self.file.write_all_at(&mut slices, position - before)
+    }
+
+    pub(super) fn sync_data(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+}
+
+fn zeros<'a>(len: u64) -> &'a [u8] {
+    &ZEROS[..usize::try_from(len).expect("less than a page")]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::{Disk as _, SimDisk};
+
+    #[test]
+    fn a_write_needs_no_old_byte_of_its_pages_and_spares_earlier_writes() {
+        const OLD: u8 = 0xff;
+        let mut expected = vec![OLD; 30_000];
+        let file = SimDisk::new(1).create("recycled".as_ref()).unwrap();
+        file.write_all_at(&mut [IoSlice::new(&expected)], 0).unwrap();
+        let mut live = LiveFile::new(Arc::clone(&file), expected.len() as u64);
+        // Within a page, up to its end, across pages, after small and large gaps, and in the file's incomplete last page.
+        let writes = [0..64, 64..4096, 4096..4100, 4104..9000, 12_000..12_100, 21_000..21_008, 28_000..29_000];
+        for (range, value) in writes.into_iter().zip(1..) {
+            live.write([&vec![value; range.len()][..]], range.start as u64).unwrap();
+            expected[range].fill(value);
+            for page in expected.chunks_mut(ZEROS.len()).filter(|page| page.contains(&value)) {
+                page.iter_mut().filter(|byte| **byte == OLD).for_each(|byte| *byte = 0);
+            }
+            let mut found = vec![0; usize::try_from(file.len().unwrap()).unwrap()];
+            file.read_exact_at(&mut found, 0).unwrap();
+            assert!(found == expected, "after write {value}");
+        }
+    }
+}
