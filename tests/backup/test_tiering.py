@@ -1,5 +1,6 @@
 """Records that only the bucket has."""
 
+import fcntl
 import os
 import signal
 import time
@@ -97,6 +98,36 @@ def test_a_bucket_that_hangs_does_not_delay_the_other_partitions_of_a_fetch(s3, 
         assert reader.poll(15).value().decode() == value
     os.kill(s3.server.pid, signal.SIGCONT)
     assert reader.poll(60).value() == b"old"
+    reader.close()
+
+
+def test_a_slow_abort_marker_neither_delays_other_partitions_nor_reveals_its_records(directory, start):
+    nodes = start(directory.url)
+    nodes.run(f"topic create cold {TIERED}")
+    nodes.run("topic create hot")
+    writer = producer(nodes, transactional_id="writer")
+    writer.init_transactions()
+    writer.begin_transaction()
+    writer.produce("cold", "aborted")
+    writer.flush()
+    wait_until_cold(nodes)
+    earlier = set(directory.objects("*.records"))
+    writer.abort_transaction()
+    wait_for("the marker is uploaded", lambda: set(directory.objects("*.records")) - earlier)
+    wait_until_cold(nodes)
+    [marker] = set(directory.objects("*.records")) - earlier
+    write(nodes, "cold", ["kept"])
+    reader = consumer(nodes)
+    with marker.open() as held:
+        # A lease makes the node wait when it opens the file. The holder then gets a signal, which must be harmless.
+        fcntl.fcntl(held, fcntl.F_SETSIG, signal.SIGURG)
+        fcntl.fcntl(held, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        reader.assign([TopicPartition(topic, 0, 0) for topic in ["cold", "hot"]])
+        wait_for("the node wants the marker", lambda: fcntl.fcntl(held, fcntl.F_GETLEASE) != fcntl.F_WRLCK)
+        for value in "abc":
+            write(nodes, "hot", value)
+            assert reader.poll(15).value().decode() == value
+    assert reader.poll(60).value() == b"kept"
     reader.close()
 
 

@@ -6,11 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use highwater_archive::{
-    Archive, ArchiveError, BucketFaults, FormatError, Object, ObjectRecord, ObjectWriter, SimBucket,
+    Archive, ArchiveError, BucketFaults, FormatError, Object, ObjectRecord, ObjectWriter, RestorePoint,
+    SimBucket,
 };
 use highwater_records::{Batch, BatchBuilder};
 use highwater_storage::disk::SimDisk;
-use highwater_types::{ClusterId, Offset, SystemRandom, TimestampMs};
+use highwater_types::{ClusterId, Offset, RestorePointId, SystemRandom, TimestampMs};
 use uuid::Uuid;
 
 /// Stores an object whose record at each offset has that timestamp.
@@ -99,4 +100,25 @@ async fn more_readers_than_the_cache_holds_download_each_byte_about_once() {
     });
     assert!(join_all(readers).await.iter().all(|read| *read == (50, None)));
     assert!(archive.transfers().downloaded_bytes < READERS * record.file.size * 11 / 10);
+}
+
+#[tokio::test(start_paused = true)]
+async fn partitions_that_are_restored_from_two_points_download_each_once() {
+    let (bucket, archive, _) = stored(1, 1).await;
+    let (cluster, mut point_bytes) = (ClusterId(Uuid::from_u128(1)), 0);
+    let ids = [1, 2].map(|number| RestorePointId {
+        cluster,
+        number,
+        at: TimestampMs(1),
+        nonce: 1,
+        is_restorable: true,
+    });
+    for id in ids {
+        let bytes = RestorePoint { key: id.to_string(), ..RestorePoint::default() }.encode_object();
+        point_bytes += bytes.len() as u64;
+        bucket.with_objects(|objects| objects.insert(id.to_string(), bytes));
+    }
+    let restore = async |id: RestorePointId| assert_eq!(archive.point(id).await.unwrap().key, id.to_string());
+    join_all(ids.repeat(10).into_iter().map(restore)).await;
+    assert_eq!(archive.transfers().downloaded_bytes, point_bytes);
 }
