@@ -13,9 +13,9 @@ use std::time::Duration;
 use highwater_types::Gather as _;
 use parking_lot::Mutex;
 
+use super::current_file::CurrentFile;
 use super::file_name::{self, FileKind};
 use super::frame::{COMMIT_BATCH_HEADER_LEN, FIRST_COMMIT_BATCH_POSITION};
-use super::live_file::LiveFile;
 use super::options::JournalOptions;
 use crate::disk::{Disk, DiskFile};
 
@@ -142,7 +142,7 @@ pub(super) fn take_file(
     files: &Mutex<JournalFiles>,
     generation: u64,
     capacity: u64,
-) -> io::Result<LiveFile> {
+) -> io::Result<CurrentFile> {
     let mut spare = files.lock().take_spare(capacity);
     if spare.is_none() {
         prepare_spare(disk, directory, files, capacity, Pace::Fast)?;
@@ -154,7 +154,7 @@ pub(super) fn take_file(
     disk.sync_dir(directory)?;
     // The file's full capacity counts toward the size of the live files, even while the file is empty.
     files.lock().live.insert(generation, spare.capacity);
-    Ok(LiveFile::new(disk.open(&path)?, spare.capacity))
+    Ok(CurrentFile::new(disk.open(&path)?, spare.capacity))
 }
 
 /// Turns all journal files older than generation `first` into spare files. Deletes a file instead if it is

@@ -14,11 +14,11 @@ use highwater_types::FilePosition;
 use parking_lot::Mutex;
 
 use super::compression::Compressor;
+use super::current_file::CurrentFile;
 use super::error::JournalError;
 use super::frame::{
     COMMIT_BATCH_HEADER_LEN, CommitBatchHeader, FIRST_COMMIT_BATCH_POSITION, FileHeader, Frame, Origin, align,
 };
-use super::live_file::LiveFile;
 use super::metrics::JournalMetrics;
 use super::options::JournalOptions;
 use super::position::{Position, Progress, ResumePoint};
@@ -34,7 +34,7 @@ pub(super) struct Writer {
     /// Size of a new file, unless a commit batch needs a larger one.
     file_bytes: u64,
     journal_id: u64,
-    pub(super) file: LiveFile,
+    pub(super) file: CurrentFile,
     generation: u64,
     /// Position of the next commit batch in `file`.
     position: u64,

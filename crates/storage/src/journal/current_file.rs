@@ -8,19 +8,19 @@ use std::sync::Arc;
 
 use crate::disk::DiskFile;
 
-/// Also the usual block of a file system, which is all that it reads of a larger page.
+/// This also suffices where pages are larger, because a file system reads only the blocks that a write covers in part.
 const PAGE_BYTES: u64 = 4096;
 static ZEROS: [u8; PAGE_BYTES as usize] = [0; _];
 
 /// The file that the journal currently writes. Invariant: `end ≤ capacity`.
-pub(super) struct LiveFile {
+pub(super) struct CurrentFile {
     file: Arc<dyn DiskFile>,
     capacity: u64,
     /// End of the last write, without its zeros. The rest of the file is free space.
     end: u64,
 }
 
-impl LiveFile {
+impl CurrentFile {
     pub(super) fn new(file: Arc<dyn DiskFile>, capacity: u64) -> Self {
         Self { file, capacity, end: 0 }
     }
@@ -68,11 +68,11 @@ mod tests {
         let mut expected = vec![OLD; 30_000];
         let file = SimDisk::new(1).create("recycled".as_ref()).unwrap();
         file.write_all_at(&mut [IoSlice::new(&expected)], 0).unwrap();
-        let mut live = LiveFile::new(Arc::clone(&file), expected.len() as u64);
+        let mut current = CurrentFile::new(Arc::clone(&file), expected.len() as u64);
         // Within a page, up to its end, across pages, after small and large gaps, and in the file's incomplete last page.
         let writes = [0..64, 64..4096, 4096..4100, 4104..9000, 12_000..12_100, 21_000..21_008, 28_000..29_000];
         for (range, value) in writes.into_iter().zip(1..) {
-            live.write([&vec![value; range.len()][..]], range.start as u64).unwrap();
+            current.write([&vec![value; range.len()][..]], range.start as u64).unwrap();
             expected[range].fill(value);
             for page in expected.chunks_mut(ZEROS.len()).filter(|page| page.contains(&value)) {
                 page.iter_mut().filter(|byte| **byte == OLD).for_each(|byte| *byte = 0);
