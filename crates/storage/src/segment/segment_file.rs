@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use super::damaged_segments::DamageMark;
 use super::error::SegmentError;
 use super::map_budget::{Evictable, MapBudget};
-use super::sparse_index::SparseIndex;
+use super::sparse_index::{Seek, SparseIndex};
 use crate::disk::{Disk, DiskFile, Mapping};
 
 /// File extensions of a segment's three files.
@@ -226,14 +226,21 @@ impl Segment {
 
     /// Returns how many of the `bytes_max` bytes for a read at `from` are in this segment, if they have been in
     /// memory since this process wrote them. The read then does not block, and the data need not be verified.
-    /// `size` is the published size of the segment. Never blocks. Might return `None` even if the data is in
+    /// `size` is the published size of the segment. Waits for no lock. Might return `None` even if the data is in
     /// memory.
     pub(crate) fn bytes_still_in_memory(&self, size: u64, from: Offset, bytes_max: usize) -> Option<usize> {
         if bytes_max > CHECKED_BYTES_MAX || self.was_evicted.load(Ordering::Relaxed) {
             return None;
         }
-        let start = self.index.try_lock()?.as_ref()?.floor_of_offset(from).position;
         let mapping = self.resident.try_lock()?.mapping.clone()?;
+        // A block of the index was written after its batches, so it is very likely in memory if the first of them is.
+        // Otherwise, `start` is that batch, and the checks below fail.
+        let read_block = |number, first| {
+            let is_cached = (self.recovered_bytes..mapping.len()).contains(&first)
+                && mapping.is_in_memory(first..first + 1);
+            is_cached.then(|| self.read_index_block(number))?
+        };
+        let start = self.index.try_lock()?.as_mut()?.floor(Seek::Offset(from), read_block).position;
         let end = size.min(start.saturating_add(bytes_max as u64));
         if start < self.recovered_bytes || start > end || end > mapping.len() {
             return None;

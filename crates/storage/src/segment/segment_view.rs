@@ -13,7 +13,7 @@ use super::extent::Extent;
 use super::log_slices::LogSlices;
 use super::run_table::Run;
 use super::segment_file::{LOG, Segment};
-use super::sparse_index::SparseIndex;
+use super::sparse_index::Seek;
 use crate::disk::{DiskFile, Mapping, is_device_failure};
 
 /// A snapshot of one segment. It covers only written data, which never changes.
@@ -48,15 +48,12 @@ impl ViewScan {
 }
 
 impl SegmentView {
-    /// Starts a scan at the location that `find` looks up in the index. If the batch header at that location
+    /// Starts a scan at the location that the index has for `seek`. If the batch header at that location
     /// contradicts the index, rebuilds the index. Returns an error if the header itself turns out to be
     /// corrupt.
-    pub(crate) fn scan_from(
-        &self,
-        find: impl Fn(&mut SparseIndex) -> BatchLocation,
-    ) -> Result<ViewScan, SegmentError> {
+    pub(crate) fn scan_from(&self, seek: Seek) -> Result<ViewScan, SegmentError> {
         let is_damaged = self.segment.damage().is_set();
-        let at = match self.segment.with_index(&self.extent, &self.runs, &find) {
+        let at = match self.segment.floor(&self.extent, &self.runs, seek) {
             // The index cannot be rebuilt from corrupt batches, so the scan starts at the first batch.
             Err(_) if is_damaged => BatchLocation::start(self.extent.base),
             found => found?,
@@ -69,7 +66,7 @@ impl SegmentView {
             return Ok(scan);
         }
         self.segment.rebuild_index(&self.extent, &self.runs)?;
-        let at = self.segment.with_index(&self.extent, &self.runs, &find)?;
+        let at = self.segment.floor(&self.extent, &self.runs, seek)?;
         self.scan_at(at)
     }
 
@@ -82,7 +79,7 @@ impl SegmentView {
         below: Offset,
         bytes_max: usize,
     ) -> Result<LogSlices, SegmentError> {
-        let mut scan = self.scan_from(|index| index.floor_of_offset(from))?;
+        let mut scan = self.scan_from(Seek::Offset(from))?;
         if scan.mapping.is_none() {
             return read_checked(&mut scan, from, below, bytes_max);
         }
@@ -119,7 +116,7 @@ impl SegmentView {
         if self.segment.damage().is_set() {
             return Ok(bytes_max);
         }
-        let at = self.segment.with_index(&self.extent, &self.runs, |index| index.floor_of_offset(from))?;
+        let at = self.segment.floor(&self.extent, &self.runs, Seek::Offset(from))?;
         let Extent { size, sealed, .. } = self.extent;
         let mapping = self.segment.mapping(size, sealed)?;
         let load = |start: u64, end: u64| {
@@ -131,7 +128,7 @@ impl SegmentView {
         let end_of_read = |start: u64| size.min(start.saturating_add(bytes_max as u64));
         let mut end = end_of_read(at.position);
         load(at.position, end)?;
-        let mut scan = self.scan_from(|index| index.floor_of_offset(from))?;
+        let mut scan = self.scan_from(Seek::Offset(from))?;
         let mut first = None;
         while let Some(batch) = scan.scanner.peek()? {
             if batch.header.next_offset() <= from {
@@ -163,7 +160,7 @@ impl SegmentView {
         ordinal: u32,
         mut take: impl FnMut(u32, StampedBatch) -> bool,
     ) -> Result<(), SegmentError> {
-        let mut scan = self.scan_from(|index| index.floor_of_ordinal(ordinal))?;
+        let mut scan = self.scan_from(Seek::Ordinal(ordinal))?;
         while let Some(batch) = scan.scanner.next()? {
             if batch.at.ordinal < ordinal {
                 continue;

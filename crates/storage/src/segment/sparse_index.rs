@@ -1,8 +1,13 @@
-//! In-memory sparse index of one segment. Each entry contains the position and base offset of a batch, the
+//! Sparse index of one segment. Each entry contains the position and base offset of a batch, the
 //! number of batches before it in the segment, and the largest timestamp in those batches.
 //!
 //! The index is only a hint. Checksums already reveal corrupt entries in the index files, but readers also
 //! check the header of the batch that an entry points to.
+//!
+//! A segment of 1 GiB has up to 6 MiB of entries, and a node has a thousand segments open. Only the newest entries
+//! therefore stay in memory. The older ones form blocks, which a lookup reads from the index files.
+//!
+//! Invariant: `blocks.len() * BLOCK_ENTRIES ≤ persisted`.
 
 use highwater_types::{Offset, TimestampMs};
 
@@ -11,10 +16,52 @@ use super::extent::Extent;
 use super::index_entry::{IndexChain, IndexEntry, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES};
 use super::run_table::Run;
 
+/// A block is one page of each index file.
+pub(crate) const BLOCK_ENTRIES: usize = 256;
+
+/// What a lookup searches for.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Seek {
+    Offset(Offset),
+    /// The batch that has this many batches before it in the segment.
+    Ordinal(u32),
+    /// The first record at or after `from` whose timestamp is at least `time`.
+    Time {
+        time: TimestampMs,
+        from: Offset,
+    },
+}
+
+impl Seek {
+    /// Returns whether the batches before the entry can be skipped.
+    fn skips_to(self, entry: &IndexEntry, base: Offset) -> bool {
+        let at = entry.floor(base);
+        match self {
+            Self::Offset(offset) => at.offset <= offset,
+            Self::Ordinal(ordinal) => at.ordinal <= ordinal,
+            Self::Time { time, from } => at.offset <= from || entry.newest_before < time,
+        }
+    }
+}
+
+/// What stays in memory of a block.
+#[derive(Debug, Clone, Copy)]
+struct Block {
+    first: IndexEntry,
+    /// Running checksums of the entries before the block.
+    chain: IndexChain,
+}
+
 /// Index entries of a segment and how many of them have been written to the index files.
 #[derive(Debug)]
 pub(crate) struct SparseIndex {
     base: Offset,
+    blocks: Vec<Block>,
+    /// Running checksums of the entries in all blocks.
+    blocks_chain: IndexChain,
+    /// Entries of the block that was read last. A consumer that catches up needs it many times.
+    loaded_block: Vec<IndexEntry>,
+    /// Entries after the blocks.
     entries: Vec<IndexEntry>,
     /// Number of leading entries present in both files.
     persisted: usize,
@@ -43,7 +90,17 @@ pub(crate) struct PendingEntries {
 impl SparseIndex {
     /// Creates an empty index that has no files yet.
     pub(crate) fn empty(base: Offset) -> Self {
-        Self { base, entries: Vec::new(), persisted: 0, chain: IndexChain::new(base), excess: false }
+        let chain = IndexChain::new(base);
+        Self {
+            base,
+            blocks: Vec::new(),
+            blocks_chain: chain,
+            loaded_block: Vec::new(),
+            entries: Vec::new(),
+            persisted: 0,
+            chain,
+            excess: false,
+        }
     }
 
     /// Creates an empty index that will replace the existing index files.
@@ -73,12 +130,13 @@ impl SparseIndex {
             || !time_rest.is_empty()
             || offsets.len() != index.persisted
             || times.len() != index.persisted;
+        index.unload_old_entries();
         index
     }
 
     /// Returns the number of entries. It fits in 32 bits, because a segment has fewer than 2^32 bytes.
     pub(crate) fn len(&self) -> u32 {
-        u32::try_from(self.entries.len()).unwrap_or(u32::MAX)
+        u32::try_from(self.entries_in_blocks() + self.entries.len()).unwrap_or(u32::MAX)
     }
 
     /// Returns the location of the last indexed batch and the largest timestamp in the batches before it.
@@ -104,31 +162,42 @@ impl SparseIndex {
         }
     }
 
-    /// Returns the location of the last indexed batch at or before `offset`.
-    pub(crate) fn floor_of_offset(&self, offset: Offset) -> BatchLocation {
-        let relative = offset.0 - self.base.0;
-        self.floor(self.entries.partition_point(|entry| i64::from(entry.relative_offset) <= relative))
-    }
-
-    /// Returns the location of the last indexed batch whose number is at most `ordinal`.
-    pub(crate) fn floor_of_ordinal(&self, ordinal: u32) -> BatchLocation {
-        self.floor(self.entries.partition_point(|entry| entry.ordinal <= ordinal))
-    }
-
-    /// Returns the location of the last indexed batch for which all preceding batches have timestamps before
-    /// `time`.
-    pub(crate) fn floor_of_time(&self, time: TimestampMs) -> BatchLocation {
-        self.floor(self.entries.partition_point(|entry| entry.newest_before < time))
+    /// Returns the location of the last indexed batch from which a scan finds what it seeks.
+    ///
+    /// `read_block` gets the number of a block and the position of its first batch, and returns the block's bytes in both
+    /// files. If they are missing or corrupt, the scan merely starts earlier in the block.
+    pub(crate) fn floor(
+        &mut self,
+        seek: Seek,
+        read_block: impl FnOnce(usize, u64) -> Option<[Vec<u8>; 2]>,
+    ) -> BatchLocation {
+        let base = self.base;
+        let search = |entries: &[IndexEntry]| {
+            entries[..entries.partition_point(|entry| seek.skips_to(entry, base))].last().copied()
+        };
+        if let Some(entry) = search(&self.entries) {
+            return entry.floor(base);
+        }
+        let after = self.blocks.partition_point(|block| seek.skips_to(&block.first, base));
+        let Some(number) = after.checked_sub(1) else { return BatchLocation::start(base) };
+        let Block { first, mut chain } = self.blocks[number];
+        if self.loaded_block.first() != Some(&first) {
+            let [offsets, times] = read_block(number, first.position.into()).unwrap_or_default();
+            let encoded = offsets.as_chunks().0.iter().zip(times.as_chunks().0);
+            self.loaded_block.clear();
+            self.loaded_block.extend(encoded.map_while(|(offset, time)| chain.decode(offset, time).ok()));
+        }
+        search(&self.loaded_block).unwrap_or(first).floor(base)
     }
 
     /// Returns whether the files contain exactly the entries of this index.
     pub(crate) fn is_persisted(&self) -> bool {
-        self.persisted == self.entries.len() && !self.excess
+        self.persisted == self.entries_in_blocks() + self.entries.len() && !self.excess
     }
 
     /// Returns the entries not yet written to the files.
     pub(crate) fn pending(&self) -> PendingEntries {
-        let entries = &self.entries[self.persisted..];
+        let entries = &self.entries[self.persisted - self.entries_in_blocks()..];
         let mut pending = PendingEntries {
             after: self.persisted,
             count: entries.len(),
@@ -150,13 +219,28 @@ impl SparseIndex {
         self.persisted = pending.after + pending.count;
         self.chain = pending.chain;
         self.excess = false;
+        self.unload_old_entries();
     }
 
-    fn floor(&self, after: usize) -> BatchLocation {
-        match self.entries[..after].last() {
-            Some(entry) => entry.floor(self.base),
-            None => BatchLocation::start(self.base),
+    fn entries_in_blocks(&self) -> usize {
+        self.blocks.len() * BLOCK_ENTRIES
+    }
+
+    /// Turns persisted entries into blocks. At least a block's worth stays, for readers near the end of the log.
+    fn unload_old_entries(&mut self) {
+        let count = ((self.persisted - self.entries_in_blocks()) / BLOCK_ENTRIES).saturating_sub(1);
+        if count == 0 {
+            return;
         }
+        let (old, recent) = self.entries.split_at(count * BLOCK_ENTRIES);
+        for block in old.chunks(BLOCK_ENTRIES) {
+            self.blocks.push(Block { first: block[0], chain: self.blocks_chain });
+            for entry in block {
+                self.blocks_chain.encode(entry);
+            }
+        }
+        self.entries = recent.to_vec();
+        assert!(self.entries_in_blocks() <= self.persisted, "blocks are in the files");
     }
 
     /// Returns whether an entry can follow the last one.
@@ -183,5 +267,41 @@ impl SparseIndex {
         runs[..after].last().is_some_and(|run| {
             run.position.0 <= at.position && (run.ordinal..run.ordinal + run.batches).contains(&at.ordinal)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gibibyte_of_small_batches_is_indexed_exactly_with_64_kib_of_memory() {
+        const BATCHES: u32 = 1 << 18;
+        let at = |ordinal: u32| BatchLocation {
+            offset: Offset(ordinal.into()),
+            position: u64::from(ordinal) << 12,
+            ordinal,
+        };
+        let (mut index, mut offsets, mut times) = (SparseIndex::empty(Offset(0)), Vec::new(), Vec::new());
+        for ordinal in 1..BATCHES {
+            index.push(at(ordinal), TimestampMs(0));
+            if ordinal % 1000 == 0 {
+                let pending = index.pending();
+                index.mark_persisted(&pending);
+                offsets.extend(pending.offset);
+                times.extend(pending.time);
+            }
+        }
+        let mut reads = 0;
+        for ordinal in 0..BATCHES {
+            let found = index.floor(Seek::Ordinal(ordinal), |number, _| {
+                reads += 1;
+                Some([&offsets, &times].map(|file| file[number << 12..][..1 << 12].to_vec()))
+            });
+            assert_eq!(found, at(ordinal));
+        }
+        assert_eq!(reads, index.blocks.len());
+        let entries = index.entries.capacity() + index.loaded_block.capacity();
+        assert!(entries * size_of::<IndexEntry>() + index.blocks.capacity() * size_of::<Block>() <= 64 << 10);
     }
 }

@@ -11,6 +11,7 @@ use super::error::{Damage, SegmentError};
 use super::extent::Newest;
 use super::segment_view::SegmentView;
 use super::segmented_log::SegmentedLog;
+use super::sparse_index::Seek;
 
 impl SegmentedLog {
     /// Returns the smallest offset in `from .. below` whose record has a timestamp at or after `time`, along
@@ -72,11 +73,7 @@ impl SegmentView {
         from: Offset,
         below: Offset,
     ) -> Result<Option<(Offset, TimestampMs)>, SegmentError> {
-        let mut scan = self.scan_from(|index| {
-            let by_time = index.floor_of_time(time);
-            let by_offset = index.floor_of_offset(from);
-            if by_time.position < by_offset.position { by_offset } else { by_time }
-        })?;
+        let mut scan = self.scan_from(Seek::Time { time, from })?;
         while let Some(batch) = scan.scanner.next()? {
             if batch.header.base_offset >= below {
                 return Ok(None);

@@ -1,16 +1,19 @@
 //! Tests corrupt segment files: flips a bit in every byte of every file, and truncates every file to every
 //! possible length. Corruption must be detected or harmless, and reads must never return wrong data.
 
+use std::io::IoSlice;
 use std::path::Path;
 
-use highwater_records::{Batch, BatchHeader, split_batches};
+use highwater_records::{Batch, BatchHeader, Compression, split_batches};
 use highwater_storage::disk::SimDisk;
 use highwater_storage::segment::{
     Damage, SegmentBatches, SegmentError, SegmentManifest, SegmentedLog, verify_partition,
 };
 use highwater_types::{Offset, TimestampMs};
 
-use crate::segments::support::{Bed, DIR, Model, Rng, assert_same, checkpoint, concat, fill};
+use crate::segments::support::{
+    Bed, DIR, Model, Rng, append, assert_same, assert_same_in_order, checkpoint, concat, fill,
+};
 
 fn sealed_and_active() -> (Bed, SimDisk, Model, SegmentManifest) {
     let mut bed = Bed::sim(1);
@@ -167,6 +170,34 @@ fn a_missing_log_file_is_reported_and_a_missing_index_is_rebuilt() {
         }
         bed.disk.rename(aside, &file).expect("the file as it was");
     }
+}
+
+#[test]
+fn lookups_in_a_long_index_are_right_even_if_its_files_are_damaged_while_it_is_open() {
+    let mut bed = Bed::sim(1);
+    (bed.options.index_interval_bytes, bed.options.segment_bytes) = (1, 1 << 20);
+    let (log, mut model) = (bed.create(Offset(0)), Model::new(Offset(0)));
+    for time in 0..1200 {
+        append(&log, &model.make(&[time], 3, Compression::None)).expect("an append");
+        if time % 300 == 0 {
+            checkpoint(&log);
+        }
+    }
+    let check = |log: &SegmentedLog| {
+        assert_same_in_order(log, &model);
+        for time in (0..1200).rev().step_by(7) {
+            let found = log.offset_for_time(TimestampMs(time), Offset(0), model.next_offset).expect("a lookup");
+            assert_eq!(found, Some((Offset(time), TimestampMs(time))));
+        }
+    };
+    check(&log);
+    let reopened = bed.open(&checkpoint(&log)).expect("an open");
+    check(&reopened);
+    let index = Path::new(DIR).join("00000000000000000000.timeindex");
+    bed.disk.open(&index).unwrap().write_all_at(&mut [IoSlice::new(&[0; 64])], 5000).unwrap();
+    check(&reopened);
+    bed.disk.remove_file(&index).unwrap();
+    check(&reopened);
 }
 
 #[test]

@@ -19,7 +19,7 @@ use crate::segment::error::SegmentError;
 use crate::segment::extent::Extent;
 use crate::segment::index_entry::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES};
 use crate::segment::run_table::Run;
-use crate::segment::sparse_index::SparseIndex;
+use crate::segment::sparse_index::{BLOCK_ENTRIES, Seek, SparseIndex};
 
 impl Segment {
     /// Runs `look` on the index, loading or rebuilding it first if necessary.
@@ -37,6 +37,27 @@ impl Segment {
         let found = look(index);
         self.index_entries.store(index.len(), Ordering::Release);
         Ok(found)
+    }
+
+    /// Returns where a scan must start to find what it seeks. May block on disk I/O.
+    pub(crate) fn floor(
+        self: &Arc<Self>,
+        extent: &Extent,
+        runs: &[Run],
+        seek: Seek,
+    ) -> Result<BatchLocation, SegmentError> {
+        self.with_index(extent, runs, |index| index.floor(seek, |number, _| self.read_index_block(number)))
+    }
+
+    /// Reads a block from both index files. Lookups also work without it, so an error is not worth reporting.
+    pub(super) fn read_index_block(&self, number: usize) -> Option<[Vec<u8>; 2]> {
+        let read = |extension, entry_bytes: usize| {
+            let mut bytes = vec![0; BLOCK_ENTRIES * entry_bytes];
+            let position = (number * bytes.len()) as u64;
+            self.disk.open(&self.path(extension)).ok()?.read_exact_at(&mut bytes, position).ok()?;
+            Some(bytes)
+        };
+        Some([read(INDEX, OFFSET_ENTRY_BYTES)?, read(TIME_INDEX, TIME_ENTRY_BYTES)?])
     }
 
     /// Returns the number of index entries. At least this many are durable after the next sync.
