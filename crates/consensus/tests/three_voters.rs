@@ -37,6 +37,32 @@ async fn the_first_candidate_of_a_new_group_becomes_its_first_leader() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_slow_first_candidate_wins_in_the_same_term_as_a_fast_one() {
+    for delay_ms in [0, 60, 90, 120, 150] {
+        let (cluster, preferred) = (Cluster::new(11), NODES[0]);
+        cluster.start_all(&NODES).await;
+        for node in NODES {
+            cluster.group(node).set_first_candidate(preferred);
+            cluster.slow(preferred, node, Duration::from_millis(delay_ms));
+        }
+        let leader = cluster.leader().await;
+        assert_eq!((leader, cluster.group(leader).status().term), (preferred, Term(2)), "{delay_ms} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_group_elects_another_leader_if_its_first_candidate_never_campaigns() {
+    let (cluster, preferred) = (Cluster::new(11), NODES[0]);
+    cluster.start_all(&NODES).await;
+    for node in NODES {
+        cluster.group(node).set_first_candidate(preferred);
+    }
+    cluster.remove(preferred).await;
+    let leader = cluster.leader_among(|node| node != preferred).await;
+    assert_eq!(cluster.produce(leader, 0).await.unwrap(), Offset(0));
+}
+
 #[tokio::test]
 async fn a_dead_leader_is_replaced_and_no_acked_record_is_lost() {
     let cluster = Cluster::new(12);

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from itertools import pairwise
 
+from tool_runs.cluster import NODES
 from tool_runs.program import Failure
 
 from .flow import Flow
@@ -38,8 +39,14 @@ def recreated_topic(producer: Command, trial: Trial) -> str:
     # A send between the two commands would create the topic automatically.
     flow.pause()
     trial.wait_for_events("before the fault", flow, ["sent"], range(flow.next_number))
+    _, old_epoch = trial.cluster.leadership(TOPIC)
     trial.cluster.run("topic", "delete", TOPIC)
     trial.cluster.create_topic(TOPIC, partitions=1)
+    # A stalled machine can cause an extra election. librdkafka ignores a lower epoch than it knows, also on Kafka:
+    # https://github.com/confluentinc/librdkafka/issues/4898
+    leader, epoch = trial.cluster.leadership(TOPIC)
+    for step in range(old_epoch - epoch):
+        trial.cluster.run("partition", "transfer", f"{TOPIC}-0", "--to", (leader + step) % NODES + 1)
     first = flow.next_number
     flow.resume()
     expect_successes(trial, flow, first)

@@ -3,6 +3,9 @@
 //! When a leader's process dies, all voters of its groups notice simultaneously. To avoid split votes, they
 //! campaign one at a time, in an order that differs between groups. In a new group, the preferred leader comes first.
 //!
+//! That leader gets ample time, so that new partitions begin with the same leader epoch, as in Kafka. If a topic is created
+//! again with a lower epoch than before, librdkafka ignores its leader.
+//!
 //! Invariants:
 //! - A replica campaigns only while its node does not support the group's leader (see `liveness.rs`). After a
 //!   restart of its node, it also waits until all promises made before the restart have expired (R14).
@@ -17,6 +20,7 @@
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
+use highwater_storage::Vote;
 use highwater_types::{NodeId, Term};
 use tokio::time::Instant;
 
@@ -28,6 +32,11 @@ use crate::raft_host::RaftHost;
 
 /// A replica delays its election by this much for each live replica ahead of it in the group's election order.
 const RANK_DELAY: Duration = Duration::from_millis(150);
+/// In a new group, the other replicas wait this much longer while the first candidate's node is alive. A busy node starts its
+/// groups late. A node with a full disk never does, so a longer wait would slow down the creation of large topics.
+const HEAD_START: Duration = Duration::from_secs(1);
+/// Nobody wins this term, because each founder of a group votes for itself in it.
+const FOUNDING_TERM: Term = Term(1);
 /// Minimum interval between elections started by the same replica. Replicas later in the election order wait
 /// longer, to avoid repeated split votes.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -48,7 +57,10 @@ pub(super) async fn stand(
     // Start the delays only once this replica may vote. If they started with the process, they would already be
     // over by then, and nodes that started together would campaign simultaneously.
     let since = state.leaderless_since.filter(|_| group.shared.liveness.may_vote()).unwrap_or(now);
-    let given = group.log().vote().filter(|vote| !vote.committed && vote.node != group.shared.node);
+    let (own, first) = (group.shared.node, first_candidate(group));
+    // The first candidate has no rival, so it waits for its own election as it would for another's.
+    let is_awaited = |vote: &Vote| vote.node != own || (first == Some(own) && vote.term > FOUNDING_TERM);
+    let given = group.log().vote().filter(|vote| !vote.committed && is_awaited(vote));
     let known = state.granted.filter(|(vote, _)| Some(*vote) == given);
     let granted = known.or(given.map(|vote| (vote, now)));
     let elections = state.elections + u32::from(granted.is_some() && known.is_none());
@@ -60,7 +72,8 @@ pub(super) async fn stand(
     let rank = rank(host, group, status);
     let retry_delay = (RETRY_DELAY + RANK_DELAY / 2 * rank) * backoff;
     let stood_lately = state.stood_at.is_some_and(|stood_at| stood_at + retry_delay > now);
-    let is_turn = now >= since + RANK_DELAY * rank;
+    let gives_way = first.is_some_and(|first| first != own && is_alive(host, group, first));
+    let is_turn = now >= since + HEAD_START * u32::from(gives_way) + RANK_DELAY * rank;
     if stood_lately || !is_turn || !group.shared.liveness.may_vote() || !group.may_stand() {
         return state;
     }
@@ -88,17 +101,22 @@ pub(super) async fn stand(
     ActiveGroup { stood_at: Some(now), campaign_until, elections: elections + u32::from(is_possible), ..state }
 }
 
+/// Returns the preferred leader of a group that has never had a leader.
+fn first_candidate(group: &RaftGroup) -> Option<NodeId> {
+    let is_new = *group.shared.applied_term.borrow() == Term::ZERO;
+    group.shared.first_candidate.get().copied().filter(|_| is_new)
+}
+
 /// Returns the number of live replicas ahead of this one in the group's election order.
 fn rank(host: &RaftHost, group: &RaftGroup, status: &RaftGroupStatus) -> u32 {
     let own = group.shared.node;
-    let is_new = *group.shared.applied_term.borrow() == Term::ZERO;
-    let first = group.shared.first_candidate.get().filter(|_| is_new);
+    let first = first_candidate(group);
     let place = |voter: NodeId| {
         // The order is the same on all nodes but differs between groups. When a node dies, the new leaders of
         // its groups are therefore spread over several nodes.
         let mut hasher = Fnv::default();
         (group.id().to_bytes(), voter.0).hash(&mut hasher);
-        (first != Some(&voter), hasher.finish(), voter)
+        (first != Some(voter), hasher.finish(), voter)
     };
     let before = status
         .all_voters()
