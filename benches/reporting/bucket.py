@@ -57,15 +57,17 @@ def producing(_: Minio, start: Start, rounds: int) -> Iterator[str]:
     tiered, plain = start(3, True), start(3, False)
     tiered.run("cluster set backup.enable=true")
     tiered.run(f"topic create load --partitions 6 {TIERED}128MiB")
-    plain.run("topic create load --partitions 6")
+    # Both clusters keep as much on their disks. Otherwise, only one would pay for filling new page cache.
+    plain.run("topic create load --partitions 6 --config retention.bytes=128MiB --config segment.bytes=128MiB")
 
     def load(cluster: Cluster) -> str:
-        kafka_load("load", cluster, "-fill", RECORDS_PER_GIB // 2)
+        kafka_load("load", cluster, "-fill", RECORDS_PER_GIB)
         if cluster == measured(tiered):
             tiered.run("backup create")
-        return json.dumps({"records": RECORDS_PER_GIB // 2})
+        return json.dumps({"records": RECORDS_PER_GIB})
 
-    turns = Turns([measured(tiered), measured(plain)], load, rounds)
+    # Single turns vary by a factor of two.
+    turns = Turns([measured(tiered), measured(plain)], load, 3 * rounds)
     yield row("CPU time per record, with tiering and backup", f"{turns.ours('cpu_us')} µs", "without", turns.ratio("cpu_us"))
 
 
