@@ -40,6 +40,10 @@ pub(super) async fn run(shared: Arc<Shared>, bucket: Arc<SimBucket>) {
     let restores = async {
         sleep(Duration::from_millis(chance.within(2000..8000))).await;
         let acknowledged = restore(&shared, &client, "restored").await;
+        while shared.is_loading() && !has_all_replicas(&client, "restored").await {
+            sleep(PAUSE).await;
+        }
+        *shared.console.spares_disks.lock() = false;
         // By then, the point has usually expired.
         shared.reach(Phase::Settle).await;
         compare(&shared, &client, "restored", acknowledged).await;
@@ -94,6 +98,7 @@ async fn restore(shared: &Shared, client: &Client, name: &str) -> Offset {
         }
         sleep(PAUSE).await;
     }
+    *shared.console.spares_disks.lock() = true;
     let request =
         v1::RestoreTopicRequest { topic: SOURCE.to_owned(), new_name: name.to_owned(), ..Default::default() };
     loop {
@@ -107,6 +112,17 @@ async fn restore(shared: &Shared, client: &Client, name: &str) -> Offset {
             _ => sleep(PAUSE).await,
         }
     }
+}
+
+async fn has_all_replicas(client: &Client, name: &str) -> bool {
+    let Ok(Ok(topic)) = timeout(CALL_TIMEOUT, client.admin().describe_topic(name, true)).await else {
+        return false;
+    };
+    topic.partitions.iter().all(|partition| {
+        let complete =
+            partition.replicas.iter().filter(|replica| replica.is_in_sync && replica.lag_entries == Some(0));
+        complete.count() == partition.replica_node_ids.len()
+    })
 }
 
 async fn compare(shared: &Shared, client: &Client, name: &str, acknowledged: Offset) {

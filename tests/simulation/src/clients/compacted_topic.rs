@@ -13,6 +13,7 @@ use highwater_types::dynamic_settings::CLEANER_RATE;
 use tokio::time::{sleep, timeout};
 
 use super::kafka_connection::KafkaConnection;
+use super::single_replica_topic::node_awaiting_consent;
 use super::{CALL_TIMEOUT, FINISH_TIMEOUT, Shared};
 use crate::machine::name_of;
 use crate::network::KAFKA_PORT;
@@ -51,7 +52,7 @@ async fn set_rate(shared: &Shared, node: Option<u64>, bytes_per_second: &str) {
     let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
     let (network, address) =
         (shared.network(Arc::new(shared.chance("rate"))), format!("{}:{KAFKA_PORT}", name_of(node)));
-    loop {
+    while node_awaiting_consent(shared) != Some(node) {
         let is_set = async {
             let mut connection = KafkaConnection::open(&network, &address).await?;
             let response: IncrementalAlterConfigsResponse =

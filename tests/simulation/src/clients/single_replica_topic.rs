@@ -50,11 +50,16 @@ pub(super) async fn check_kept(shared: &Shared, client: &Client) {
     }
 }
 
+/// Returns the node that has lost the only replica with its disk. It cannot join until [`check`] consents.
+pub(super) fn node_awaiting_consent(shared: &Shared) -> Option<u64> {
+    let (node, emptied) = (*shared.single_replica_node.lock(), *shared.emptied.lock());
+    node.filter(|_| node == emptied)
+}
+
 /// If the disk with the only replica was emptied, consents to the node's replacement. Then checks that the topic rejects
 /// records.
 pub(super) async fn check(shared: &Shared, client: &Client) {
-    let (node, emptied) = (*shared.single_replica_node.lock(), *shared.emptied.lock());
-    let Some(node_id) = node.filter(|_| node == emptied) else { return };
+    let Some(node_id) = node_awaiting_consent(shared) else { return };
     let consent = ReplaceNodeRequest { node_id, incarnation: String::new() };
     while let Err(error) = client.admin().replace_node(consent.clone()).await {
         shared.trace.note(format_args!("node {node_id} cannot be replaced: {error}"));
