@@ -8,7 +8,7 @@ use highwater_client::v1::{
 };
 use highwater_client::{Client, ClientError, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition};
 use highwater_promises::{Floor, Violation};
-use highwater_types::Offset;
+use highwater_types::{ErrorCode, Offset};
 use tokio::time::{sleep, timeout};
 
 use super::{CALL_TIMEOUT, Shared};
@@ -56,9 +56,21 @@ pub(super) async fn recreate_topics(shared: Arc<Shared>) {
             Ok(Err(error)) => shared.trace.note(format_args!("{topic}: {error}")),
             Err(_) => shared.trace.note(format_args!("{topic} takes too long")),
         }
-        let request = DeleteTopicRequest { topic: topic.clone(), ..DeleteTopicRequest::default() };
-        let _ = timeout(CALL_TIMEOUT, client.admin().delete_topic(request)).await;
+        delete_topic(&client, &topic).await;
         sleep(Duration::from_millis(chance.within(50..2000))).await;
+    }
+}
+
+/// Retries until the topic is gone. If one replica was never created and another has lost its disk, the cluster cannot heal
+/// before that.
+async fn delete_topic(client: &Client, topic: &str) {
+    loop {
+        let request = DeleteTopicRequest { topic: topic.to_owned(), ..DeleteTopicRequest::default() };
+        match timeout(CALL_TIMEOUT, client.admin().delete_topic(request)).await {
+            Ok(Ok(_)) => return,
+            Ok(Err(error)) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => return,
+            _ => sleep(Duration::from_millis(200)).await,
+        }
     }
 }
 
