@@ -22,6 +22,8 @@ SUSTAINED = ["-for=13s", "-lead-in=3s"]
 FANOUT_QUEUES = 200
 OVERLOAD_PARTITIONS, OVERLOAD_TIME = 1000, "10s"
 BACKLOGS_MIB = [16, 128, 512]
+LONG_OVERLOAD_MINUTES = 5
+OVERLOAD_FIGURES = ["records/s", "mean produce request", "elections", "peak memory of three nodes"]
 
 
 def busy_partitions(servers: Servers, rounds: int) -> Iterator[str]:
@@ -70,16 +72,30 @@ def overload(servers: Servers, _rounds: int) -> Iterator[str]:
     load = functools.partial(kafka_load, "overload", cluster)
     load("-create", "-partitions", OVERLOAD_PARTITIONS)
     load()
-    yield heading("producer's backlog", "records/s", "mean produce request", "elections", "peak memory of three nodes")
+    yield heading("producer's backlog", *OVERLOAD_FIGURES)
     for backlog in BACKLOGS_MIB:
-        before, peak = counters(cluster), 0.0
-        with ThreadPoolExecutor() as pool:
-            running = pool.submit(load, "-backlog", backlog, "-for", OVERLOAD_TIME)
-            while wait([running], timeout=0.2).not_done:
-                peak = max(peak, cluster.private_mebibytes())
-        elections, seconds, requests = (now - then for now, then in zip(counters(cluster), before))
-        rate, request_ms = json.loads(running.result())["rate"], 1000 * seconds / requests
-        yield row(f"{backlog} MiB", rounded(rate), f"{rounded(request_ms)} ms", int(elections), f"{rounded(peak)} MiB")
+        yield row(f"{backlog} MiB", *overloaded(cluster, "-backlog", backlog, "-for", OVERLOAD_TIME))
+
+
+def long_overload(servers: Servers, _rounds: int) -> Iterator[str]:
+    """Shows whether memory levels off while the logs grow. Begins right after the topic's creation, and writes about 50 GB."""
+    cluster = servers.highwater(3)
+    kafka_load("overload", cluster, "-create", "-partitions=100")
+    yield heading("minute", *OVERLOAD_FIGURES)
+    for minute in range(1, LONG_OVERLOAD_MINUTES + 1):
+        yield row(minute, *overloaded(cluster, "-size=100", "-for=1m"))
+
+
+def overloaded(cluster: Cluster, *options: object) -> list[object]:
+    """Loads the cluster, and returns the `OVERLOAD_FIGURES`."""
+    before, peak = counters(cluster), 0.0
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(kafka_load, "overload", cluster, *options)
+        while wait([running], timeout=0.2).not_done:
+            peak = max(peak, cluster.private_mebibytes())
+    elections, seconds, requests = (now - then for now, then in zip(counters(cluster), before))
+    rate, request_ms = json.loads(running.result())["rate"], 1000 * seconds / requests
+    return [rounded(rate), f"{rounded(request_ms)} ms", int(elections), f"{rounded(peak)} MiB"]
 
 
 def counters(cluster: Cluster) -> list[float]:

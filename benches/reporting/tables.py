@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Iterator
 
 from .bucket import bucket
-from .busy_partitions import bursts, busy_partitions, fanout, overload
+from .busy_partitions import bursts, busy_partitions, fanout, long_overload, overload
 from .compaction import compaction
 from .measurement import SIZES, Comparison, Turns, cluster_options, heading, latency, queue_load, rounded, row, warmed_up
 from .servers import Cluster, Servers
@@ -94,7 +94,7 @@ def tls(servers: Servers, rounds: int) -> Iterator[str]:
 
 TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
     "busy-partitions": busy_partitions,
-    "bursts": bursts, "overload": overload, "fanout": fanout,
+    "bursts": bursts, "overload": overload, "long-overload": long_overload, "fanout": fanout,
     "kafka": kafka, "nats": nats, "queues": queues, "idle-queues": idle_queues, "tls": tls, "compaction": compaction,
     "transactions": transactions, "bucket": bucket,
 }
