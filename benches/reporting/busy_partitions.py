@@ -22,7 +22,7 @@ SUSTAINED = ["-for=13s", "-lead-in=3s"]
 FANOUT_QUEUES = 200
 OVERLOAD_PARTITIONS, OVERLOAD_TIME = 1000, "10s"
 BACKLOGS_MIB = [16, 128, 512]
-LONG_OVERLOAD_MINUTES = 5
+LONG_OVERLOAD_MINUTES = 12
 OVERLOAD_FIGURES = ["records/s", "mean produce request", "elections", "peak memory of three nodes"]
 
 
@@ -78,9 +78,14 @@ def overload(servers: Servers, _rounds: int) -> Iterator[str]:
 
 
 def long_overload(servers: Servers, _rounds: int) -> Iterator[str]:
-    """Shows whether memory levels off while the logs grow. Begins right after the topic's creation, and writes about 50 GB."""
+    """Shows whether memory levels off."""
     cluster = servers.highwater(3)
-    kafka_load("overload", cluster, "-create", "-partitions=100")
+    load = functools.partial(kafka_load, "overload", cluster)
+    load("-create", "-partitions=100")
+    for setting in ["segment.bytes", "retention.bytes"]:
+        load("-set", f"{setting}={32 << 20}")
+    # The first consumer group creates the coordinators' partitions, whose first leaders would count as elections.
+    load()
     yield heading("minute", *OVERLOAD_FIGURES)
     for minute in range(1, LONG_OVERLOAD_MINUTES + 1):
         yield row(minute, *overloaded(cluster, "-size=100", "-for=1m"))
