@@ -39,11 +39,6 @@ class FrameworkCluster(Cluster):
             raise Failure("no node has an AMQP connection")
         self.run("dev", "kill", connections.most_common(1)[0][0], "--data", self._data)
 
-    def leadership(self, topic: str) -> tuple[int, int]:
-        """Returns the leader and the leader epoch of the topic's first partition."""
-        partition = json.loads(self.run("partition", "describe", f"{topic}-0", "--output", "json"))
-        return partition["leader_node_id"], partition["leader_epoch"]
-
     def numbers(self, topic: str) -> list[int]:
         """Returns the values of a topic with one partition, in their order."""
         records = self.run("consume", topic, "--from", "earliest", "--until-end", "--format", "json").splitlines()

@@ -80,10 +80,14 @@ class Cluster:
         partitions = json.loads(self.run("group", "describe", group, "--output", "json"))["partitions"]
         return {found["partition"]: (found.get("committed_offset"), found.get("high_watermark")) for found in partitions}
 
+    def leadership(self, topic: str) -> tuple[int, int]:
+        """Returns the leader and the leader epoch of the topic's first partition."""
+        partition = json.loads(self.run("partition", "describe", f"{topic}-0", "--output", "json"))
+        return partition["leader_node_id"], partition["leader_epoch"]
+
     def kill_leader(self, topic: str) -> None:
         """Kills the node that leads the topic's first partition."""
-        partition = json.loads(self.run("partition", "describe", f"{topic}-0", "--output", "json"))
-        self._killed_node = partition["leader_node_id"]
+        self._killed_node, _ = self.leadership(topic)
         self.run("dev", "kill", self._killed_node, "--data", self._data)
 
     def start_killed_node(self) -> None:

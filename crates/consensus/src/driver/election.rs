@@ -3,7 +3,7 @@
 //! When a leader's process dies, all voters of its groups notice simultaneously. To avoid split votes, they
 //! campaign one at a time, in an order that differs between groups. In a new group, the preferred leader comes first.
 //!
-//! That leader gets ample time, so that new partitions begin with the same leader epoch, as in Kafka. If a topic is created
+//! That leader has a head start, so that new partitions begin with the same leader epoch, as in Kafka. If a topic is created
 //! again with a lower epoch than before, librdkafka ignores its leader.
 //!
 //! Invariants:
@@ -35,7 +35,7 @@ const RANK_DELAY: Duration = Duration::from_millis(150);
 /// In a new group, the other replicas wait this much longer while the first candidate's node is alive. A busy node starts its
 /// groups late. A node with a full disk never does, so a longer wait would slow down the creation of large topics.
 const HEAD_START: Duration = Duration::from_secs(1);
-/// Nobody wins this term, because each founder of a group votes for itself in it.
+/// Each initial voter votes for itself in this term, so only a sole voter wins it.
 const FOUNDING_TERM: Term = Term(1);
 /// Minimum interval between elections started by the same replica. Replicas later in the election order wait
 /// longer, to avoid repeated split votes.

@@ -58,7 +58,7 @@ impl SegmentedLog {
     }
 
     /// Returns whether to call [`read_ahead`](Self::read_ahead) before a [`read`](Self::read). This is unnecessary if the
-    /// data has been in memory since it was written. Reads no batch.
+    /// data has been in memory since it was written. May read a block of the index, but only one that is probably cached.
     #[must_use]
     pub fn needs_read_ahead(&self, from: Offset, bytes_max: usize) -> bool {
         let (mut at, mut bytes_left) = (from, bytes_max);
