@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use highwater_archive::{Archive, ArchiveError, Manifest, Read};
-use highwater_storage::disk::blocking;
+
 use highwater_storage::segment::SegmentInfo;
 use highwater_types::{Offset, Term, TimestampMs};
 
@@ -101,7 +101,7 @@ impl Partition {
         }
         // The disk comes first. Records that leave it meanwhile are then in the manifest.
         let partition = self.clone();
-        let local = blocking(self.log().disk(), move || partition.list_offset(query)).await?;
+        let local = self.log().reading(move || partition.list_offset(query)).await?;
         let Some(manifest) = self.manifest_with(self.log_start()) else { return Ok(local) };
         self.inner.serving_status()?;
         let (archive, cold) = (self.archive()?, manifest.bounds.cold());

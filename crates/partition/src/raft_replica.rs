@@ -9,7 +9,7 @@ use highwater_consensus::{
     ConsensusError, Proposal, ProposalHandle, RaftGroup, RaftGroupStatus, Reservation, ReserveError,
 };
 use highwater_storage::Watermarks;
-use highwater_storage::disk::blocking;
+
 use highwater_storage::segment::{LogSlices, SegmentError, SegmentInfo, SegmentedLog};
 use highwater_types::{Offset, Term, TimestampMs};
 use tokio::sync::watch;
@@ -20,6 +20,10 @@ use crate::replica::{NoRoom, Replica};
 impl Replica for RaftGroup {
     type Reservation = Reservation;
     type Handle = AppliedHandle;
+
+    async fn make_room(&self, bytes: usize) {
+        self.log().make_room(bytes).await;
+    }
 
     fn reserve(&self, bytes: usize) -> Result<Reservation, NoRoom> {
         self.log().reserve(bytes).map_err(|error| match error {
@@ -65,22 +69,13 @@ impl Replica for RaftGroup {
 
     async fn read_history(&self, from: Offset, bytes_max: usize) -> Option<Result<LogSlices, PartitionError>> {
         let log = (from < self.log().history().end()).then(|| Arc::clone(self.log()))?;
-        let read = blocking(self.log().disk(), move || log.read_records(from, bytes_max)).await;
+        let read = self.log().reading(move || log.read_records(from, bytes_max)).await;
         Some(read.map_err(|error| read_failed(self, from, &error)))
     }
 
-    async fn read_ahead(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<(), PartitionError> {
-        let segments = segments_of(self)?;
-        if !segments.needs_read_ahead(from, bytes_max) {
-            return Ok(());
-        }
-        let reader = Arc::clone(segments);
-        let read = blocking(&**segments.disk(), move || reader.read_ahead(from, below, bytes_max)).await;
-        read.map_err(|error| read_failed(self, from, &error))
-    }
-
-    fn read(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<LogSlices, PartitionError> {
-        segments_of(self)?.read(from, below, bytes_max).map_err(|error| read_failed(self, from, &error))
+    async fn read(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<LogSlices, PartitionError> {
+        segments_of(self)?;
+        self.log().load_batches(from, below, bytes_max).await.map_err(|error| read_failed(self, from, &error))
     }
 
     fn offset_for_time(

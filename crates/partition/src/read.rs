@@ -204,10 +204,7 @@ impl<R: Replica> Partition<R> {
             let read = match replica.read_history(local_from, bytes_max).await {
                 Some(read) => read.map(|read| (read, true)),
                 None if local_from >= below => Ok((LogSlices::empty(local_from), true)),
-                None => {
-                    let loaded = replica.read_ahead(local_from, below, bytes_max).await;
-                    loaded.and_then(|()| Ok((replica.read(local_from, below, bytes_max)?, local_from > from)))
-                }
+                None => replica.read(local_from, below, bytes_max).await.map(|read| (read, local_from > from)),
             };
             // The history would have skipped a file that left the disk during the read.
             if read.as_ref().is_ok_and(|(_, has_gaps)| *has_gaps) && from < self.log_start() {

@@ -31,6 +31,9 @@ pub trait Replica: Send + Sync + 'static {
     /// for a command. Dropping the handle does not withdraw the entry.
     type Handle: Future<Output = Result<Option<Offset>, PartitionError>> + Send + Unpin + 'static;
 
+    /// Allocates disk space, so that [`Replica::reserve`] does not have to wait for the disk. Cancel-safe.
+    fn make_room(&self, bytes: usize) -> impl Future<Output = ()> + Send;
+
     /// Reserves log space for a batch (R3).
     ///
     /// # Errors
@@ -79,25 +82,18 @@ pub trait Replica: Send + Sync + 'static {
         bytes_max: usize,
     ) -> impl Future<Output = Option<Result<LogSlices, PartitionError>>> + Send;
 
-    /// Loads the data for the next [`Replica::read`] into memory. Waits for the disk on a separate thread, so
-    /// that no async thread blocks.
-    ///
-    /// # Errors
-    /// Returns an error such as [`PartitionError::ReadFailed`] if the data could not be read.
-    fn read_ahead(
-        &self,
-        from: Offset,
-        below: Offset,
-        bytes_max: usize,
-    ) -> impl Future<Output = Result<(), PartitionError>> + Send;
-
     /// Reads whole batches, starting with the one that contains `from` and ending before `below`. Returns at
-    /// most `bytes_max` bytes, but always the whole first batch.
+    /// most `bytes_max` bytes, but always the whole first batch. Their checksums are verified.
     ///
     /// # Errors
     /// Returns an error such as [`PartitionError::ReadFailed`] if the data could not be read, for example
     /// because the segment has just been deleted.
-    fn read(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<LogSlices, PartitionError>;
+    fn read(
+        &self,
+        from: Offset,
+        below: Offset,
+        bytes_max: usize,
+    ) -> impl Future<Output = Result<LogSlices, PartitionError>> + Send;
 
     /// Returns the first offset in `from .. below` with a timestamp at or after `time`, and that timestamp
     /// (R9).

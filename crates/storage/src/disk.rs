@@ -17,11 +17,13 @@
 //! long.
 
 mod blocking;
+mod disk_mutex;
 mod error;
 mod path;
 mod real;
 pub mod sigbus;
 mod sim;
+mod threads;
 
 use std::io::{self, IoSlice};
 use std::ops::Range;
@@ -31,12 +33,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-pub use blocking::blocking;
-pub(crate) use blocking::blocking_in_place;
+pub use blocking::{blocking, blocking_in_place};
+pub(crate) use disk_mutex::DiskMutex;
 pub(crate) use error::without_context;
 pub use error::{is_device_failure, is_no_space, is_out_of_descriptors, is_transient, os_error};
 pub use real::{FilePart, RealDisk, raise_open_files_max};
 pub use sim::SimDisk;
+pub(crate) use threads::DiskThreads;
 
 /// A tree of files under one root.
 pub trait Disk: Send + Sync + 'static {

@@ -11,8 +11,8 @@
 //! | sync: one `fdatasync` makes it durable | `sync.rs` |
 //! | complete: the callbacks of the submissions run in order | `completions.rs` |
 //!
-//! With `durability=memory`, a submission is acknowledged after the write, before the sync. If the journal is
-//! also idle, the submitting thread writes the submission itself (`direct_write.rs`). Batching needs no timer,
+//! With `durability=memory`, a submission is acknowledged after the write, before the sync.
+//! Batching needs no timer,
 //! because submissions for the next commit batch accumulate in the queue while the disk syncs the current one.
 //!
 //! Invariants:
@@ -28,7 +28,6 @@ mod commit_loop;
 mod completions;
 mod compression;
 mod current_file;
-mod direct_write;
 mod error;
 pub mod file_name;
 pub mod frame;
@@ -41,6 +40,7 @@ mod space;
 mod spare_files;
 mod submission;
 mod sync;
+mod timing;
 mod write;
 
 use std::io;
@@ -55,6 +55,7 @@ pub use position::{Position, Progress, ResumePoint};
 pub use recovery_file::RecoveryFile;
 pub use space::Capacity;
 pub use submission::{Completion, Submission};
+pub use timing::DiskDelay;
 
 pub(crate) use submission::completion;
 

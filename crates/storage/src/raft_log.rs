@@ -12,7 +12,7 @@
 //! - A follower that needs purged entries receives a snapshot instead. A log with record batches is therefore
 //!   purged only up to an entry that has a retained snapshot.
 //!
-//! Lock order: `applied`, then `state`, then the history. No lock is held across an await.
+//! Lock order: `applied`, then `state`, then the history. No lock is held across an await, and `state` never during I/O.
 
 mod append_entries;
 mod apply;
@@ -59,7 +59,7 @@ pub(crate) use snapshot_file::{SnapshotFile, remove_unlisted};
 pub(crate) use tail::{JournaledEntry, Tail, TailEntry, offset_after};
 
 use self::apply::AppliedState;
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskMutex, DiskThreads};
 use crate::entry::{Entry, LogId, Vote};
 use crate::history::{FileName, Folder, History, HistoryManifest};
 use crate::journal::frame::{Change, Frame};
@@ -71,6 +71,7 @@ use crate::watermarks::Watermarks;
 #[derive(Clone)]
 pub(crate) struct Services {
     pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) threads: Arc<DiskThreads>,
     pub(crate) journal_directory: PathBuf,
     /// The node's journal. Not set until recovery is complete, and never set in a read-only store.
     pub(crate) journal: Arc<OnceLock<Journal>>,
@@ -171,7 +172,9 @@ pub struct RaftLog {
     history: History,
     options: Mutex<RaftLogOptions>,
     state: Mutex<LogState>,
-    applied: Mutex<AppliedState>,
+    applied: DiskMutex<AppliedState>,
+    /// Held while [`RaftLog::make_room`] waits for the disk, so that its retries do not pile up.
+    allocating: Arc<tokio::sync::Mutex<()>>,
     quarantine: Option<String>,
     /// Manifest of segments that could not be opened. It is copied to every later checkpoint, so that the
     /// segments remain listed.
@@ -212,7 +215,8 @@ impl RaftLog {
                 held_from: None,
                 high_watermark: high_watermark.max(initial.log_start),
             }),
-            applied: Mutex::new(AppliedState::encoded(initial.applied, initial.membership, initial.state)),
+            allocating: Arc::default(),
+            applied: DiskMutex::new(AppliedState::encoded(initial.applied, initial.membership, initial.state)),
             quarantine: initial.quarantine,
             history,
         })

@@ -50,6 +50,7 @@ mod time_lookup;
 mod verify;
 
 pub use append_batches::Append;
+pub(crate) use byte_source::Wait;
 pub use damaged_segments::DamagedSegment;
 pub use error::{Damage, SegmentError};
 pub use log_slices::{IndexedBatch, LogSlices};

@@ -25,7 +25,7 @@ pub use open::StoreOptions;
 
 use self::take_checkpoint::Checkpoints;
 use crate::disk::Disk;
-use crate::journal::{Journal, JournalError};
+use crate::journal::{DiskDelay, Journal, JournalError};
 use crate::raft_log::{RaftLog, Services};
 use crate::segment::MapBudget;
 
@@ -68,6 +68,13 @@ impl Store {
     /// Returns the disk that contains the store.
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.services.disk
+    }
+
+    /// Returns how long the store waits for its disk. Never waits itself.
+    pub fn disk_delay(&self) -> DiskDelay {
+        let delay =
+            self.services.journal.get().map(|journal| journal.metrics().timing.delay()).unwrap_or_default();
+        DiskDelay { stalled: delay.stalled.max(self.services.threads.stalled_for()), ..delay }
     }
 
     /// Lets the journal compress record batches until the store is closed. Older builds cannot read such a journal.

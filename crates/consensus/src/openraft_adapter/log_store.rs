@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::{Stream, stream};
+use highwater_storage::disk::{blocking, blocking_in_place};
 use highwater_storage::{Entry, LogError, Payload, RaftLog};
 use highwater_types::RaftIndex;
 use openraft::EntryPayload;
@@ -103,13 +104,13 @@ impl LogStore {
         (RaftIndex(start.max(first)), RaftIndex(end.min(after_last)))
     }
 
-    fn read(
+    async fn read(
         &self,
         start: RaftIndex,
         end: RaftIndex,
         bytes_max: usize,
     ) -> Result<Vec<EntryOf<Types>>, io::Error> {
-        let entries = self.log.entries(start, end, bytes_max).map_err(|error| {
+        let entries = self.log.load_entries(start, end, bytes_max).await.map_err(|error| {
             if let LogError::Segment(segment) = &error
                 && segment.is_damage()
             {
@@ -151,9 +152,9 @@ impl RaftLogReader<Types> for LogStore {
         range: RB,
     ) -> Result<Vec<EntryOf<Types>>, io::Error> {
         let (start, end) = self.bounds(&range);
-        match self.log.entries(start, end, usize::MAX) {
+        match self.log.load_entries(start, end, usize::MAX).await {
             Ok(entries) => entries.into_iter().map(convert::raft_entry).collect(),
-            Err(error) if is_damaged_segment(&error) => self.read_for_start(start, end),
+            Err(error) if is_damaged_segment(&error) => blocking_in_place(|| self.read_for_start(start, end)),
             Err(error) => Err(convert::io_error(error)),
         }
     }
@@ -175,7 +176,7 @@ impl RaftLogReader<Types> for LogStore {
                 // requested.
                 return Ok(Vec::new());
             }
-            match self.log.entries(from, below, bytes_max) {
+            match self.log.load_entries(from, below, bytes_max).await {
                 Err(error) if is_damaged_segment(&error) && !self.apply_retry.is_stopped() => {
                     sleep(REPAIR_POLL_INTERVAL).await;
                 }
@@ -200,7 +201,7 @@ impl RaftLogReader<Types> for LogStore {
             if start >= end {
                 return None;
             }
-            match store.read(start, end, READ_BYTES_MAX) {
+            match store.read(start, end, READ_BYTES_MAX).await {
                 Ok(entries) => {
                     let next = RaftIndex(start.0 + entries.len() as u64);
                     Some((stream::iter(entries.into_iter().map(Ok).collect::<Vec<_>>()), (store, next)))
@@ -286,7 +287,8 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn purge(&mut self, upto: LogIdOf<Types>) -> Result<(), io::Error> {
-        self.log.purge(convert::log_id(&upto)).map_err(convert::io_error)
+        let log = Arc::clone(&self.log);
+        blocking(self.log.disk(), move || log.purge(convert::log_id(&upto))).await.map_err(convert::io_error)
     }
 }
 

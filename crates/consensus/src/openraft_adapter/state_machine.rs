@@ -80,10 +80,19 @@ impl StateMachine {
         let mut applied = Vec::with_capacity(entries.len());
         let mut is_first = true;
         loop {
-            // openraft does not notice a panic in this task. Convert it to an error, which stops the group and
-            // then the node.
-            let apply = AssertUnwindSafe(|| self.log.apply_from(&mut entries, self.clock.now(), &mut applied));
-            match catch_unwind(apply) {
+            let needs_disk = entries.iter().any(|entry| matches!(entry.payload, Payload::Batch(_)));
+            let (log, now, in_use) = (Arc::clone(&self.log), self.clock.now(), Arc::clone(&self.applied_term));
+            let apply = move || {
+                let _in_use = in_use;
+                // openraft does not notice a panic in this task. Convert it to an error, which stops the group and
+                // then the node.
+                let outcome =
+                    catch_unwind(AssertUnwindSafe(|| log.apply_from(&mut entries, now, &mut applied)));
+                (outcome, entries, applied)
+            };
+            let outcome;
+            (outcome, entries, applied) = if needs_disk { self.log.appending(apply).await } else { apply() };
+            match outcome {
                 Ok(Ok(())) => break,
                 Ok(Err(error)) => self.apply_retry.failed(error, is_first).await.map_err(convert::io_error)?,
                 Err(_) => {

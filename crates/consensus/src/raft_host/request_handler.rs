@@ -155,6 +155,8 @@ async fn receive_append(
     if let Some(committed) = append.committed.filter(|committed| committed.term > append.vote.term) {
         return Err(malformed(format!("it commits {committed}, which is of a later term than its leader")));
     }
+    let batches = append.entries.iter().filter(|entry| matches!(entry.payload, Payload::Batch(_)));
+    group.log().make_room(batches.map(|entry| entry.payload.size_bytes()).sum()).await;
     check_entries(group, &append)?;
     group.shared.reservations.reserve(group.log(), &append.entries)?;
     let term = append.vote.term;

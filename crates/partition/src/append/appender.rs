@@ -11,9 +11,10 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use highwater_records::BatchHeader;
 use highwater_types::{Offset, Term, TimestampMs};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::quorum_timeout::QuorumTimeout;
 use super::ready_tasks::run_ready_tasks;
@@ -149,8 +150,15 @@ impl<R: Replica> Appender<R> {
         if self.waiting.is_empty() || !self.settle().await {
             return;
         }
+        let bytes = self.waiting.iter().map(|request| request.bytes + BatchHeader::LEN).sum();
+        // If the disk hangs, another node takes over, and the producers must hear of that.
+        let has_room = timeout(NO_ROOM_RETRY, self.partition.replica.make_room(bytes)).await.is_ok();
         if let Err(error) = self.enter_term() {
             self.refuse_waiting(&error);
+            return;
+        }
+        if !has_room {
+            self.waits_for_room = true;
             return;
         }
         let (config, now) = (self.partition.config(), Instant::now());

@@ -323,11 +323,9 @@ impl Replica for FakeReplica {
         true
     }
 
-    async fn read_ahead(&self, _: Offset, _: Offset, _: usize) -> Result<(), PartitionError> {
-        Ok(())
-    }
+    async fn make_room(&self, _: usize) {}
 
-    fn read(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<LogSlices, PartitionError> {
+    async fn read(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<LogSlices, PartitionError> {
         let mut out =
             LogSlices { base_offset: from, next_offset: from, bytes: 0, batches: 0, slices: Vec::new() };
         let committed = self.committed();

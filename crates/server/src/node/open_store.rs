@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use highwater_storage::checkpoint::CheckpointError;
 use highwater_storage::directory::{DataDirectory, DirectoryOptions, Identity, Shutdown, reserve};
-use highwater_storage::disk::{Disk, RealDisk, blocking};
+use highwater_storage::disk::{Disk, RealDisk, blocking, blocking_in_place};
 use highwater_storage::{OpenError, Store, StoreOptions};
 use highwater_types::{Clock, RaftGroupId, Random, limits};
 use tokio::sync::watch;
@@ -42,7 +42,7 @@ pub(super) async fn open(
         NodeData::Directory => Arc::new(RealDisk::new(root.clone())),
         NodeData::Disk(disk) => Arc::clone(disk),
     };
-    let is_born = DataDirectory::exists(&*disk, &config.data)?;
+    let is_born = blocking_in_place(|| DataDirectory::exists(&*disk, &config.data))?;
     let NewDirectory { options, confirm } = if is_born || config.founds_by_itself() {
         NewDirectory { options: DirectoryOptions::new(config.node, None), confirm: None }
     } else {

@@ -1,8 +1,18 @@
 //! Runs blocking disk operations from async code.
+//!
+//! Invariant: no async worker waits for a disk (R22). In a build with debug assertions, the real disk panics if a task uses
+//! it in any other way than through this file or `threads.rs`.
+
+use std::cell::Cell;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::Disk;
+
+thread_local! {
+/// Whether other tasks can go on while this thread waits.
+static MAY_BLOCK: Cell<bool> = const { Cell::new(false) };
+}
 
 /// Runs `work`, which may block on `disk`, on tokio's blocking thread pool. On a simulated disk, which never
 /// blocks, `work` runs inline to keep simulations reproducible. A panic in `work` propagates to the caller.
@@ -13,7 +23,10 @@ pub async fn blocking<T: Send + 'static>(disk: &dyn Disk, work: impl FnOnce() ->
     if disk.is_simulated() {
         return work();
     }
-    match tokio::task::spawn_blocking(work).await.map_err(tokio::task::JoinError::try_into_panic) {
+    match tokio::task::spawn_blocking(|| allowed_to_block(work))
+        .await
+        .map_err(tokio::task::JoinError::try_into_panic)
+    {
         Ok(value) => value,
         Err(Ok(panic)) => std::panic::resume_unwind(panic),
         // The runtime shut down before the work started, and is about to drop this task too.
@@ -21,12 +34,49 @@ pub async fn blocking<T: Send + 'static>(disk: &dyn Disk, work: impl FnOnce() ->
     }
 }
 
-/// Runs `work`, which may block on `disk`, on the current thread. On a multi-threaded runtime, tokio first
+/// Runs `work`, which may block on a disk, on the current thread. On a multi-threaded runtime, tokio first
 /// moves the thread's other tasks to another thread. On a single-threaded runtime, the other tasks wait.
 ///
-/// Use this only for rare operations in synchronous code, because moving the tasks costs tens of microseconds.
-pub(crate) fn blocking_in_place<T>(disk: &dyn Disk, work: impl FnOnce() -> T) -> T {
+/// Use this only for rare operations in synchronous code, because moving the tasks costs tens of microseconds, and a thread.
+pub fn blocking_in_place<T>(work: impl FnOnce() -> T) -> T {
     let has_other_threads =
         || Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
-    if disk.is_simulated() || !has_other_threads() { work() } else { tokio::task::block_in_place(work) }
+    if MAY_BLOCK.get() || !has_other_threads() {
+        allowed_to_block(work)
+    } else {
+        tokio::task::block_in_place(|| allowed_to_block(work))
+    }
+}
+
+pub(super) fn allowed_to_block<T>(work: impl FnOnce() -> T) -> T {
+    let before = MAY_BLOCK.replace(true);
+    let result = work();
+    MAY_BLOCK.set(before);
+    result
+}
+
+pub(super) fn assert_may_block(operation: &str) {
+    debug_assert!(
+        MAY_BLOCK.get() || tokio::task::try_id().is_none(),
+        "an async worker waits for the disk: {operation}"
+    );
+}
+
+#[cfg(all(test, debug_assertions))]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::disk::RealDisk;
+
+    #[tokio::test]
+    async fn a_task_that_uses_the_disk_on_its_worker_panics() {
+        let disk = RealDisk::new(std::env::temp_dir());
+        let look = {
+            let disk = disk.clone();
+            move || disk.exists(Path::new("")).unwrap()
+        };
+        assert!(blocking(&disk, look.clone()).await);
+        assert!(tokio::spawn(async move { look() }).await.unwrap_err().is_panic());
+    }
 }

@@ -21,6 +21,7 @@ use std::sync::{Arc, OnceLock};
 
 use rustix::fs::{Mode, OFlags};
 
+use super::blocking::assert_may_block;
 use super::error::failed;
 use super::path::{components, parent};
 use super::{Disk, DiskFile, sigbus};
@@ -96,6 +97,7 @@ impl RealDisk {
 
     /// Returns the full path, including the root. Fails if `path` is invalid.
     fn resolve(&self, operation: &'static str, path: &Path) -> io::Result<PathBuf> {
+        assert_may_block(operation);
         components(path).map_err(|error| failed(operation, path, error))?;
         // `join` with an empty path would append a slash, which would show up in error messages.
         Ok(if path.as_os_str().is_empty() { self.root.path.clone() } else { self.root.path.join(path) })
@@ -240,12 +242,14 @@ impl Disk for RealDisk {
     }
 
     fn free_bytes(&self) -> io::Result<u64> {
+        assert_may_block("measure");
         let usage = rustix::fs::statvfs(&self.root.path)
             .map_err(|error| failed("measure the free space of", &self.root.path, error))?;
         Ok(usage.f_bavail.saturating_mul(usage.f_frsize))
     }
 
     fn total_bytes(&self) -> io::Result<u64> {
+        assert_may_block("measure");
         let usage = rustix::fs::statvfs(&self.root.path)
             .map_err(|error| failed("measure the size of", &self.root.path, error))?;
         Ok(usage.f_blocks.saturating_mul(usage.f_frsize))

@@ -16,7 +16,7 @@ use super::HistoryManifest;
 use super::block_index::{Block, BlockIndex};
 use super::folder::{FileName, Folder, INDEX, LOG};
 use super::manifest::FileRecord;
-use crate::disk::{DiskFile, is_transient};
+use crate::disk::{DiskFile, blocking_in_place, is_transient};
 use crate::segment::{Damage, DamagedSegment, LogSlices, SegmentError};
 
 pub(super) struct HistoryFile {
@@ -153,7 +153,7 @@ impl HistoryFile {
 impl Drop for HistoryFile {
     fn drop(&mut self) {
         if !*self.is_kept.get_mut()
-            && let Err(error) = self.folder.remove(self.name())
+            && let Err(error) = blocking_in_place(|| self.folder.remove(self.name()))
         {
             tracing::warn!(%error, "an unfinished history file stays until the next start");
         }

@@ -66,7 +66,7 @@ impl RaftLog {
         let Some(segments) = self.segments().filter(|_| from < below) else {
             return Ok(LogSlices::empty(from));
         };
-        segments.read_ahead(from, below, bytes_max)?;
+
         segments.read(from, below, bytes_max)
     }
 

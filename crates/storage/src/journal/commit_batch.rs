@@ -6,7 +6,6 @@ use highwater_types::RaftGroupId;
 
 use super::frame::Frame;
 use super::submission::{Submission, SubmissionQueue};
-use super::write::Writer;
 
 /// Submissions from any number of Raft groups, appended to the journal in one write.
 pub(super) struct CommitBatch {
@@ -15,26 +14,18 @@ pub(super) struct CommitBatch {
 
 /// Result of polling the queue.
 pub(super) enum Next {
-    /// Submissions to write, and the writer.
-    Batch(Box<Writer>, CommitBatch),
+    Batch(CommitBatch),
     /// The queue is empty.
-    Idle(Box<Writer>),
-    /// A submitting thread is using the writer for a direct write.
-    Busy,
-    /// The journal has failed, or the queue is empty and closed. Contains the writer unless the journal has
-    /// failed.
-    Closed(Option<Box<Writer>>),
+    Idle,
+    /// The queue is empty and closed.
+    Closed,
 }
 
 impl CommitBatch {
-    /// Takes the writer and the oldest submissions from the queue, up to a total of `bytes_max`. The first
+    /// Takes the oldest submissions from the queue, up to a total of `bytes_max`. The first
     /// submission may exceed the limit.
     pub(super) fn next(queue: &SubmissionQueue, bytes_max: u64) -> Next {
         let mut queued = queue.lock();
-        if queued.has_failed() {
-            return Next::Closed(None);
-        }
-        let Some(writer) = queued.writer.take() else { return Next::Busy };
         let mut submissions = Vec::new();
         let mut bytes = 0;
         while let Some(next) = queued.next_due() {
@@ -45,9 +36,9 @@ impl CommitBatch {
             submissions.extend(queued.submissions.pop_front());
         }
         match (submissions.is_empty(), queued.is_closing) {
-            (false, _) => Next::Batch(writer, Self { submissions }),
-            (true, false) => Next::Idle(writer),
-            (true, true) => Next::Closed(Some(writer)),
+            (false, _) => Next::Batch(Self { submissions }),
+            (true, false) => Next::Idle,
+            (true, true) => Next::Closed,
         }
     }
 

@@ -49,77 +49,72 @@ struct Failure {
 }
 
 impl CommitLoop {
-    pub(super) fn start(self) -> io::Result<Running> {
+    pub(super) fn start(self, writer: Writer) -> io::Result<Running> {
         if self.disk.is_simulated() {
-            return Ok(Running::Task(tokio::spawn(self.run_task())));
+            return Ok(Running::Task(tokio::spawn(self.run_task(writer))));
         }
         let space = Arc::clone(&self.space);
         let named = |name: &str| std::thread::Builder::new().name(name.to_owned());
         Ok(Running::Threads(vec![
-            named("journal").spawn(move || self.run_thread())?,
+            named("journal").spawn(move || self.run_thread(writer))?,
             named("journal-files").spawn(move || space.prepare_files_until_closed())?,
         ]))
     }
 
-    fn run_thread(self) {
+    fn run_thread(self, mut writer: Writer) {
         let _guard = FailOnPanic(Arc::clone(&self.completions));
-        if let Err(failure) = self.commit_until_closed() {
+        if let Err(failure) = self.commit_until_closed(&mut writer) {
             self.completions.fail(failure.waiting, &failure.error);
         }
     }
 
-    async fn run_task(self) {
-        if let Err(failure) = self.commit_until_closed_simulated().await {
+    async fn run_task(self, mut writer: Writer) {
+        if let Err(failure) = self.commit_until_closed_simulated(&mut writer).await {
             self.completions.fail(failure.waiting, &failure.error);
         }
     }
 
-    fn commit_until_closed(&self) -> Result<(), Failure> {
+    fn commit_until_closed(&self, writer: &mut Writer) -> Result<(), Failure> {
         let mut has_been_idle = false;
         loop {
             match CommitBatch::next(&self.queue, self.commit_batch_bytes_max()) {
-                Next::Batch(mut writer, batch) => {
-                    let written = self.write(&mut writer, batch)?;
-                    self.sync(&mut writer, written)?;
-                    self.queue.return_writer(writer);
+                Next::Batch(batch) => {
+                    let written = self.write(writer, batch)?;
+                    self.sync(writer, written)?;
                     has_been_idle = false;
                 }
-                Next::Idle(writer) if has_been_idle => {
+                Next::Idle if has_been_idle => {
                     self.state_durable_lsn(writer)?;
                     self.queue.wait();
                 }
-                Next::Idle(writer) => {
-                    self.queue.return_writer(writer);
+                Next::Idle => {
                     has_been_idle = !self.queue.wait_for(IDLE_BEFORE_STATEMENT);
                 }
-                Next::Busy => self.queue.wait(),
-                Next::Closed(writer) => return writer.map_or(Ok(()), |writer| self.state_durable_lsn(writer)),
+                Next::Closed => return self.state_durable_lsn(writer),
             }
         }
     }
 
-    async fn commit_until_closed_simulated(&self) -> Result<(), Failure> {
+    async fn commit_until_closed_simulated(&self, writer: &mut Writer) -> Result<(), Failure> {
         loop {
             match CommitBatch::next(&self.queue, self.commit_batch_bytes_max()) {
-                Next::Batch(mut writer, batch) => {
-                    let written = self.write(&mut writer, batch)?;
+                Next::Batch(batch) => {
+                    let written = self.write(writer, batch)?;
                     // Let other tasks submit while the simulated disk syncs.
                     let delay = self.disk.sync_delay();
                     match delay {
                         Some(delay) => tokio::time::sleep(delay).await,
                         None => tokio::task::yield_now().await,
                     }
-                    self.sync(&mut writer, written)?;
-                    self.queue.return_writer(writer);
+                    self.sync(writer, written)?;
                     self.space.prepare_requested_file();
                 }
-                Next::Idle(writer) => {
+                Next::Idle => {
                     self.state_durable_lsn(writer)?;
                     self.space.prepare_requested_file();
                     self.queue.woken().await;
                 }
-                Next::Busy => self.queue.woken().await,
-                Next::Closed(_) => return Ok(()),
+                Next::Closed => return Ok(()),
             }
         }
     }
@@ -130,6 +125,7 @@ impl CommitLoop {
 
     /// Writes the batch and completes the submissions that need no sync.
     fn write(&self, writer: &mut Writer, batch: CommitBatch) -> Result<Written, Failure> {
+        writer.metrics.timing.begin();
         if self.space.take_file_request()
             && let Err(error) = writer.leave_file()
         {
@@ -151,20 +147,23 @@ impl CommitLoop {
 
     /// Syncs the journal if any submissions are waiting for a sync, then completes these submissions.
     fn sync(&self, writer: &mut Writer, Written { position, waiting }: Written) -> Result<(), Failure> {
-        if !waiting.is_empty() {
+        let is_synced = !waiting.is_empty();
+        if is_synced {
             if let Err(error) = writer.sync() {
                 return Err(Failure { waiting, error });
             }
             self.completions.after_sync(waiting, position, writer.progress().durable_lsn);
         }
+        writer.metrics.timing.end(is_synced);
         self.publish(writer);
         Ok(())
     }
 
-    fn state_durable_lsn(&self, mut writer: Box<Writer>) -> Result<(), Failure> {
+    fn state_durable_lsn(&self, writer: &mut Writer) -> Result<(), Failure> {
+        writer.metrics.timing.begin();
         writer.state_durable_lsn().map_err(|error| Failure { waiting: Vec::new(), error })?;
-        self.publish(&writer);
-        self.queue.return_writer(writer);
+        writer.metrics.timing.end(false);
+        self.publish(writer);
         Ok(())
     }
 
@@ -189,7 +188,7 @@ impl Running {
 }
 
 /// Fails the journal if the writing thread panics, so that pending submissions do not wait forever.
-pub(super) struct FailOnPanic(pub(super) Arc<Completions>);
+struct FailOnPanic(Arc<Completions>);
 
 impl Drop for FailOnPanic {
     fn drop(&mut self) {

@@ -4,6 +4,8 @@ use std::sync::atomic::AtomicU64;
 
 use highwater_types::Histogram;
 
+use super::timing::CommitTiming;
+
 #[derive(Debug)]
 pub(crate) struct JournalMetrics {
     /// Duration of journal syncs, in microseconds.
@@ -14,6 +16,7 @@ pub(crate) struct JournalMetrics {
     pub(crate) commit_bytes: Histogram,
     /// Part of `commit_bytes` that was not written, thanks to compression.
     pub(crate) saved_bytes: AtomicU64,
+    pub(crate) timing: CommitTiming,
 }
 
 impl Default for JournalMetrics {
@@ -23,6 +26,7 @@ impl Default for JournalMetrics {
             commit_changes: Histogram::new(1),
             commit_bytes: Histogram::new(1 << 10),
             saved_bytes: AtomicU64::new(0),
+            timing: CommitTiming::default(),
         }
     }
 }

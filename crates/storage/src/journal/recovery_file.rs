@@ -71,7 +71,7 @@ impl RecoveryFile {
         space.update(&writer);
         let (metrics, progress) = (Arc::clone(&writer.metrics), writer.progress());
         let may_compress = Arc::clone(&writer.compressor.is_allowed);
-        let queue = Arc::new(SubmissionQueue::new(writer, wake_task));
+        let queue = Arc::new(SubmissionQueue::new(wake_task));
         let completions = Arc::new(Completions::new(progress, Arc::clone(&queue), on_failure));
         let commit_loop = CommitLoop {
             queue: Arc::clone(&queue),
@@ -79,7 +79,7 @@ impl RecoveryFile {
             completions: Arc::clone(&completions),
             space: Arc::clone(&space),
         };
-        let running = Mutex::new(Some(commit_loop.start()?));
+        let running = Mutex::new(Some(commit_loop.start(writer)?));
         Ok(Journal { queue, completions, space, metrics, may_compress, running })
     }
 }

@@ -1,7 +1,4 @@
 //! Stage 1, submit: Raft groups queue frames for writing.
-//!
-//! The queue also holds the [`Writer`] while nothing is being written. Only the current owner of the writer
-//! can write: the commit loop, or a thread that appends directly (see `direct_write.rs`).
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -18,7 +15,6 @@ use super::Journal;
 use super::error::JournalError;
 use super::frame::Frame;
 use super::position::Position;
-use super::write::Writer;
 
 /// Callback that runs once, when a submission has completed or failed.
 pub type Completion = Box<dyn FnOnce(Result<Position, JournalError>) + Send>;
@@ -96,21 +92,13 @@ pub(super) struct Queued {
     pub(super) is_closing: bool,
     /// Whether the commit loop should wait for more submissions. See [`Journal::submit_with_others`].
     is_plugged: bool,
-    /// `None` while the writer is in use, and after a failure.
-    pub(super) writer: Option<Box<Writer>>,
     failure: Option<JournalError>,
 }
 
 impl SubmissionQueue {
-    pub(super) fn new(writer: Writer, wake_task: Arc<Notify>) -> Self {
-        let writer = Some(Box::new(writer));
-        let queued = Queued {
-            submissions: VecDeque::new(),
-            is_closing: false,
-            is_plugged: false,
-            writer,
-            failure: None,
-        };
+    pub(super) fn new(wake_task: Arc<Notify>) -> Self {
+        let queued =
+            Queued { submissions: VecDeque::new(), is_closing: false, is_plugged: false, failure: None };
         Self { queued: Mutex::new(queued), filled: Condvar::new(), wake_task }
     }
 
@@ -124,29 +112,6 @@ impl SubmissionQueue {
         }
         queued.submissions.push_back(submission);
         Some(queued)
-    }
-
-    /// Takes the writer if `submission` can be written directly: it needs no sync, nothing is queued before
-    /// it, it has at most `bytes_max` bytes, and it fits in the current file.
-    pub(super) fn take_writer_for(&self, submission: &Submission, bytes_max: usize) -> Option<Box<Writer>> {
-        let len = submission.len();
-        if submission.sync || len > bytes_max {
-            return None;
-        }
-        let mut queued = self.queued.lock();
-        let is_idle = queued.submissions.is_empty() && !queued.is_closing;
-        queued.writer.take_if(|writer| is_idle && writer.has_room_for(len))
-    }
-
-    /// Puts the writer back into the queue after a successful write.
-    pub(super) fn return_writer(&self, writer: Box<Writer>) {
-        let mut queued = self.queued.lock();
-        queued.writer = Some(writer);
-        let is_ready = queued.is_ready();
-        drop(queued);
-        if is_ready {
-            self.wake_commit_loop();
-        }
     }
 
     fn wake_commit_loop(&self) {
@@ -182,11 +147,7 @@ impl SubmissionQueue {
     pub(super) fn fail(&self, error: &JournalError) -> VecDeque<Submission> {
         let mut queued = self.queued.lock();
         queued.failure = Some(error.clone());
-        queued.writer = None;
-        let submissions = std::mem::take(&mut queued.submissions);
-        drop(queued);
-        self.wake_commit_loop();
-        submissions
+        std::mem::take(&mut queued.submissions)
     }
 
     /// Stops accepting submissions. The commit loop still writes the queued ones.
@@ -211,10 +172,6 @@ impl Queued {
 
     /// Returns whether the commit loop has something to do: write submissions or exit.
     fn is_ready(&self) -> bool {
-        self.has_failed() || self.writer.is_some() && (self.is_closing || self.next_due().is_some())
-    }
-
-    pub(super) fn has_failed(&self) -> bool {
-        self.failure.is_some()
+        self.is_closing || self.next_due().is_some()
     }
 }

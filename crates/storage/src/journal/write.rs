@@ -26,7 +26,7 @@ use super::spare_files::{JournalFiles, take_file};
 use super::sync::SyncState;
 use crate::disk::Disk;
 
-/// The only writer of the journal. Held by the submission queue while not in use.
+/// The only writer of the journal. The commit loop owns it.
 pub(super) struct Writer {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) directory: PathBuf,

@@ -75,13 +75,7 @@ impl RaftLog {
             chunk.frames.push(Frame::new(self.id, &Change::Committed(committed)));
             state.committed_saved = state.committed;
         }
-        match journal.begin_direct_write(self.submission(chunk, done)) {
-            Ok(write) => {
-                drop(state);
-                write.complete();
-            }
-            Err(submission) => journal.submit_with_others(submission),
-        }
+        journal.submit_with_others(self.submission(chunk, done));
         Ok(())
     }
 

@@ -93,7 +93,7 @@ impl RaftLog {
     /// Applies committed entries, which must follow the last applied one. They are visible to readers on
     /// return.
     ///
-    /// Writes only to the page cache. Must not be called concurrently.
+    /// Writes only to the page cache, but that can block (see [`RaftLog::appending`]). Must not be called concurrently.
     ///
     /// # Errors
     /// Returns an error if a segment cannot be written, or if this version cannot apply an entry. The entries
@@ -125,6 +125,12 @@ impl RaftLog {
             applier.applied();
         }
         done
+    }
+
+    /// Runs work that applies record batches on the threads for appends. A write to the page cache waits for the disk if
+    /// too many pages are dirty, or if the file system's own journal hangs. If the future is dropped, the work still runs.
+    pub async fn appending<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        self.services.threads.appends.run(work).await
     }
 
     fn apply_each(

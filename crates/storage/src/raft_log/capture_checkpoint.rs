@@ -71,8 +71,10 @@ impl RaftLog {
     /// at or after `progress.next`.
     pub(crate) fn capture(&self, progress: &Progress) -> CapturedLog {
         let applied = self.applied.lock();
-        let mut state = self.state.lock();
+        // These can take long, and workers need `state`.
+        let segments = self.segments.as_ref().map(|segments| segments.checkpoint());
         let encoded = applied.encode();
+        let mut state = self.state.lock();
         let (manifest, history) = self.history.capture(state.needed_from());
         self.retain_snapshot_at_end(&applied, &mut state);
         let replay_from = match state.tail.is_empty() {
@@ -81,7 +83,6 @@ impl RaftLog {
                 state.tail.first_written().filter(|at| at.lsn < progress.next.lsn).unwrap_or(progress.next)
             }
         };
-        let segments = self.segments.as_ref().map(|segments| segments.checkpoint());
         let (unwritten, snapshots) = state.snapshots.capture(layout::group_directory(self.id));
         let section = RaftLogSection {
             group: self.id.to_bytes().to_vec(),

@@ -21,7 +21,7 @@ use super::retained_snapshots::RetainedSnapshot;
 use super::snapshot::RaftLogSnapshot;
 use super::snapshot_file::SnapshotFile;
 use super::{LogError, RaftLog};
-use crate::disk::{Disk, blocking};
+use crate::disk::{Disk, blocking, blocking_in_place};
 use crate::history::{Contents, HistoryManifest};
 use crate::journal::frame::{Change, Frame, Install};
 use crate::journal::{Completion, completion};
@@ -68,7 +68,7 @@ impl RaftLog {
         let written = blocking(&*self.services.disk, move || write(&*disk, &directory, file, &encoded)).await;
         written.map_err(|source| LogError::InstallIo { group: self.id, source: Arc::new(source) })?;
         let (done, durable) = completion();
-        self.switch_to(snapshot, history.as_deref(), file, done)?;
+        blocking_in_place(|| self.switch_to(snapshot, history.as_deref(), file, done))?;
         durable.await?;
         Ok(())
     }
@@ -111,12 +111,14 @@ impl RaftLog {
         }
         applied.last = Some(snapshot.last);
         applied.membership = snapshot.membership;
+        if let Some(segments) = &self.segments {
+            segments.reset(snapshot.next_offset)?;
+        }
         {
             let mut state = self.state.lock();
             let (last, next_offset) = (snapshot.last, snapshot.next_offset);
             let install = Install { last, next_offset, state_len: file.length, state_crc: file.crc };
-            if let Some(segments) = &self.segments {
-                segments.reset(next_offset)?;
+            if self.segments.is_some() {
                 self.history.install(history);
                 state.log_start = if history.is_some() { snapshot.log_start } else { next_offset };
             } else {

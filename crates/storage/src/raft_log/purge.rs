@@ -9,6 +9,7 @@ use highwater_types::{Offset, mutant};
 
 use super::retained_snapshots::{CapturedSnapshots, RetainedSnapshot, remove_files};
 use super::{LogError, LogState, RaftLog};
+use crate::disk::blocking_in_place;
 use crate::entry::LogId;
 use crate::history::CapturedHistory;
 use crate::journal::frame::{Change, Frame};
@@ -40,7 +41,7 @@ impl RaftLog {
                 }
                 newest.clone()
             };
-            if self.read_retained(&snapshot).is_some() {
+            if blocking_in_place(|| self.read_retained(&snapshot)).is_some() {
                 return Some(snapshot.last());
             }
         }
@@ -48,7 +49,7 @@ impl RaftLog {
 
     /// Purges the entries up to and including `upto` and detaches the segments that contain only purged
     /// entries. Their files are deleted after the next checkpoint. Does nothing if `upto` has already been
-    /// purged.
+    /// purged. Blocks on disk I/O.
     ///
     /// # Errors
     /// Returns an error if the active segment needs to be sealed and sealing fails.

@@ -1,45 +1,85 @@
 //! Reads entries, to send them to followers or to apply them after a restart. Unapplied entries are in the
 //! tail, applied record batches in segments, and all other applied entries in memory.
 
+use std::sync::Arc;
+
 use highwater_types::{Offset, RaftIndex};
 
 use super::tail::TailEntry;
 use super::{LogError, RaftLog};
-use crate::disk::blocking_in_place;
-use crate::entry::{Entry, LogId, Payload};
-use crate::segment::IndexedBatch;
 
-/// Applied entries that are followed by less than this many bytes were probably written recently.
-const RECENT_BYTES: u64 = 1 << 20;
-/// How much of the first of these entries must be in memory.
-const FIRST_BYTES: u64 = 64 << 10;
+use crate::entry::{Entry, LogId, Payload};
+use crate::segment::{IndexedBatch, LogSlices, SegmentError, Wait};
+
+/// Size of one read from the disk. A reader then gets its first records soon, and a read that takes seconds means a sick disk.
+const DISK_READ_BYTES_MAX: usize = 8 << 20;
 
 impl RaftLog {
     /// Returns the entries from `start` up to `end` (exclusive). Returns as many as fit in `bytes_max`, but
-    /// at least one.
+    /// at least one. Blocks on disk I/O.
     ///
     /// # Errors
     /// Returns an error if an entry is purged, missing or unreadable.
     pub fn entries(&self, start: RaftIndex, end: RaftIndex, bytes_max: usize) -> Result<Vec<Entry>, LogError> {
-        let read = || self.read_entries(start, end, bytes_max);
-        match self.find(start) {
-            Some(TailEntry::InMemory(_)) => read(),
-            // A follower usually needs entries that a majority has just stored and the leader has applied.
-            None if self.is_recent(start) => read(),
-            // May block, because this reads up to `bytes_max` bytes from disk.
-            Some(TailEntry::InJournal(_)) | None => blocking_in_place(&*self.services.disk, read),
+        self.read_entries(Wait::ForDisk, start, end, bytes_max)
+    }
+
+    /// Like [`RaftLog::entries`], for async code. Cancel-safe.
+    ///
+    /// # Errors
+    /// Same as [`RaftLog::entries`].
+    pub async fn load_entries(
+        self: &Arc<Self>,
+        start: RaftIndex,
+        end: RaftIndex,
+        bytes_max: usize,
+    ) -> Result<Vec<Entry>, LogError> {
+        // A follower usually needs entries that a majority has just stored.
+        if let Ok(entries) = self.read_entries(Wait::Never, start, end, bytes_max) {
+            return Ok(entries);
         }
+        let log = Arc::clone(self);
+        self.services.threads.reads.run(move || log.entries(start, end, bytes_max)).await
     }
 
-    /// Returns whether the applied batches from `start` on are few, and in memory. Those of an idle partition may be only
-    /// on the disk.
-    fn is_recent(&self, start: RaftIndex) -> bool {
-        let bytes_after = self.bytes_after(start);
-        let segments = self.segments.as_ref().filter(|_| bytes_after < RECENT_BYTES);
-        segments.is_some_and(|segments| segments.is_end_in_memory(bytes_after + FIRST_BYTES))
+    /// Like [`SegmentedLog::read`](crate::segment::SegmentedLog::read), for async code. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the first batch is damaged or deleted.
+    pub async fn load_batches(
+        &self,
+        from: Offset,
+        below: Offset,
+        bytes_max: usize,
+    ) -> Result<LogSlices, SegmentError> {
+        let Some(segments) = &self.segments else { return Ok(LogSlices::empty(from)) };
+        if let Some(read) = segments.try_read(from, below, bytes_max) {
+            return Ok(read);
+        }
+        let segments = Arc::clone(segments);
+        self.services
+            .threads
+            .reads
+            .run(move || segments.read(from, below, bytes_max.min(DISK_READ_BYTES_MAX)))
+            .await
     }
 
-    fn read_entries(&self, start: RaftIndex, end: RaftIndex, bytes_max: usize) -> Result<Vec<Entry>, LogError> {
+    /// Runs another read for a client on the threads for reads, which a hung disk cannot multiply. Cancel-safe.
+    pub async fn reading<T: Send + 'static>(&self, read: impl FnOnce() -> T + Send + 'static) -> T {
+        self.services.threads.reads.run(read).await
+    }
+
+    fn read_entries(
+        &self,
+        wait: Wait,
+        start: RaftIndex,
+        end: RaftIndex,
+        bytes_max: usize,
+    ) -> Result<Vec<Entry>, LogError> {
+        let from_disk = |index| match wait {
+            Wait::ForDisk => self.entry(index),
+            Wait::Never => Err(self.unreadable(index, "it is not in memory".to_owned())),
+        };
         let mut found = Vec::new();
         let mut bytes = 0;
         let mut index = start;
@@ -49,10 +89,11 @@ impl RaftLog {
                 Some(entry) => entry,
                 None => match self.find(index) {
                     Some(TailEntry::InMemory(entry)) => entry,
-                    Some(TailEntry::InJournal(_)) => self.entry(index)?,
+                    Some(TailEntry::InJournal(_)) => from_disk(index)?,
                     None => {
-                        applied = self.read_batches(index, end, bytes_max.saturating_sub(bytes))?.into_iter();
-                        applied.next().map_or_else(|| self.entry(index), Ok)?
+                        applied =
+                            self.read_batches(wait, index, end, bytes_max.saturating_sub(bytes))?.into_iter();
+                        applied.next().map_or_else(|| from_disk(index), Ok)?
                     }
                 },
             };
@@ -68,12 +109,18 @@ impl RaftLog {
 
     /// Reads consecutive batches from the segments in one scan, starting with the entry at `start`. Returns
     /// nothing if this entry is not in a segment.
-    fn read_batches(&self, start: RaftIndex, end: RaftIndex, bytes_max: usize) -> Result<Vec<Entry>, LogError> {
+    fn read_batches(
+        &self,
+        wait: Wait,
+        start: RaftIndex,
+        end: RaftIndex,
+        bytes_max: usize,
+    ) -> Result<Vec<Entry>, LogError> {
         let Some(segments) = &self.segments else { return Ok(Vec::new()) };
         // Other entries can be between the batches. Stop at the next one, because the caller reads the batches behind it
         // with another call.
         let end = self.state.lock().kept.range(start..end).next().map_or(end, |(index, _)| *index);
-        let batches = segments.batches_at_indexes(start, end, bytes_max)?;
+        let batches = segments.batches_with(wait, start, end, bytes_max)?;
         let consecutive = (start.0..).zip(batches).take_while(|(index, found)| found.index.0 == *index);
         let entry = |IndexedBatch { index, term, batch }| Entry {
             id: LogId { term, index },

@@ -39,6 +39,28 @@ pub struct Reservation {
 }
 
 impl RaftLog {
+    /// Allocates space in the segment, so that reserving `bytes` bytes does not have to wait for the disk. Cancel-safe.
+    pub async fn make_room(&self, bytes: usize) {
+        let bytes = bytes as u64;
+        let Some(segments) = self.segments.as_ref().filter(|segments| !segments.has_room(bytes)) else {
+            return;
+        };
+        let (segments, turn) = (Arc::clone(segments), Arc::clone(&self.allocating).lock_owned().await);
+        let allocate = move || {
+            let _turn = turn;
+            // The reservation that follows reports a failure.
+            if segments.reserve(bytes).is_ok() {
+                segments.release(bytes);
+            }
+        };
+        self.services.threads.allocations.run(allocate).await;
+    }
+
+    /// Waits until no [`RaftLog::make_room`] uses the disk, even if its caller is gone. It could create a deleted folder again.
+    pub(crate) async fn until_allocated(&self) {
+        drop(self.allocating.lock().await);
+    }
+
     /// Reserves space for a record batch of `bytes` bytes.
     ///
     /// # Errors

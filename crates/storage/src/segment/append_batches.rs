@@ -106,7 +106,7 @@ impl SegmentedLog {
     ) -> Result<(), SegmentError> {
         match error {
             SegmentError::Corrupt { file, position, damage } if file == active.segment.path(LOG) => {
-                self.start_segment(writer, writer.reserved, FreeSpace::All)?;
+                self.start_segment(writer, self.close_room(), FreeSpace::All)?;
                 mark_damaged(active, position, &damage);
                 Ok(())
             }
@@ -139,7 +139,7 @@ impl SegmentedLog {
         })?;
         self.index_group(writer, active, group, now)?;
         self.publish(active, group, now);
-        writer.reserved = writer.reserved.saturating_sub(bytes);
+        self.update_room(writer, bytes);
         Ok(())
     }
 

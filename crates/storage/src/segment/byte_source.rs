@@ -21,19 +21,29 @@ pub(crate) trait ByteSource {
     fn bytes(&mut self, at: u64, length: usize) -> io::Result<&[u8]>;
 }
 
+/// Whether a read may wait for the disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wait {
+    /// The read fails unless all that it needs is in memory. For async workers.
+    Never,
+    ForDisk,
+}
+
 /// Reads through a mapping.
 pub(crate) struct MappedSource {
     mapping: Arc<dyn Mapping>,
     size: u64,
+    wait: Wait,
     window: Bytes,
     window_at: u64,
 }
 
 impl MappedSource {
-    /// Creates a source for the first `size` bytes of a mapping.
-    pub(crate) fn new(mapping: Arc<dyn Mapping>, size: u64) -> Self {
+    /// Creates a source for the first `size` bytes of a mapping. With [`Wait::Never`], the caller has checked that the
+    /// bytes are in memory.
+    pub(crate) fn new(mapping: Arc<dyn Mapping>, size: u64, wait: Wait) -> Self {
         assert!(size <= mapping.len(), "a mapping of {} bytes does not cover {size}", mapping.len());
-        Self { mapping, size, window: Bytes::new(), window_at: 0 }
+        Self { mapping, size, wait, window: Bytes::new(), window_at: 0 }
     }
 }
 
@@ -41,6 +51,10 @@ impl ByteSource for MappedSource {
     fn bytes(&mut self, at: u64, length: usize) -> io::Result<&[u8]> {
         if !covers(self.window_at, self.window.len(), at, length) {
             let end = window_end(at, length, self.size)?;
+            if self.wait == Wait::ForDisk {
+                // A bad sector is then an error. Touching its page would raise SIGBUS (R7).
+                self.mapping.populate(at..end)?;
+            }
             self.window = Arc::clone(&self.mapping).slice(at..end);
             self.window_at = at;
         }

@@ -5,8 +5,7 @@
 //! files or retention removes the segment. Marks are kept only in memory. After a restart, corruption without
 //! a marker file has to be detected again.
 //!
-//! A marked segment is never read through a mapping, because a bad sector would raise SIGBUS. Its batches are
-//! returned only after their checksums have been verified.
+//! A marked segment is never read through a mapping, because a bad sector would raise SIGBUS.
 
 use std::io;
 use std::path::{Path, PathBuf};

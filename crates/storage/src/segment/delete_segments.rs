@@ -53,6 +53,7 @@ impl SegmentedLog {
         published.detach(count);
         published.runs = RunTable::new(start);
         if !empty_here {
+            self.close_room();
             writer.allocated = 0;
             writer.indexed_at = None;
         }

@@ -16,9 +16,14 @@ use crate::disk::{Disk, blocking_in_place, is_no_space};
 /// Minimum number of bytes to allocate for a new file, and minimum mapping length of the active segment.
 pub(crate) const FIRST_BYTES: u64 = SEGMENT_FIRST_ALLOCATION_BYTES;
 
-/// An allocation up to this size takes about as long as a write. Moving the worker's tasks to another thread would cost
-/// more, and a thousand growing partitions would start hundreds of threads.
-const QUICK_BYTES_MAX: u64 = 16 << 20;
+/// The reservations of a log. They have a lock of their own, because the writer holds its lock during I/O.
+#[derive(Default)]
+pub(crate) struct Room {
+    /// Bytes reserved for future appends.
+    reserved: u64,
+    /// Bytes that are known to be allocated after the end of the active segment. Only the writer changes this.
+    allocated: u64,
+}
 
 /// Part of the free disk space that an allocation is allowed to use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,28 +42,64 @@ impl SegmentedLog {
     /// Fails with [`SegmentError::NoSpace`], and reserves nothing, if this would leave less than
     /// [`DISK_RESERVE_BYTES`] of free space.
     pub fn reserve(&self, bytes: u64) -> Result<(), SegmentError> {
-        let mut writer = self.writer()?;
-        let reserved = writer.reserved + bytes;
-        match self.active() {
-            Some(active) => self.grow(&mut writer, &active, reserved, FreeSpace::AboveReserve)?,
-            None => {
-                self.start_segment(&mut writer, reserved, FreeSpace::AboveReserve)?;
-            }
+        if self.try_reserve(bytes) {
+            return Ok(());
         }
-        writer.reserved = reserved;
-        Ok(())
+        blocking_in_place(|| {
+            let mut writer = self.writer()?;
+            // Others may reserve the new space first.
+            while !self.try_reserve(bytes) {
+                let reserved = self.reserved_bytes() + bytes;
+                match self.active() {
+                    Some(active) => self.grow(&mut writer, &active, reserved, FreeSpace::AboveReserve)?,
+                    None => drop(self.start_segment(&mut writer, reserved, FreeSpace::AboveReserve)?),
+                }
+                self.update_room(&writer, 0);
+            }
+            Ok(())
+        })
+    }
+
+    fn try_reserve(&self, bytes: u64) -> bool {
+        let mut room = self.room.lock();
+        let fits = room.reserved + bytes <= room.allocated;
+        if fits {
+            room.reserved += bytes;
+        }
+        fits
+    }
+
+    /// Returns whether [`reserve`](Self::reserve) would succeed without the disk.
+    pub(crate) fn has_room(&self, bytes: u64) -> bool {
+        let room = self.room.lock();
+        bytes == 0 || room.reserved + bytes <= room.allocated
     }
 
     /// Releases reserved space that no append will use.
     pub fn release(&self, bytes: u64) {
-        let mut writer = self.writer.lock();
-        writer.reserved = writer.reserved.saturating_sub(bytes);
+        let mut room = self.room.lock();
+        room.reserved = room.reserved.saturating_sub(bytes);
     }
 
     /// Returns the number of bytes reserved but not yet appended.
     #[must_use]
     pub fn reserved_bytes(&self) -> u64 {
-        self.writer.lock().reserved
+        self.room.lock().reserved
+    }
+
+    /// Lets further reservations wait for the writer, who is about to leave the active segment. Returns the reserved bytes.
+    pub(super) fn close_room(&self) -> u64 {
+        let mut room = self.room.lock();
+        room.allocated = 0;
+        room.reserved
+    }
+
+    /// Publishes the space after the active segment's end, and ends the reservation of `appended` bytes.
+    pub(super) fn update_room(&self, writer: &Writer, appended: u64) {
+        let size = self.published.read().active().map(|active| active.extent.size);
+        let mut room = self.room.lock();
+        room.allocated = size.map_or(0, |size| writer.allocated.saturating_sub(size));
+        room.reserved = room.reserved.saturating_sub(appended);
     }
 
     pub(crate) fn active(&self) -> Option<PublishedSegment> {
@@ -107,10 +148,7 @@ impl SegmentedLog {
                 }
                 result => result?,
             }
-            let allocate = || file.allocate(length);
-            let outcome =
-                if more <= QUICK_BYTES_MAX { allocate() } else { blocking_in_place(&*self.disk, allocate) };
-            match outcome {
+            match file.allocate(length) {
                 Ok(()) => return Ok(length),
                 Err(error) if is_no_space(&error) => refusal = Some(no_space(&*self.disk, more, usable)),
                 Err(source) => {

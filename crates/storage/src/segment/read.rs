@@ -4,11 +4,12 @@
 use highwater_records::StampedBatch;
 use highwater_types::{Offset, RaftIndex, Term};
 
+use super::byte_source::Wait;
 use super::error::SegmentError;
 use super::log_slices::{IndexedBatch, LogSlices};
 use super::run_table::LocatedBatch;
 use super::segment_view::SegmentView;
-use super::segmented_log::{PublishedSegment, SegmentedLog};
+use super::segmented_log::SegmentedLog;
 
 impl SegmentedLog {
     /// Reads whole batches, starting with the one that contains `from`. Returns only batches that end at or
@@ -16,18 +17,38 @@ impl SegmentedLog {
     /// may contain fewer batches than would fit. It is empty if `from` is at or after `below`, or is the log
     /// end offset.
     ///
-    /// Checks headers against the run table (R5). Does not verify checksums, because consumers verify them, and
-    /// [`read_ahead`](Self::read_ahead) verifies the data that it loads from disk. In a segment marked corrupt,
-    /// this call verifies checksums itself, and the result ends before the corruption. May block on disk I/O.
+    /// Checks headers against the run table (R5), and verifies every checksum. Being in the page cache proves nothing,
+    /// because any program can read a damaged file back in. If a batch is corrupt or a sector is unreadable, marks the segment,
+    /// and ends before that batch. Blocks on disk I/O.
     pub fn read(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<LogSlices, SegmentError> {
+        self.read_with(Wait::ForDisk, from, below, bytes_max)
+    }
+
+    /// Like [`read`](Self::read), for async workers. Returns `None` unless the batches are recent, in memory and intact.
+    #[must_use]
+    pub fn try_read(&self, from: Offset, below: Offset, bytes_max: usize) -> Option<LogSlices> {
+        let is_in_last = self.published.read().segments.last().is_some_and(|last| from >= last.extent.base);
+        is_in_last.then(|| self.read_with(Wait::Never, from, below, bytes_max).ok())?
+    }
+
+    fn read_with(
+        &self,
+        wait: Wait,
+        from: Offset,
+        below: Offset,
+        bytes_max: usize,
+    ) -> Result<LogSlices, SegmentError> {
         let mut out = LogSlices::empty(from);
         let Some(mut view) = self.published.read().view_of(from)? else {
             return Ok(out);
         };
         let mut at = from;
         while at < below && (out.is_empty() || out.bytes < bytes_max) {
-            let part =
-                self.marking_damage(&view, |view| view.read(at, below, bytes_max.saturating_sub(out.bytes)));
+            view.wait = wait;
+            let read =
+                || self.marking_damage(&view, |view| view.read(at, below, bytes_max.saturating_sub(out.bytes)));
+            // Once the segment is marked, a read returns the batches before the damage.
+            let part = read().or_else(|error| if error.is_damage() { read() } else { Err(error) });
             let mut part = match part {
                 Ok(part) => part,
                 // Retention detached the segment during the read, so its files may be gone.
@@ -57,64 +78,6 @@ impl SegmentedLog {
         Ok(out)
     }
 
-    /// Returns whether to call [`read_ahead`](Self::read_ahead) before a [`read`](Self::read). This is unnecessary if the
-    /// data has been in memory since it was written. May read a block of the index, but only one that is probably cached.
-    #[must_use]
-    pub fn needs_read_ahead(&self, from: Offset, bytes_max: usize) -> bool {
-        let (mut at, mut bytes_left) = (from, bytes_max);
-        loop {
-            let found = {
-                let published = self.published.read();
-                // This process has written the end of the last segment recently, so it is in memory.
-                let is_recent = |last: &PublishedSegment| at >= last.extent.base && at >= self.recovered_end;
-                if published.segments.last().is_none_or(is_recent) {
-                    return false;
-                }
-                let after = published.segments.partition_point(|segment| segment.extent.base <= at);
-                published.segments[..after].last().cloned()
-            };
-            let Some(PublishedSegment { segment, extent }) = found else { return true };
-            let Some(bytes) = segment.bytes_still_in_memory(extent.size, at, bytes_left) else { return true };
-            bytes_left = bytes_left.saturating_sub(bytes);
-            if bytes_left == 0 {
-                return false;
-            }
-            // The read continues in the next segment.
-            at = extent.next;
-        }
-    }
-
-    /// Returns whether the last `bytes` bytes of the log are in memory, so that reading them does not block. Checks
-    /// only the last segment, because the end of the previous one is hardly older. Might return `false` even if the
-    /// data is in memory. Never blocks.
-    pub(crate) fn is_end_in_memory(&self, bytes: u64) -> bool {
-        let last = self.published.read().segments.last().cloned();
-        last.is_some_and(|last| last.segment.is_end_in_memory(last.extent.size, bytes))
-    }
-
-    /// Loads the pages that a later [`read`](Self::read) needs into memory, so that the read does not block.
-    /// Also verifies checksums. Blocks on disk I/O.
-    ///
-    /// Does not fail if a batch is corrupt or a sector is unreadable. Instead, marks the segment as corrupt,
-    /// and the later read returns the valid batches before the corruption. Without this call, reading an
-    /// unreadable sector would raise SIGBUS (R7).
-    pub fn read_ahead(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<(), SegmentError> {
-        let (mut at, mut bytes_left) = (from, bytes_max);
-        loop {
-            let view = self.published.read().view_of(at)?;
-            let Some(view) = view.filter(|_| at < below) else { return Ok(()) };
-            match self.marking_damage(&view, |view| view.read_ahead(at, bytes_left)) {
-                Err(error) if error.is_damage() => return Ok(()),
-                loaded => bytes_left = bytes_left.saturating_sub(loaded?),
-            }
-            if bytes_left == 0 {
-                return Ok(());
-            }
-            // The read continues in the next segment.
-            at = view.extent.next;
-        }
-    }
-
     /// Returns the batch with this Raft index, together with its term. The batch's checksum has been
     /// verified. Returns `None` if the entry is not a batch or has been removed by retention.
     pub fn batch_at_index(&self, index: RaftIndex) -> Result<Option<(StampedBatch, Term)>, SegmentError> {
@@ -132,10 +95,21 @@ impl SegmentedLog {
         below: RaftIndex,
         bytes_max: usize,
     ) -> Result<Vec<IndexedBatch>, SegmentError> {
+        self.batches_with(Wait::ForDisk, from, below, bytes_max)
+    }
+
+    pub(crate) fn batches_with(
+        &self,
+        wait: Wait,
+        from: RaftIndex,
+        below: RaftIndex,
+        bytes_max: usize,
+    ) -> Result<Vec<IndexedBatch>, SegmentError> {
         let mut out = Vec::new();
         let mut bytes_left = bytes_max;
         let mut at = from;
         while let Some((view, first)) = self.view_of_index(at, below) {
+            let view = SegmentView { wait, ..view };
             let mut full = false;
             let mut last = None;
             let walked = self.marking_damage(&view, |view| {

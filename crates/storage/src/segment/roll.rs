@@ -32,7 +32,9 @@ impl SegmentedLog {
     pub fn roll_if_expired(&self, now: TimestampMs) -> Result<bool, SegmentError> {
         let mut writer = self.writer()?;
         match self.active() {
-            Some(active) if is_expired(&writer, &active.extent, now) => self.roll(&mut writer),
+            Some(active) if is_expired(&writer, &active.extent, now) => {
+                blocking_in_place(|| self.roll(&mut writer))
+            }
             _ => Ok(false),
         }
     }
@@ -52,11 +54,12 @@ impl SegmentedLog {
     /// Seals the active segment. If space is reserved, starts the next segment first and moves the
     /// reservations to it. Returns whether the segment was sealed.
     pub(crate) fn roll(&self, writer: &mut Writer) -> Result<bool, SegmentError> {
-        if writer.reserved == 0 {
+        let reserved = self.close_room();
+        if reserved == 0 {
             self.seal(writer);
             return Ok(true);
         }
-        match self.start_segment(writer, writer.reserved, FreeSpace::All) {
+        match self.start_segment(writer, reserved, FreeSpace::All) {
             Ok(_) => Ok(true),
             Err(SegmentError::NoSpace { .. }) => Ok(false),
             Err(error) => Err(error),
@@ -72,9 +75,9 @@ impl SegmentedLog {
         now: TimestampMs,
     ) -> Result<PublishedSegment, SegmentError> {
         let size = batch.size_in_bytes() as u64;
-        let room = writer.reserved.max(size);
+        let room = || self.close_room().max(size);
         let Some(active) = self.active() else {
-            return self.start_segment(writer, room, FreeSpace::All);
+            return self.start_segment(writer, room(), FreeSpace::All);
         };
         let extent = &active.extent;
         let full = extent.size > 0
@@ -82,7 +85,7 @@ impl SegmentedLog {
                 || batch.next_offset().0 - extent.base.0 > SEGMENT_OFFSETS_MAX
                 || is_expired(writer, extent, now));
         if full {
-            match self.start_segment(writer, room, FreeSpace::All) {
+            match self.start_segment(writer, room(), FreeSpace::All) {
                 Err(SegmentError::NoSpace { .. }) => {}
                 result => return result,
             }
@@ -101,7 +104,7 @@ impl SegmentedLog {
     ) -> Result<PublishedSegment, SegmentError> {
         // Do not create a file on a full disk.
         self.check_free(bytes.max(FIRST_BYTES), usable)?;
-        blocking_in_place(&*self.disk, || self.make_directory(writer))?;
+        self.make_directory(writer)?;
         let base = self.next_offset();
         let interval = writer.options.index_interval_bytes;
         let segment = Segment::new(
@@ -112,7 +115,7 @@ impl SegmentedLog {
             Arc::clone(&self.budget),
             Durable::default(),
         );
-        blocking_in_place(&*self.disk, || segment.create_file())?;
+        segment.create_file()?;
         self.durability.name_created();
         let allocated = match self.allocate(&segment, 0, bytes, bytes.max(FIRST_BYTES), usable) {
             Ok(allocated) => allocated,
@@ -160,7 +163,7 @@ impl SegmentedLog {
     }
 
     /// Seals the active segment. The next append starts a new one.
-    pub(crate) fn seal(&self, writer: &mut Writer) {
+    fn seal(&self, writer: &mut Writer) {
         let sealed = seal_last(&mut self.published.write());
         if let Some(sealed) = sealed {
             give_back(&sealed, writer.allocated);

@@ -14,13 +14,12 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use highwater_types::Offset;
-use parking_lot::Mutex;
 
 use super::damaged_segments::DamageMark;
 use super::error::SegmentError;
 use super::map_budget::{Evictable, MapBudget};
-use super::sparse_index::{Seek, SparseIndex};
-use crate::disk::{Disk, DiskFile, Mapping};
+use super::sparse_index::SparseIndex;
+use crate::disk::{Disk, DiskFile, DiskMutex, Mapping};
 
 /// File extensions of a segment's three files.
 pub(crate) const LOG: &str = "log";
@@ -30,10 +29,6 @@ pub(crate) const TIME_INDEX: &str = "timeindex";
 /// Number of appended bytes after which early writeback starts. Without early writeback, a checkpoint would
 /// write all appended data at once and delay the journal's syncs by hundreds of milliseconds.
 const SEND_BYTES: u64 = 1 << 20;
-
-/// Maximum size of a read for which [`Segment::bytes_still_in_memory`] asks the kernel. The answer takes about
-/// 10 µs for each mebibyte.
-const CHECKED_BYTES_MAX: usize = 8 << 20;
 
 /// Returns the name of the segment file with this extension.
 pub(crate) fn file_name(base: Offset, extension: &str) -> String {
@@ -72,8 +67,8 @@ pub(crate) struct Segment {
     base: Offset,
     index_interval_bytes: u64,
     budget: Arc<MapBudget>,
-    index: Mutex<Option<SparseIndex>>,
-    resident: Mutex<Resident>,
+    index: DiskMutex<Option<SparseIndex>>,
+    resident: DiskMutex<Resident>,
     last_used: AtomicU64,
     /// Number of index entries. Available even while the index is not in memory.
     index_entries: AtomicU32,
@@ -88,11 +83,6 @@ pub(crate) struct Segment {
     sync_failed: AtomicBool,
     /// Position up to which writeback of the log file has been started.
     sent_bytes: AtomicU64,
-    /// Size of the log file when it was opened. This process has written everything after that.
-    recovered_bytes: u64,
-    /// Whether data of the log file was found to be missing in memory. From then on, data in memory might have been read
-    /// from the disk.
-    was_evicted: AtomicBool,
     damage: DamageMark,
 }
 
@@ -122,8 +112,8 @@ impl Segment {
             base,
             index_interval_bytes: index_interval_bytes.max(1),
             budget,
-            index: Mutex::new(index),
-            resident: Mutex::new(Resident::default()),
+            index: DiskMutex::new(index),
+            resident: DiskMutex::new(Resident::default()),
             last_used: AtomicU64::new(0),
             index_entries: AtomicU32::new(durable.index_entries),
             is_index_unsynced: AtomicBool::new(false),
@@ -131,8 +121,6 @@ impl Segment {
             synced_changes: AtomicU64::new(0),
             sync_failed: AtomicBool::new(false),
             sent_bytes: AtomicU64::new(durable.size),
-            recovered_bytes: durable.size,
-            was_evicted: AtomicBool::new(false),
             damage: DamageMark::default(),
         })
     }
@@ -204,19 +192,8 @@ impl Segment {
             self.budget.make_room()?;
         }
         let mut resident = self.resident.lock();
-        if let Some(mapping) = resident.mapping.as_ref().filter(|mapping| mapping.len() >= size) {
-            return Ok(Arc::clone(mapping));
-        }
         let opened = resident.file.is_none();
-        let file = match &resident.file {
-            Some(file) => Arc::clone(file),
-            None => self.open_file(&mut resident)?,
-        };
-        let length = if sealed { size } else { size.next_power_of_two().max(super::disk_space::FIRST_BYTES) };
-        let mapping = file.map(length).map_err(|source| SegmentError::io("map", self.path(LOG), source))?;
-        resident.made.retain(|made| made.strong_count() > 0);
-        resident.made.push(Arc::downgrade(&mapping));
-        resident.mapping = Some(Arc::clone(&mapping));
+        let mapping = self.map(&mut resident, size, sealed)?;
         drop(resident);
         if opened {
             self.admit();
@@ -224,41 +201,27 @@ impl Segment {
         Ok(mapping)
     }
 
-    /// Returns how many of the `bytes_max` bytes for a read at `from` are in this segment, if they have been in
-    /// memory since this process wrote them. The read then does not block, and the data need not be verified.
-    /// `size` is the published size of the segment. Waits for no lock. Might return `None` even if the data is in
-    /// memory.
-    pub(crate) fn bytes_still_in_memory(&self, size: u64, from: Offset, bytes_max: usize) -> Option<usize> {
-        if bytes_max > CHECKED_BYTES_MAX || self.was_evicted.load(Ordering::Relaxed) {
-            return None;
-        }
-        let mapping = self.resident.try_lock()?.mapping.clone()?;
-        // A block of the index was written after its batches, so it is very likely in memory if the first of them is.
-        // Otherwise, `start` is that batch, and the checks below fail.
-        let read_block = |number, first| {
-            let is_cached = (self.recovered_bytes..mapping.len()).contains(&first)
-                && mapping.is_in_memory(first..first + 1);
-            is_cached.then(|| self.read_index_block(number))?
-        };
-        let start = self.index.try_lock()?.as_mut()?.floor(Seek::Offset(from), read_block).position;
-        let end = size.min(start.saturating_add(bytes_max as u64));
-        if start < self.recovered_bytes || start > end || end > mapping.len() {
-            return None;
-        }
-        if !mapping.is_in_memory(start..end) {
-            self.was_evicted.store(true, Ordering::Relaxed);
-            return None;
-        }
-        usize::try_from(end - start).ok()
+    /// Like [`Segment::mapping`], but returns `None` instead of waiting for the disk or for a lock.
+    pub(crate) fn mapping_if_open(&self, size: u64, sealed: bool) -> Option<Arc<dyn Mapping>> {
+        self.touch();
+        let mut resident = self.resident.try_lock().filter(|resident| resident.file.is_some())?;
+        self.map(&mut resident, size, sealed).ok()
     }
 
-    /// Returns whether the last `bytes` bytes are in memory. `size` is the published size of the segment. Never
-    /// blocks. Might return `false` even if they are.
-    pub(crate) fn is_end_in_memory(&self, size: u64, bytes: u64) -> bool {
-        let mapping = self.resident.try_lock().and_then(|resident| resident.mapping.clone());
-        mapping.is_some_and(|mapping| {
-            size <= mapping.len() && mapping.is_in_memory(size.saturating_sub(bytes)..size)
-        })
+    fn map(&self, resident: &mut Resident, size: u64, sealed: bool) -> Result<Arc<dyn Mapping>, SegmentError> {
+        if let Some(mapping) = resident.mapping.as_ref().filter(|mapping| mapping.len() >= size) {
+            return Ok(Arc::clone(mapping));
+        }
+        let file = match &resident.file {
+            Some(file) => Arc::clone(file),
+            None => self.open_file(resident)?,
+        };
+        let length = if sealed { size } else { size.next_power_of_two().max(super::disk_space::FIRST_BYTES) };
+        let mapping = file.map(length).map_err(|source| SegmentError::io("map", self.path(LOG), source))?;
+        resident.made.retain(|made| made.strong_count() > 0);
+        resident.made.push(Arc::downgrade(&mapping));
+        resident.mapping = Some(Arc::clone(&mapping));
+        Ok(mapping)
     }
 
     /// Writes `parts` at `position`, which must be after all published data.

@@ -1,5 +1,6 @@
 //! A snapshot of one segment, which readers use without holding a lock.
 
+use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -7,20 +8,25 @@ use highwater_records::{Batch, StampedBatch};
 use highwater_types::{Offset, RaftIndex, Term};
 
 use super::batch_scanner::{BatchLocation, BatchScanner, ScannedBatch};
-use super::byte_source::{AnySource, FileSource, MappedSource};
+use super::byte_source::{AnySource, FileSource, MappedSource, Wait};
 use super::error::{Damage, SegmentError};
 use super::extent::Extent;
 use super::log_slices::LogSlices;
 use super::run_table::Run;
 use super::segment_file::{LOG, Segment};
 use super::sparse_index::Seek;
-use crate::disk::{DiskFile, Mapping, is_device_failure};
+use crate::disk::{DiskFile, Mapping};
+
+/// A worker itself reads only this far from the end of a segment, because it then has to compute the checksums. That takes
+/// less than a millisecond. Consumers and followers that keep up stay within it.
+const RECENT_BYTES_MAX: u64 = 2 << 20;
 
 /// A snapshot of one segment. It covers only written data, which never changes.
 pub(crate) struct SegmentView {
     pub(crate) segment: Arc<Segment>,
     pub(crate) extent: Extent,
     pub(crate) runs: Vec<Run>,
+    pub(crate) wait: Wait,
 }
 
 /// A scan of a view. It reads through the mapping or, if the segment is marked corrupt, with pread.
@@ -52,6 +58,11 @@ impl SegmentView {
     /// contradicts the index, rebuilds the index. Returns an error if the header itself turns out to be
     /// corrupt.
     pub(crate) fn scan_from(&self, seek: Seek) -> Result<ViewScan, SegmentError> {
+        if self.wait == Wait::Never {
+            let would_block =
+                || SegmentError::io("read", self.segment.path(LOG), io::ErrorKind::WouldBlock.into());
+            return self.scan_in_memory(seek).ok_or_else(would_block);
+        }
         let is_damaged = self.segment.damage().is_set();
         let at = match self.segment.floor(&self.extent, &self.runs, seek) {
             // The index cannot be rebuilt from corrupt batches, so the scan starts at the first batch.
@@ -70,8 +81,24 @@ impl SegmentView {
         self.scan_at(at)
     }
 
+    fn scan_in_memory(&self, seek: Seek) -> Option<ViewScan> {
+        let Extent { size, next, sealed, .. } = self.extent;
+        let is_recent = |at: &BatchLocation| at.position < size && size - at.position <= RECENT_BYTES_MAX;
+        let at = self.segment.floor_in_memory(seek).filter(is_recent)?;
+        let mapping = self.segment.mapping_if_open(size, sealed)?;
+        if self.segment.damage().is_set() || !mapping.is_in_memory(at.position..size) {
+            return None;
+        }
+        let source = AnySource::Mapped(MappedSource::new(Arc::clone(&mapping), size, Wait::Never));
+        let mut scanner =
+            BatchScanner::new(source, self.segment.path(LOG), size, Some(next), self.runs.clone(), at);
+        // The index may be wrong, and rebuilding it needs the disk.
+        scanner.peek().ok()?;
+        Some(ViewScan { scanner, mapping: Some(mapping) })
+    }
+
     /// Reads whole batches, starting with the one that contains `from`, up to `below`. The first batch is
-    /// always included, regardless of its size. If the segment is marked corrupt, checksums are verified, and
+    /// always included, regardless of its size. Verifies their checksums. If the segment is marked corrupt,
     /// the result ends before the corruption.
     pub(crate) fn read(
         &self,
@@ -96,6 +123,7 @@ impl SegmentView {
                 break;
             }
             scan.scanner.next()?;
+            scan.scanner.verify_checksum(&batch)?;
             if out.is_empty() {
                 start = batch.at.position;
             }
@@ -106,51 +134,6 @@ impl SegmentView {
             out.slices.push(mapping.slice(start..end));
         }
         Ok(out)
-    }
-
-    /// Loads all batches into memory that a [`read`](Self::read) of `bytes_max` bytes at `from` returns, and
-    /// verifies their checksums. Returns the number of bytes loaded for the read. If it is less than `bytes_max`,
-    /// the read continues in the next segment. Does nothing for a segment marked corrupt, because reads of such a
-    /// segment verify checksums anyway.
-    pub(crate) fn read_ahead(&self, from: Offset, bytes_max: usize) -> Result<usize, SegmentError> {
-        if self.segment.damage().is_set() {
-            return Ok(bytes_max);
-        }
-        let at = self.segment.floor(&self.extent, &self.runs, Seek::Offset(from))?;
-        let Extent { size, sealed, .. } = self.extent;
-        let mapping = self.segment.mapping(size, sealed)?;
-        let load = |start: u64, end: u64| {
-            mapping.populate(start.min(end)..end).map_err(|source| match is_device_failure(&source) {
-                true => self.damaged_at(start, Damage::Unreadable { reason: source.to_string() }),
-                false => SegmentError::io("read", self.segment.path(LOG), source),
-            })
-        };
-        let end_of_read = |start: u64| size.min(start.saturating_add(bytes_max as u64));
-        let mut end = end_of_read(at.position);
-        load(at.position, end)?;
-        let mut scan = self.scan_from(Seek::Offset(from))?;
-        let mut first = None;
-        while let Some(batch) = scan.scanner.peek()? {
-            if batch.header.next_offset() <= from {
-                scan.scanner.next()?;
-                continue;
-            }
-            if first.is_none() {
-                // The read returns this batch even if it is larger than `bytes_max`.
-                first = Some(batch.at.position);
-                let loaded_end = end;
-                end = end_of_read(batch.at.position).max(batch.end());
-                load(loaded_end, end)?;
-            }
-            // Stop at the end of the loaded pages, because reading beyond them could raise SIGBUS.
-            if batch.end() > end {
-                break;
-            }
-            scan.scanner.next()?;
-            scan.scanner.verify_checksum(&batch)?;
-        }
-        let loaded = end - first.unwrap_or(end);
-        Ok(usize::try_from(loaded).unwrap_or(usize::MAX))
     }
 
     /// Calls `take` with each batch, starting with batch number `ordinal`, until `take` returns `false`.
@@ -202,7 +185,7 @@ impl SegmentView {
             (AnySource::File(FileSource::new(self.segment.file()?, size)), None)
         } else {
             let mapping = self.segment.mapping(size, sealed)?;
-            (AnySource::Mapped(MappedSource::new(Arc::clone(&mapping), size)), Some(mapping))
+            (AnySource::Mapped(MappedSource::new(Arc::clone(&mapping), size, Wait::ForDisk)), Some(mapping))
         };
         let scanner =
             BatchScanner::new(source, self.segment.path(LOG), size, Some(next), self.runs.clone(), at);

@@ -4,7 +4,7 @@
 //! Each write publishes the segment extents and the run table together, under a lock that is never held during
 //! I/O. A separate lock serializes the writers.
 //!
-//! Lock order: `writer`, then `published`.
+//! Lock order: `writer`, then `published` or `room`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,6 +13,8 @@ use highwater_types::limits::BATCH_BYTES_MAX;
 use highwater_types::{Offset, RaftIndex, Term};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
+use super::byte_source::Wait;
+use super::disk_space::Room;
 use super::error::SegmentError;
 use super::extent::Extent;
 use super::map_budget::MapBudget;
@@ -20,7 +22,7 @@ use super::run_table::{LocatedBatch, RunTable};
 use super::segment_file::Segment;
 use super::segment_view::SegmentView;
 use super::sync_segments::Durability;
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskMutex};
 
 /// Maximum value of `segment_bytes`. In a larger segment, positions might not fit in the index, which stores
 /// them in 32 bits.
@@ -65,10 +67,9 @@ pub struct SegmentedLog {
     pub(crate) dir: PathBuf,
     pub(crate) budget: Arc<MapBudget>,
     pub(crate) durability: Arc<Durability>,
-    pub(crate) writer: Mutex<Writer>,
+    pub(crate) writer: DiskMutex<Writer>,
+    pub(crate) room: Mutex<Room>,
     pub(crate) published: RwLock<Published>,
-    /// The log end offset when the log was opened. This process has written everything after that.
-    pub(crate) recovered_end: Offset,
 }
 
 /// State used only by the writer.
@@ -76,8 +77,6 @@ pub(crate) struct Writer {
     pub(crate) options: SegmentOptions,
     /// Disk space allocated to the active segment's file, in bytes.
     pub(crate) allocated: u64,
-    /// Disk space reserved for future appends, in bytes.
-    pub(crate) reserved: u64,
     /// Position of the last index entry in the active segment. `None` if unknown, for example after opening
     /// the log.
     pub(crate) indexed_at: Option<u64>,
@@ -147,6 +146,7 @@ impl Published {
             segment: Arc::clone(&published.segment),
             extent: published.extent,
             runs: self.runs.runs_in(published.extent.base).to_vec(),
+            wait: Wait::ForDisk,
         }
     }
 }
@@ -180,11 +180,10 @@ impl SegmentedLog {
         options.check();
         let allocated = published.active().map_or(0, |active| active.extent.size);
         let durability = Arc::new(Durability::new(Arc::clone(&disk), dir.clone()));
-        let writer =
-            Writer { options, allocated, reserved: 0, indexed_at: None, dir_exists: false, read_only: false };
-        let recovered_end = published.runs.next_offset();
-        let (writer, published) = (Mutex::new(writer), RwLock::new(published));
-        Self { disk, dir, budget, durability, writer, published, recovered_end }
+        let writer = Writer { options, allocated, indexed_at: None, dir_exists: false, read_only: false };
+
+        let (writer, published) = (DiskMutex::new(writer), RwLock::new(published));
+        Self { disk, dir, budget, durability, writer, room: Mutex::default(), published }
     }
 
     /// Changes the options for all later appends. Existing segments keep their index interval, even if their

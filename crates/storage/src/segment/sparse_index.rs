@@ -169,7 +169,7 @@ impl SparseIndex {
     pub(crate) fn floor(
         &mut self,
         seek: Seek,
-        read_block: impl FnOnce(usize, u64) -> Option<[Vec<u8>; 2]>,
+        read_block: impl FnOnce(usize) -> Option<[Vec<u8>; 2]>,
     ) -> BatchLocation {
         let base = self.base;
         let search = |entries: &[IndexEntry]| {
@@ -182,7 +182,7 @@ impl SparseIndex {
         let Some(number) = after.checked_sub(1) else { return BatchLocation::start(base) };
         let Block { first, mut chain } = self.blocks[number];
         if self.loaded_block.first() != Some(&first) {
-            let [offsets, times] = read_block(number, first.position.into()).unwrap_or_default();
+            let Some([offsets, times]) = read_block(number) else { return first.floor(base) };
             let encoded = offsets.as_chunks().0.iter().zip(times.as_chunks().0);
             self.loaded_block.clear();
             self.loaded_block.extend(encoded.map_while(|(offset, time)| chain.decode(offset, time).ok()));

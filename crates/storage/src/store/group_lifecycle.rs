@@ -107,6 +107,9 @@ impl Store {
         // Wait for any running checkpoint, because it might still be syncing the old log's files.
         let no_checkpoint = Arc::clone(&self.checkpoints).lock_owned().await;
         let disk = self.services.disk.clone();
+        if let Some(log) = self.group(id) {
+            log.until_allocated().await;
+        }
         let (done, durable) = completion();
         {
             let groups = self.groups.read();
@@ -140,6 +143,9 @@ impl Store {
     /// Returns an error if the journal or the disk fails. The call can be retried, even after a restart.
     pub async fn remove_group(&self, id: RaftGroupId) -> Result<(), StoreError> {
         let journal = self.running_journal()?;
+        if let Some(log) = self.group(id) {
+            log.until_allocated().await;
+        }
         let (done, durable) = completion();
         {
             let mut groups = self.groups.write();

@@ -15,7 +15,7 @@ use super::take_checkpoint::{Checkpoints, assemble};
 use super::{OnFailure, OpenError, Store};
 use crate::checkpoint::{self, Checkpoint};
 use crate::directory;
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskThreads};
 use crate::journal::{Journal, JournalOptions, RecoveryFile, ResumePoint};
 use crate::layout;
 use crate::raft_log::{RaftLog, Services};
@@ -92,6 +92,7 @@ impl Store {
         reason: String,
     ) -> Arc<Self> {
         let services = Services {
+            threads: Arc::new(DiskThreads::new(&*disk)),
             disk,
             journal_directory: PathBuf::from(layout::JOURNAL),
             journal: Arc::default(),
@@ -145,6 +146,7 @@ impl Store {
         let progress = file.progress();
 
         let services = Services {
+            threads: Arc::new(DiskThreads::new(&*disk)),
             disk: disk.clone(),
             journal_directory,
             journal: Arc::default(),

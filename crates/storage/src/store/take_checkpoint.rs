@@ -1,6 +1,6 @@
 //! Takes a checkpoint while the node is running.
 //!
-//! 1. Read the journal's progress and capture every Raft group. This takes locks, but does no I/O.
+//! 1. Read the journal's progress and capture every Raft group. This does no I/O, but waits for those who do.
 //! 2. Wait until the journal is durable up to that point. A checkpoint must not include entries that could
 //!    still be lost (R12).
 //! 3. Sync the modified segments.
@@ -84,7 +84,10 @@ impl Store {
         let began = Instant::now();
         let progress = journal.progress();
         let groups: Vec<Arc<RaftLog>> = self.groups.read().values().cloned().collect();
-        let mut captured: Vec<CapturedLog> = groups.iter().map(|log| log.capture(&progress)).collect();
+        let removed: Vec<RaftGroupId> = self.removed.lock().iter().copied().collect();
+        let logs = groups.clone();
+        let capture = move || logs.iter().map(|log| log.capture(&progress)).collect();
+        let mut captured: Vec<CapturedLog> = blocking(&*self.services.disk, capture).await;
         if captured.iter().filter(|log| log.has_dirty_segments()).count() > SYNCED_INDEXES_MAX {
             captured.iter_mut().for_each(CapturedLog::skip_sync_of_growing_index);
         }
@@ -94,7 +97,6 @@ impl Store {
                 (log.section.applied.map(Into::into), log.work.mark(), log.snapshots.clone(), log.history)
             })
             .collect();
-        let removed: Vec<RaftGroupId> = self.removed.lock().iter().copied().collect();
         let durable_lsn = sync_journal(journal).await?;
 
         let (mut checkpoint, work, replay_from) = assemble(captured, &removed, &progress);

@@ -23,29 +23,40 @@ fn batches_over_many_segments_are_read_back_from_every_offset() {
 }
 
 #[test]
-fn only_data_that_is_in_memory_since_it_was_written_is_read_without_loading_it() {
-    const BYTES_MAX: usize = 1 << 20;
+fn a_worker_reads_only_recent_batches_of_an_open_segment() {
     let bed = Bed::real();
     let (log, mut model) = (bed.create(Offset(0)), Model::new(Offset(0)));
     fill(&log, &mut model, &mut Rng::new(5), 40);
     let next = model.next_offset;
-    let read_all = |log: &SegmentedLog| log.read(Offset(0), next, usize::MAX).expect("a read");
-    assert!(
-        log.segments().len() > 3 && log.needs_read_ahead(Offset(0), BYTES_MAX),
-        "it has not been mapped yet"
-    );
-    read_all(&log);
-    assert!(!log.needs_read_ahead(Offset(0), BYTES_MAX));
-    assert!(!log.needs_read_ahead(next, BYTES_MAX), "there is nothing to load");
+    let newest =
+        |log: &SegmentedLog| log.try_read(Offset(next.0 - 1), next, usize::MAX).map(|read| read.slices);
+    assert!(log.segments().len() > 3 && log.try_read(Offset(0), next, usize::MAX).is_none());
+    let written = newest(&log).expect("it has just been written");
 
     let manifest = checkpoint(&log);
     drop(log);
     let log = bed.open(&manifest).expect("an open");
-    read_all(&log);
-    assert!(log.needs_read_ahead(Offset(0), BYTES_MAX), "the disk might have altered the data");
-    assert!(log.needs_read_ahead(Offset(next.0 - 1), BYTES_MAX), "the last segment is no exception");
-    fill(&log, &mut model, &mut Rng::new(6), 1);
-    assert!(!log.needs_read_ahead(next, BYTES_MAX), "this process has just written it");
+    assert_eq!(log.read(Offset(next.0 - 1), next, usize::MAX).expect("a read").slices, written);
+    assert_eq!(newest(&log), Some(written));
+}
+
+#[test]
+fn damage_in_the_page_cache_of_the_active_segment_is_not_served() {
+    let bed = Bed::real();
+    let (log, mut model) = (bed.create(Offset(0)), Model::new(Offset(0)));
+    fill(&log, &mut model, &mut Rng::new(5), 1);
+    let next = model.next_offset;
+    assert!(log.try_read(Offset(0), next, usize::MAX).is_some());
+
+    let path = bed.files().into_iter().find(|file| file.to_string_lossy().ends_with(".log"));
+    let (file, at, mut byte) =
+        (bed.disk.open(&path.expect("a segment")).expect("an open"), log.size_bytes() - 1, [0]);
+    file.read_exact_at(&mut byte, at).expect("a read");
+    file.write_all_at(&mut [std::io::IoSlice::new(&[byte[0] ^ 8])], at).expect("a write");
+
+    assert!(log.try_read(Offset(0), next, usize::MAX).is_none());
+    assert!(log.read(Offset(0), next, usize::MAX).expect_err("it is damaged").is_damage());
+    assert!(log.is_damaged());
 }
 
 #[test]

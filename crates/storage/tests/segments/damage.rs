@@ -102,7 +102,7 @@ fn every_flipped_byte_is_found_or_harmless() {
 }
 
 #[test]
-fn reading_ahead_finds_the_damage_in_everything_that_the_read_returns() {
+fn a_read_finds_the_damage_in_everything_that_it_would_return() {
     let (bed, sim, model, manifest) = sealed_and_active();
     let logs: Vec<_> =
         bed.files().into_iter().filter(|file| file.to_string_lossy().ends_with(".log")).collect();
@@ -112,13 +112,11 @@ fn reading_ahead_finds_the_damage_in_everything_that_the_read_returns() {
 
     let log = bed.open(&manifest).expect("an open");
     let damaged = log.segments()[1].base;
-    log.read_ahead(Offset(0), end, usize::MAX).expect("a mark is no error");
     let read = log.read(Offset(0), end, usize::MAX).expect("the first segment is intact");
     assert_eq!(concat(&read.slices), concat(&model.read(Offset(0), damaged, usize::MAX)));
 
     // A read returns its first batch even if it is larger than the limit.
     let log = bed.open(&manifest).expect("an open");
-    log.read_ahead(damaged, end, 1).expect("a mark is no error");
     assert!(log.read(damaged, end, 1).expect_err("its first batch is damaged").is_damage());
 }
 

@@ -206,8 +206,8 @@ fn a_sector_that_cannot_be_read_is_damage_and_never_a_signal() {
     let whole = sim.read_cached(&file).expect("a file");
     let middle = whole.len() as u64 / 2;
     sim.fail_read(&file, middle..middle + 1);
-    // The first read of the bad sector uses `pread`. A read through the mapping would panic here.
-    log.read_ahead(Offset(0), model.next_offset, usize::MAX).expect("a mark is no error");
+    // Touching the mapped page of the bad sector would panic here.
+    log.read(Offset(0), model.next_offset, usize::MAX).expect("a mark is no error");
     let damaged = log.damaged();
     assert!(matches!(damaged[0].damage, Damage::Unreadable { .. }), "{damaged:?}");
     assert_right_or_refused(&log, &model);

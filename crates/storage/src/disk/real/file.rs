@@ -13,6 +13,7 @@ use rustix::io::Errno;
 use super::Root;
 use super::mapping::RealMapping;
 use super::writeback::OpenFile;
+use crate::disk::blocking::assert_may_block;
 use crate::disk::error::failed;
 use crate::disk::{DiskFile, Mapping};
 
@@ -45,10 +46,12 @@ impl DiskFile for RealFile {
     }
 
     fn read_exact_at(&self, out: &mut [u8], position: u64) -> io::Result<()> {
+        assert_may_block("read");
         self.open.file.read_exact_at(out, position).map_err(|error| self.failed("read", error))
     }
 
     fn write_all_at(&self, mut parts: &mut [IoSlice<'_>], mut position: u64) -> io::Result<()> {
+        assert_may_block("write");
         // Skip leading empty parts. A write of only empty parts returns 0, which would look like a failed
         // write.
         IoSlice::advance_slices(&mut parts, 0);
@@ -71,6 +74,7 @@ impl DiskFile for RealFile {
     }
 
     fn allocate(&self, length: u64) -> io::Result<()> {
+        assert_may_block("allocate");
         if length == 0 {
             return Ok(());
         }
@@ -84,10 +88,12 @@ impl DiskFile for RealFile {
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
+        assert_may_block("set the length");
         self.open.file.set_len(length).map_err(|error| self.failed("set the length of", error))
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        assert_may_block("sync");
         self.open.sync_data().map_err(|error| self.failed("sync", error))
     }
 

@@ -21,6 +21,7 @@ use rustix::io::Errno;
 use super::Root;
 use super::mapped_files::MappedRange;
 use super::writeback::OpenFile;
+use crate::disk::blocking::assert_may_block;
 use crate::disk::{Mapping, sigbus};
 
 /// Number of pages about which the kernel is asked at a time.
@@ -96,6 +97,7 @@ impl Mapping for RealMapping {
     }
 
     fn populate(&self, range: Range<u64>) -> io::Result<()> {
+        assert_may_block("load");
         let range = self.indexes(&range);
         if range.is_empty() {
             return Ok(());

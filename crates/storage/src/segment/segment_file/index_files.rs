@@ -46,11 +46,25 @@ impl Segment {
         runs: &[Run],
         seek: Seek,
     ) -> Result<BatchLocation, SegmentError> {
-        self.with_index(extent, runs, |index| index.floor(seek, |number, _| self.read_index_block(number)))
+        // Appends need the index too, so it is not locked while a block is read.
+        let mut missing = None;
+        let note = |number| {
+            missing = Some(number);
+            None
+        };
+        let at = self.with_index(extent, runs, |index| index.floor(seek, note))?;
+        let Some(missing) = missing else { return Ok(at) };
+        let block = self.read_index_block(missing);
+        self.with_index(extent, runs, |index| index.floor(seek, |number| block.filter(|_| number == missing)))
+    }
+
+    /// Like [`Segment::floor`], but waits neither for the disk nor for a lock. The location may be an earlier one.
+    pub(crate) fn floor_in_memory(&self, seek: Seek) -> Option<BatchLocation> {
+        Some(self.index.try_lock()?.as_mut()?.floor(seek, |_| None))
     }
 
     /// Reads a block from both index files. Lookups also work without it, so an error is not worth reporting.
-    pub(super) fn read_index_block(&self, number: usize) -> Option<[Vec<u8>; 2]> {
+    fn read_index_block(&self, number: usize) -> Option<[Vec<u8>; 2]> {
         let read = |extension, entry_bytes: usize| {
             let mut bytes = vec![0; BLOCK_ENTRIES * entry_bytes];
             let position = (number * bytes.len()) as u64;
