@@ -94,7 +94,7 @@ impl Image {
 }
 
 /// Cached and durable contents of a file.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Content {
     cached: Image,
     durable: Image,

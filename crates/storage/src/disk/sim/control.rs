@@ -33,6 +33,19 @@ impl SimDisk {
         self.state.lock().lose_page_cache();
     }
 
+    /// Replaces all files with those of `source`, and reboots. As with a snapshot of a block device, the copy may
+    /// lack any data that is not durable. `source` does not change.
+    pub fn copy_from(&self, source: &Self) {
+        let (names, nodes) = {
+            let source = source.state.lock();
+            (source.names.clone(), source.nodes.clone())
+        };
+        let mut state = self.state.lock();
+        state.names = names;
+        state.nodes = nodes;
+        state.lose_power();
+    }
+
     /// Kills the process. Its open files and mappings become invalid. Its writes are kept, even those that are
     /// not durable.
     pub fn kill(&self) {

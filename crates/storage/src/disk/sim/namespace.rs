@@ -29,14 +29,14 @@ pub(super) enum Entry {
 
 type Entries = BTreeMap<String, Entry>;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Directory {
     cached: Entries,
     durable: Entries,
 }
 
 /// A change to one name in a directory: the name gets a new target or is removed.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Edit {
     directory: Inode,
     name: String,
@@ -45,7 +45,7 @@ struct Edit {
 }
 
 /// Edits that become durable together.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Change {
     edits: Vec<Edit>,
     /// Directory removed by this change. The removal cannot become durable before all earlier changes inside
@@ -54,7 +54,7 @@ struct Change {
 }
 
 /// The directory tree.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Namespace {
     directories: BTreeMap<Inode, Directory>,
     pending: Vec<Change>,

@@ -20,7 +20,7 @@ const UNLIMITED_FREE_BYTES: u64 = 1 << 40;
 const WRITE_BACK_ONE_IN: u64 = 16;
 
 /// A file. It can still be open after its last name has been removed.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Node {
     pub(super) content: Content,
     /// Number of open files and mappings.
