@@ -14,6 +14,7 @@ mod late_retry;
 mod older_producer;
 pub(crate) mod operator;
 mod producer;
+mod progress_probe;
 mod queue_load;
 pub(crate) mod queue_worker;
 mod single_replica_topic;
@@ -37,6 +38,7 @@ use tokio::time::{sleep, timeout};
 use crate::clock::MachineClock;
 use crate::console::Console;
 use crate::group_checker::GroupChecker;
+use crate::impairment::Impairment;
 use crate::machine::{name_of, session_timeout};
 use crate::network::{GRPC_PORT, Identity, SimNetwork};
 use crate::partition::TopicPartition;
@@ -91,6 +93,8 @@ pub(crate) struct Load {
     pub(crate) administers: bool,
     /// True if an operator causes all faults.
     pub(crate) has_operator: bool,
+    /// The only fault of the run, if a machine half works.
+    pub(crate) impairment: Option<Impairment>,
     pub(crate) nodes: u64,
     /// Number of consumer group members.
     pub(crate) members: u32,
@@ -155,6 +159,7 @@ impl Load {
             // it.
             has_lone: (has_lone && !administers) || has_operator,
             has_operator,
+            impairment: options.impairment,
             administers,
             nodes: options.nodes.unwrap_or(most),
             members,
@@ -164,11 +169,11 @@ impl Load {
             has_bucket: options.has_bucket,
             workers: if seed.is_multiple_of(4) || options.has_only_queue { workers } else { 0 },
         };
-        if !options.has_only_queue {
+        if !options.has_only_queue && options.impairment.is_none() {
             return load;
         }
         // Some clients are needed for the final check.
-        Self {
+        let light = Self {
             topics: [("t0".to_owned(), 1)].into(),
             producers: 1,
             consumers: 1,
@@ -179,6 +184,16 @@ impl Load {
             nodes: options.nodes.unwrap_or(3),
             members: 0,
             ..load
+        };
+        if options.has_only_queue {
+            return light;
+        }
+        Self {
+            // Each node leads a partition.
+            topics: [(progress_probe::TOPIC.to_owned(), u32::try_from(light.nodes).unwrap_or(REPLICAS))].into(),
+            members: if options.has_classic_group { members } else { 0 },
+            workers: 0,
+            ..light
         }
     }
 
@@ -324,6 +339,10 @@ impl Shared {
         if self.load.has_operator && machine == 1 {
             tasks.push(tokio::spawn(operator::run(self.clone())));
         }
+        if let Some(impairment) = self.load.impairment.filter(|_| machine == 1) {
+            self.in_flight.send_modify(|count| *count += 1);
+            tasks.push(tokio::spawn(progress_probe::run(self.clone(), impairment)));
+        }
         self.reach(Phase::Settle).await;
         if machine == 0 {
             self.wait_for_outcomes().await;
@@ -359,12 +378,17 @@ impl Shared {
 
     /// Creates a client configured with the addresses of all nodes.
     fn client(&self, name: &str) -> Client {
+        self.client_of(name, 1..=self.load.nodes)
+    }
+
+    /// Creates a client that tries these nodes in this order.
+    fn client_of(&self, name: &str, nodes: impl Iterator<Item = u64>) -> Client {
         let chance = |purpose: &str| Arc::new(SeededRandom::new(self.seed, &format!("{name} {purpose}")));
         let config = ClientConfig {
             clock: Arc::new(MachineClock::default()),
             random: chance("random"),
             dial: self.network(chance("network")).dial(),
-            ..ClientConfig::new((1..=self.load.nodes).map(|node| format!("{}:{GRPC_PORT}", name_of(node))))
+            ..ClientConfig::new(nodes.map(|node| format!("{}:{GRPC_PORT}", name_of(node))))
         };
         Client::with_config(config).expect("the addresses are well-formed")
     }
@@ -373,10 +397,12 @@ impl Shared {
     async fn prepare(&self) {
         let client = self.client("prepare");
         for (topic, partitions) in &self.load.topics {
-            // The nodes' clocks jump, so retention must not delete records by age.
+            // Random faults can make most clocks jump, so retention must not delete records by age. A single wrong clock must
+            // delete nothing.
+            let retention_ms = if self.load.impairment.is_some() { "86400000" } else { "-1" };
             let configs = [
                 ("segment.bytes".to_owned(), self.load.segment_bytes.to_string()),
-                ("retention.ms".to_owned(), "-1".to_owned()),
+                ("retention.ms".to_owned(), retention_ms.to_owned()),
             ];
             let request = CreateTopicRequest {
                 name: topic.clone(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::impairment::Impairment;
 use crate::machine::Machine;
 
 /// What the operator does to a machine.
@@ -16,6 +17,10 @@ pub(crate) enum Order {
     BootUnmounted { index: usize, for_ms: u64 },
     /// Starts the twin with an empty disk.
     StartTwin,
+    /// Takes the snapshot for [`Impairment::OldCopy`].
+    CopyDisk { index: usize },
+    /// Makes a machine half work until the load ends.
+    Impair { index: usize, impairment: Impairment },
 }
 
 /// The machines, and the orders that the simulator has not carried out yet.

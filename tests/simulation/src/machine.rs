@@ -66,7 +66,7 @@ pub(crate) struct Machine {
     pub(crate) disk: SimDisk,
     pub(crate) clock: Arc<MachineClock>,
     random: Arc<SeededRandom>,
-    network: SimNetwork,
+    pub(crate) network: SimNetwork,
     /// Session timeout of consumer groups, which is the same on all machines.
     session_timeout: Duration,
 
@@ -74,6 +74,8 @@ pub(crate) struct Machine {
     certificate: Option<NodeCertificate>,
     pub(crate) bucket: Option<Arc<SimBucket>>,
     state: Mutex<NodeState>,
+    /// True once the node has exited because its disk is an old copy.
+    pub(crate) was_refused_as_old: Mutex<bool>,
     stop: Notify,
     trace: Arc<Trace>,
 }
@@ -112,6 +114,7 @@ impl Machine {
             bucket,
             certificate,
             state: Mutex::new(NodeState::Down),
+            was_refused_as_old: Mutex::default(),
             stop: Notify::new(),
             trace,
             name,
@@ -222,6 +225,8 @@ impl Machine {
         let end = self.run_node().await;
         // Prevent tasks that are still running from writing.
         self.disk.kill();
+        *self.was_refused_as_old.lock() |=
+            matches!(&end, NodeState::Failed(error) if error.contains("old copy"));
         self.enter(end);
         std::future::pending().await
     }

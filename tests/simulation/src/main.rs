@@ -7,6 +7,7 @@
 //! cargo run -p simulation -- --seeds 100 --classic-group       the same with a group of Kafka's clients
 //! cargo run -p simulation -- --seeds 100 --only-queue          little else than workers of a queue
 //! cargo run -p simulation -- --seeds 100 --operator            an operator who believes every word
+//! cargo run -p simulation -- --seeds 100 --half-working        progress while one machine half works
 //! cargo run -p simulation -- --seeds 100 --tls                 the same with certificates and logins
 //! cargo run -p simulation -- --seed 42 --trace                 seed 42 again, printing every event
 //! cargo run -p simulation --features mutants -- --mutant all   how many seeds it takes to find each bug
@@ -19,7 +20,9 @@ mod clients;
 mod clock;
 mod console;
 mod faults;
+mod firewall;
 mod group_checker;
+mod impairment;
 mod known_bugs;
 mod links;
 mod machine;
@@ -38,6 +41,7 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use crate::faults::FaultKind;
+use crate::impairment::Impairment;
 use crate::run::Options;
 
 /// Simulates clusters, injects faults, and checks every promise.
@@ -65,6 +69,10 @@ struct Arguments {
     /// disks, while the balancer runs.
     #[arg(long, conflicts_with_all = ["only_queue", "faults"])]
     operator: bool,
+    /// Instead of random faults, let one machine half work for 25 s, and check progress meanwhile. The last digit of the seed
+    /// selects the fault.
+    #[arg(long, conflicts_with_all = ["only_queue", "faults", "operator", "compaction", "transactions", "bucket"])]
+    half_working: bool,
     /// Add a compacted topic, whose keys are set, deleted and read as a table.
     #[arg(long)]
     compaction: bool,
@@ -106,6 +114,7 @@ impl Arguments {
             has_classic_group: self.classic_group,
             has_only_queue: self.only_queue,
             has_operator: self.operator,
+            impairment: self.half_working.then(|| Impairment::of_seed(self.seed)),
             has_tls: self.tls,
             has_compaction: self.compaction,
             has_transactions: self.transactions,

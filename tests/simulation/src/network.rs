@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
@@ -19,6 +19,7 @@ use tonic::transport::{Channel, Endpoint};
 use tower_service::Service;
 use turmoil::net::{TcpListener, TcpStream};
 
+use crate::firewall::{Filter, Firewall};
 use crate::seeded_random::SeededRandom;
 
 /// gRPC port on every machine.
@@ -28,8 +29,8 @@ pub(crate) const KAFKA_PORT: u16 = 9092;
 /// Peer port on every machine.
 pub(crate) const PEER_PORT: u16 = 7401;
 
-/// A simulated connection.
-pub(crate) struct SimStream(TcpStream);
+/// A simulated connection. Only the end that has dialed filters packets.
+pub(crate) struct SimStream(TcpStream, Filter);
 
 impl ClientStream for SimStream {
     fn peer(&self) -> Option<SocketAddr> {
@@ -43,7 +44,19 @@ impl AsyncRead for SimStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(context, buffer)
+        let before = buffer.filled().len();
+        loop {
+            let result = ready!(Pin::new(&mut self.0).poll_read(context, buffer));
+            let read = buffer.filled().len() - before;
+            if !self.1.drops(read) {
+                return Poll::Ready(result);
+            }
+            buffer.set_filled(before);
+            if read == 0 {
+                // The end of the connection is lost too.
+                return Poll::Pending;
+            }
+        }
     }
 }
 
@@ -53,6 +66,9 @@ impl AsyncWrite for SimStream {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        if self.1.drops(bytes.len()) {
+            return Poll::Ready(Ok(bytes.len()));
+        }
         Pin::new(&mut self.0).poll_write(context, bytes)
     }
 
@@ -76,7 +92,7 @@ pub(crate) async fn listen(port: u16) -> io::Result<Listener> {
 
 fn accepted(listener: TcpListener) -> impl Stream<Item = io::Result<SimStream>> + Send {
     stream::unfold(listener, |listener| async move {
-        let accepted = listener.accept().await.map(|(stream, _)| SimStream(stream));
+        let accepted = listener.accept().await.map(|(stream, _)| SimStream(stream, Filter::default()));
         Some((accepted, listener))
     })
 }
@@ -95,13 +111,14 @@ pub(crate) enum Identity {
 pub(crate) struct SimNetwork {
     chance: Arc<SeededRandom>,
     identity: Identity,
+    pub(crate) firewall: Arc<Firewall>,
 }
 
 impl SimNetwork {
     /// Creates a network for one machine. `chance` decides whether a connection attempt over a cut link fails
     /// or hangs.
     pub(crate) fn new(chance: Arc<SeededRandom>, identity: Identity) -> Self {
-        Self { chance, identity }
+        Self { chance, identity, firewall: Arc::default() }
     }
 
     /// Connects to `address`, given as `host:port`.
@@ -115,8 +132,13 @@ impl SimNetwork {
     ) -> io::Result<Box<dyn PeerStream>> {
         let (host, port) = address.rsplit_once(':').ok_or_else(|| not_an_address(address))?;
         let port: u16 = port.parse().map_err(|_| not_an_address(address))?;
+        let mut filter = Filter::new(Arc::clone(&self.firewall), host);
+        // The handshake needs only small packets.
+        if filter.drops(1) {
+            return std::future::pending().await;
+        }
         let stream = match TcpStream::connect((host, port)).await {
-            Ok(stream) => SimStream(stream),
+            Ok(stream) => SimStream(stream, filter),
             // Some routers report an unreachable host, while others silently drop the packets.
             Err(_) if self.chance.one_in(2) => std::future::pending().await,
             Err(error) => return Err(error),

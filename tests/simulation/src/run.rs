@@ -14,6 +14,7 @@ use turmoil::Builder;
 use crate::certificates::Certificates;
 use crate::clients::{Load, Phase, Shared, classic_member, group_member, operator, queue_worker};
 use crate::faults::{FaultKind, Schedule};
+use crate::impairment::{Impairment, LASTS_MS, LEAD_IN};
 use crate::machine::{Machine, NodeState, START_TIMEOUT};
 use crate::network::Identity;
 use crate::replicas;
@@ -41,6 +42,8 @@ pub(crate) struct Options {
     pub(crate) has_only_queue: bool,
     /// True if an operator causes all faults.
     pub(crate) has_operator: bool,
+    /// The only fault of the run, if a machine half works.
+    pub(crate) impairment: Option<Impairment>,
     /// True if all connections use TLS, and nodes and clients log in with certificates.
     pub(crate) has_tls: bool,
     pub(crate) has_compaction: bool,
@@ -74,6 +77,9 @@ pub(crate) fn run(options: &Options) -> Outcome {
     let mut schedule = Schedule::draw(seed, &options.faults);
     if options.has_operator {
         (schedule.kinds, schedule.length) = (Vec::new(), operator::SHIFT);
+    }
+    if options.impairment.is_some() {
+        (schedule.kinds, schedule.length) = (Vec::new(), LEAD_IN + Duration::from_millis(LASTS_MS));
     }
     if options.has_compaction && seed.is_multiple_of(2) {
         // A replica must be able to miss the whole life of a tombstone while the others work.

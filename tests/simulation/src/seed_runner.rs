@@ -199,6 +199,9 @@ fn seed_arguments(arguments: &Arguments, seed: u64) -> Vec<String> {
     if arguments.operator {
         line.push("--operator".to_owned());
     }
+    if arguments.half_working {
+        line.push("--half-working".to_owned());
+    }
     if arguments.bucket {
         line.push("--bucket".to_owned());
     }

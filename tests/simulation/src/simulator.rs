@@ -1,9 +1,12 @@
 //! Advances the simulated time, injects faults into the machines and the network, and restarts exited nodes.
 
+mod impair;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_storage::disk::SimDisk;
 use turmoil::Sim;
 
 use crate::console::{Console, Order};
@@ -76,6 +79,8 @@ pub(crate) struct Simulator<'a> {
     data_loss: Option<usize>,
     /// True if the disk of the machine in `data_loss` was corrupted rather than emptied.
     is_damaged: bool,
+    /// Target of [`Order::CopyDisk`].
+    snapshot: SimDisk,
     /// What a crash has cost a node whose disk is intact. A repair would hide this from the clients.
     pub(crate) loss: Option<String>,
     trace: Arc<Trace>,
@@ -102,6 +107,7 @@ impl<'a> Simulator<'a> {
             has_faults: false,
             data_loss: None,
             is_damaged: false,
+            snapshot: SimDisk::new(seed),
             loss: None,
             trace,
         }
@@ -158,6 +164,7 @@ impl<'a> Simulator<'a> {
         for index in 0..self.machines.len() {
             let machine = &self.machines[index];
             machine.clock.reset();
+            machine.network.firewall.clear();
             machine.disk.clear_faults();
             machine.disk.set_capacity(None);
             machine.disk.set_sync_delay(0..SYNC_MS_MAX);
@@ -287,6 +294,8 @@ impl<'a> Simulator<'a> {
                 self.start(index);
                 self.after(for_ms, Action::Mount(index));
             }
+            Order::CopyDisk { index } => self.snapshot.copy_from(&self.machines[index].disk),
+            Order::Impair { index, impairment } => self.impair(index, impairment),
             Order::StartTwin => {
                 let twin = self.clients.console.twin.lock().clone().expect("a run with an operator has a twin");
                 twin.empty_disk();

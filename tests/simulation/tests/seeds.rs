@@ -51,6 +51,12 @@ fn an_operator_who_believes_every_word_loses_nothing_and_causes_no_outage() {
 }
 
 #[test]
+fn clients_keep_writing_while_a_machine_half_works_in_each_way() {
+    let output = simulate(&["--half-working", "--seed", "0", "--seeds", "10", "--keep-going"]);
+    assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
+}
+
+#[test]
 fn a_compacted_topic_keeps_the_newest_value_of_each_key_under_faults() {
     let output = simulate(&["--compaction", "--seed", "1", "--seeds", "4"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
