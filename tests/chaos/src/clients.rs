@@ -44,6 +44,13 @@ impl Clients {
         self.of(&[id])
     }
 
+    /// Returns a client whose list of all addresses begins with node `first`.
+    pub(crate) fn of_all_from(&self, first: u8) -> Result<Client, TestError> {
+        let mut nodes = NODES;
+        nodes.rotate_left(usize::from(first - 1));
+        self.of(&nodes)
+    }
+
     fn of(&self, nodes: &[u8]) -> Result<Client, TestError> {
         let servers = nodes.iter().map(|id| grpc(*id)).collect();
         let config = match &self.profile {

@@ -13,6 +13,7 @@ use highwater_crash::TestError;
 use highwater_crash::faults::clock_jump::FakeClock;
 use highwater_crash::loop_disk::LoopDisk;
 use highwater_crash::node::{Launch, Node};
+use highwater_types::exit_code;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::clients::Clients;
@@ -44,6 +45,8 @@ pub struct Machine {
     pub clock: Option<FakeClock>,
     /// True if the node is restarted when it exits. Cleared by faults that stop the node.
     pub is_supervised: bool,
+    /// While this is `Some`, the node may exit with the code for a failed disk. Collects the end of its log at each such exit.
+    pub expected_ends: Option<Vec<String>>,
     ended_at: Option<Instant>,
 }
 
@@ -154,7 +157,10 @@ impl Cluster {
             if let Some(status) = machine.node.take_exit_status()? {
                 machine.ended_at = Some(Instant::now());
                 let log = machine.node.log_tail();
-                self.unexpected_ends.push(format!("node {} ended with {status}:\n{log}", machine.id));
+                match &mut machine.expected_ends {
+                    Some(ends) if status.code() == Some(exit_code::DISK_FAILED) => ends.push(log),
+                    _ => self.unexpected_ends.push(format!("node {} ended with {status}:\n{log}", machine.id)),
+                }
             }
             if machine.ended_at.is_some_and(|ended| ended.elapsed() >= RESTART_DELAY) {
                 machine.start()?;
@@ -227,6 +233,14 @@ impl Machine {
         if self.node.process_id().is_ok() { Ok(()) } else { self.node.spawn() }
     }
 
+    /// Sets the clock's difference from the real time, such as `+1y`.
+    pub(crate) fn set_clock(&self, difference: &str) -> Result<(), TestError> {
+        match &self.clock {
+            Some(clock) => clock.set(difference),
+            None => Err(TestError::Broken("this run has no fake clocks".to_owned())),
+        }
+    }
+
     /// Kills the node, which stays down until [`Machine::start`] is called.
     ///
     /// # Errors
@@ -250,7 +264,7 @@ fn create_machine(
     let mut node = create_node(id, disk.mounted_at().join("node"), configuration);
     node.set_log(directory.join(format!("node-{id}.log")));
     let clock = faketime.map(|library| FakeClock::install(&mut node, library, own.join("time"))).transpose()?;
-    Ok(Machine { id, node, disk, clock, is_supervised: false, ended_at: None })
+    Ok(Machine { id, node, disk, clock, is_supervised: false, expected_ends: None, ended_at: None })
 }
 
 fn create_node(id: u8, data: PathBuf, configuration: Option<PathBuf>) -> Node {

@@ -1,9 +1,12 @@
 //! Injects and ends the scheduled faults.
 
 mod disks;
+mod half_working;
 mod links;
+mod old_copy;
 mod operator;
 mod processes;
+mod progress;
 
 use highwater_crash::TestError;
 use rand::rngs::SmallRng;
@@ -11,7 +14,10 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::{Cluster, NODES};
 use crate::group::SESSION_TIMEOUT;
+use crate::run_state::RunState;
 use crate::schedule::{Fault, FaultKind, Target};
+use crate::time_limits::TimeLimits;
+use progress::ProgressCheck;
 
 /// Returns the node that a fault targets.
 pub async fn target_node(cluster: &Cluster, fault: &Fault) -> u8 {
@@ -30,9 +36,19 @@ pub async fn target_node(cluster: &Cluster, fault: &Fault) -> u8 {
 /// # Errors
 /// Returns an error if the fault cannot be injected, or if a node behaves in a way that the fault does not
 /// explain.
-pub async fn run(cluster: &mut Cluster, id: u8, fault: &Fault) -> Result<String, TestError> {
+pub async fn run(
+    cluster: &mut Cluster,
+    id: u8,
+    fault: &Fault,
+    state: &RunState,
+    limits: TimeLimits,
+) -> Result<String, TestError> {
     let mut random = SmallRng::seed_from_u64(fault.seed);
     let (duration, random) = (fault.duration, &mut random);
+    let check = ProgressCheck { clients: cluster.clients.clone(), id, duration, state, limits };
+    if fault.kind.is_half_working() {
+        check.wait_until_faultless().await?;
+    }
     match fault.kind {
         FaultKind::Kill => processes::kill(cluster, id, duration, random).await,
         FaultKind::Pause => processes::pause(cluster, id, duration).await,
@@ -49,6 +65,15 @@ pub async fn run(cluster: &mut Cluster, id: u8, fault: &Fault) -> Result<String,
         FaultKind::FullDisk => disks::full(cluster, id, duration, random).await,
         FaultKind::FailedSync => disks::failed_sync(cluster, id, random).await,
         FaultKind::Operator => operator::believe_every_word(cluster, id).await,
+        FaultKind::HungDisk => half_working::hung_disk(cluster, &check).await,
+        FaultKind::SlowDisk => half_working::slow_disk(cluster, &check).await,
+        FaultKind::NoDialOut => half_working::no_dial_out(cluster, &check).await,
+        FaultKind::NoDialIn => half_working::no_dial_in(cluster, &check).await,
+        FaultKind::LargePackets => half_working::large_packets(cluster, &check).await,
+        FaultKind::LastingLink => half_working::link(cluster, &check, other_node(id, random)).await,
+        FaultKind::CutOff => half_working::cut_off(cluster, &check).await,
+        FaultKind::YearAhead => half_working::year_ahead(cluster, &check).await,
+        FaultKind::OldCopy => old_copy::restore(cluster, &check).await,
         FaultKind::Member => {
             // Long enough for the member's session to expire.
             cluster.wait(duration + SESSION_TIMEOUT).await?;

@@ -97,7 +97,7 @@ impl Group {
     /// # Errors
     /// Returns an error if the member fault cannot be injected.
     pub fn inject(&mut self, network: &Network, node: u8, fault: &Fault) -> Result<Option<String>, TestError> {
-        if fault.kind == FaultKind::Clock {
+        if fault.kind.changes_clock() {
             self.pipe.send("the clocks", Event::of_queue(QueueEvent::ClockChanged { is_wrong: true }))?;
         }
         let Some((member_fault, number)) = MemberFault::of(fault) else { return Ok(None) };
@@ -128,7 +128,7 @@ impl Group {
     /// # Errors
     /// Returns an error if the member fault cannot be ended.
     pub fn heal(&mut self, network: &Network, fault: &Fault) -> Result<(), TestError> {
-        if fault.kind == FaultKind::Clock {
+        if fault.kind.changes_clock() {
             self.pipe.send("the clocks", Event::of_queue(QueueEvent::ClockChanged { is_wrong: false }))?;
         }
         let Some((member_fault, number)) = MemberFault::of(fault) else { return Ok(()) };

@@ -29,6 +29,7 @@ struct Arguments {
     #[arg(long)]
     minutes: Option<u64>,
     /// Inject each kind of fault once, for about two seconds, without breaks in between.
+    /// The faults of half-working machines take longer, and are left out unless `--faults` names them.
     #[arg(long, conflicts_with = "minutes")]
     short: bool,
     /// Repeat the faults of the run with this seed.
@@ -73,7 +74,7 @@ fn main() -> ExitCode {
 fn run_outside() -> Result<ExitCode, Failure> {
     let arguments = Arguments::parse();
     let kinds = arguments.kinds(true);
-    if kinds.contains(&FaultKind::Clock) || kinds.contains(&FaultKind::FailedSync) {
+    if kinds.iter().any(|kind| kind.changes_clock() || kind.changes_syncs()) {
         requirements::for_all_faults()?;
     } else {
         requirements::for_every_run()?;
@@ -109,7 +110,9 @@ impl Arguments {
     /// Returns the kinds of faults. Without TLS, there are no certificates to renew.
     fn kinds(&self, has_tls: bool) -> Vec<FaultKind> {
         let kinds = if self.faults.is_empty() { &FaultKind::ALL[..] } else { &self.faults };
-        kinds.iter().copied().filter(|kind| has_tls || *kind != FaultKind::Renew).collect()
+        let is_brief = self.short && self.faults.is_empty();
+        let kinds = kinds.iter().copied().filter(|kind| !(is_brief && kind.is_half_working()));
+        kinds.filter(|kind| has_tls || *kind != FaultKind::Renew).collect()
     }
 
     fn plan(&self) -> Plan {

@@ -24,6 +24,10 @@ const CLIENTS: &str = "10.77.0.100-10.77.0.254";
 const MEMBER_BASE: u8 = 100;
 /// Firewall table for fault rules.
 const TABLE: &str = "inet fault";
+/// The gRPC port and the peer port, on which nodes call each other.
+const NODE_PORTS: &str = "{ 7400, 7401 }";
+/// Lets handshakes, votes and heartbeats pass.
+const SMALL_PACKET_BYTES_MAX: u32 = 1000;
 
 const fn address(host: u8) -> Ipv4Addr {
     Ipv4Addr::new(10, 77, 0, host)
@@ -87,13 +91,17 @@ pub struct Cuts {
     pub to: BTreeSet<Party>,
     /// Percentage of incoming packets to drop.
     pub loss_percent: u32,
+    /// Parties whose connections to this node carry nothing. Connections that this node opens still work.
+    pub dialed_by: BTreeSet<Party>,
+    /// Parties from which this party receives only small packets.
+    pub large_from: BTreeSet<Party>,
 }
 
 impl Cuts {
     /// Cuts both directions between this party and the given parties.
     pub fn between(parties: impl IntoIterator<Item = Party>) -> Self {
         let from: BTreeSet<Party> = parties.into_iter().collect();
-        Self { to: from.clone(), from, loss_percent: 0 }
+        Self { to: from.clone(), from, ..Self::default() }
     }
 
     /// Returns `nft` rules that atomically replace the previous ones.
@@ -103,6 +111,12 @@ impl Cuts {
         for party in &self.from {
             // Writing to a `String` cannot fail.
             let _ = writeln!(text, "ip saddr {} drop", party.address());
+        }
+        for party in &self.dialed_by {
+            let _ = writeln!(text, "ip saddr {} tcp dport {NODE_PORTS} drop", party.address());
+        }
+        for party in &self.large_from {
+            let _ = writeln!(text, "ip saddr {} meta length > {SMALL_PACKET_BYTES_MAX} drop", party.address());
         }
         if self.loss_percent > 0 {
             let _ = writeln!(text, "numgen random mod 100 < {} drop", self.loss_percent);

@@ -73,7 +73,7 @@ pub struct Plan {
 /// # Errors
 /// Returns an error if the machine does not meet the requirements, or if the cluster does not start.
 pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Summary, TestError> {
-    let faketime = if plan.kinds.contains(&FaultKind::Clock) {
+    let faketime = if plan.kinds.iter().any(|kind| kind.changes_clock()) {
         Some(requirements::faketime().map_err(TestError::Broken)?)
     } else {
         None
@@ -233,7 +233,7 @@ impl Run {
         self.group.unavailability().begin_fault(fault.kind);
         let node = faults::target_node(&self.cluster, fault).await;
         let member_fault = self.group.inject(&self.cluster.network, node, fault)?;
-        let what = match faults::run(&mut self.cluster, node, fault).await {
+        let what = match faults::run(&mut self.cluster, node, fault, &self.state, self.limits).await {
             Ok(what) => what,
             // Continue the run, because its other results are still useful.
             Err(TestError::Broken(what)) => {

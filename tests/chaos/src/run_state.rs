@@ -1,5 +1,7 @@
 //! State shared by the producers, consumers and probes of a run.
 
+use std::sync::atomic::AtomicU64;
+
 use highwater_promises::{History, Violation};
 use parking_lot::Mutex;
 
@@ -18,6 +20,8 @@ pub struct RunState {
     pub unavailability: Mutex<Unavailability>,
     /// Current incarnation of the recreated topic, or `None` while the topic is being deleted and recreated.
     pub incarnation: Mutex<Option<Incarnation>>,
+    /// Number of records sent by the clients that are created during faults.
+    pub new_client_records: AtomicU64,
 }
 
 impl RunState {
@@ -32,6 +36,7 @@ impl RunState {
             history: Mutex::new(history),
             unavailability: Mutex::default(),
             incarnation: Mutex::default(),
+            new_client_records: AtomicU64::new(0),
         }
     }
 

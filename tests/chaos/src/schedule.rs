@@ -51,11 +51,29 @@ pub enum FaultKind {
     Renew,
     /// Starts a twin of a node, restarts each node as soon as the cluster calls that safe, and boots one without its data.
     Operator,
+    /// Makes the syncs of a node's journal hang.
+    HungDisk,
+    /// Delays each sync of a node's journal.
+    SlowDisk,
+    /// Blocks the connections that a node opens to the other nodes.
+    NoDialOut,
+    /// Blocks the connections that the other nodes open to a node.
+    NoDialIn,
+    /// Drops large packets between a node and the other nodes.
+    LargePackets,
+    /// Like [`Self::Link`], but lasts until clients make progress.
+    LastingLink,
+    /// Cuts a node off from the other nodes, but not from clients, until they make progress.
+    CutOff,
+    /// Sets a node's clock a year ahead.
+    YearAhead,
+    /// Restarts a node with an earlier copy of its data directory.
+    OldCopy,
 }
 
 impl FaultKind {
     /// All kinds of faults.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 25] = [
         Self::Kill,
         Self::Isolate,
         Self::OneWay,
@@ -72,7 +90,42 @@ impl FaultKind {
         Self::Member,
         Self::Renew,
         Self::Operator,
+        Self::HungDisk,
+        Self::SlowDisk,
+        Self::NoDialOut,
+        Self::NoDialIn,
+        Self::LargePackets,
+        Self::LastingLink,
+        Self::CutOff,
+        Self::YearAhead,
+        Self::OldCopy,
     ];
+
+    /// Returns whether a machine half works during this fault. Such a fault lasts until clients have made progress.
+    pub fn is_half_working(self) -> bool {
+        matches!(
+            self,
+            Self::HungDisk
+                | Self::SlowDisk
+                | Self::NoDialOut
+                | Self::NoDialIn
+                | Self::LargePackets
+                | Self::LastingLink
+                | Self::CutOff
+                | Self::YearAhead
+                | Self::OldCopy
+        )
+    }
+
+    /// Returns whether the fault needs libfaketime.
+    pub fn changes_clock(self) -> bool {
+        matches!(self, Self::Clock | Self::YearAhead)
+    }
+
+    /// Returns whether the fault needs strace.
+    pub fn changes_syncs(self) -> bool {
+        matches!(self, Self::FailedSync | Self::HungDisk | Self::SlowDisk)
+    }
 
     /// Returns the name used on the command line and in the output.
     pub fn name(self) -> &'static str {
@@ -93,6 +146,15 @@ impl FaultKind {
             Self::Member => "member",
             Self::Renew => "renew",
             Self::Operator => "operator",
+            Self::HungDisk => "hung-disk",
+            Self::SlowDisk => "slow-disk",
+            Self::NoDialOut => "no-dial-out",
+            Self::NoDialIn => "no-dial-in",
+            Self::LargePackets => "large-packets",
+            Self::LastingLink => "lasting-link",
+            Self::CutOff => "cut-off",
+            Self::YearAhead => "year-ahead",
+            Self::OldCopy => "old-copy",
         }
     }
 }

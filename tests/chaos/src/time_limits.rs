@@ -8,6 +8,8 @@ const HEAL_MIN: Duration = Duration::from_secs(30);
 const HEAL_PER_START: u32 = 4;
 /// Ratio of the limit for healing to the limit for a takeover.
 const HEAL_PER_TAKEOVER: u32 = 3;
+/// Ratio of the limit for healing to the limit for progress, which is promised to be 15 s.
+const HEAL_PER_PROGRESS: u32 = 2;
 
 /// The time limits of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +27,11 @@ impl TimeLimits {
     pub fn for_start_time(start_time: Duration) -> Self {
         let heal = HEAL_MIN.max(start_time * HEAL_PER_START);
         Self { heal, takeover: heal / HEAL_PER_TAKEOVER }
+    }
+
+    /// Returns the time limit for writing to every partition while a machine half works.
+    pub fn progress(self) -> Duration {
+        self.heal / HEAL_PER_PROGRESS
     }
 }
 

@@ -46,10 +46,10 @@ impl Topic {
     }
 
     fn configs(&self) -> Vec<(&'static str, &'static str)> {
-        // The nodes' clocks jump but the producers' clocks do not, so topics must accept all timestamps and
-        // never delete records by age.
+        // The nodes' clocks jump but the producers' clocks do not, so topics must accept all timestamps.
+        // Records are kept for 30 days, so a node that believed a clock a year ahead would delete them.
         let mut configs =
-            vec![("retention.ms", "-1"), ("message.timestamp.after.max.ms", "9223372036854775807")];
+            vec![("retention.ms", "2592000000"), ("message.timestamp.after.max.ms", "9223372036854775807")];
         configs.push(("segment.bytes", if self.has_retention { "131072" } else { "1048576" }));
         if self.has_retention {
             configs.push(("retention.bytes", "524288"));

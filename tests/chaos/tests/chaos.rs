@@ -21,6 +21,9 @@ fn faults_under_load_break_no_promise() {
     run("--rate 50 --messages 10 --no-transactions");
     // That load already keeps two cores busy, so most transactions beside it would time out.
     run("--rate 5 --messages 2 --tls false --faults kill,isolate,pause");
+    // These faults last longer. With a light load, the clients have little to catch up on afterwards.
+    let faults = "hung-disk,no-dial-out,no-dial-in,large-packets,year-ahead,old-copy";
+    run(&format!("--rate 10 --messages 2 --tls false --no-transactions --faults {faults}"));
 }
 
 fn run(options: &str) {

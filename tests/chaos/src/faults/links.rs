@@ -16,7 +16,7 @@ const FLAP_MS: std::ops::Range<u64> = 50..1500;
 const LOSS_PERCENT: std::ops::Range<u32> = 5..40;
 
 /// Returns all nodes except `id`, plus the clients if `clients` is true.
-fn others(id: u8, clients: bool) -> Vec<Party> {
+pub(super) fn others(id: u8, clients: bool) -> Vec<Party> {
     let nodes = NODES.into_iter().filter(|other| *other != id).map(Party::Node);
     nodes.chain(clients.then_some(Party::Clients)).collect()
 }

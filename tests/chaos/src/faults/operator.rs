@@ -57,7 +57,7 @@ async fn start_twin(cluster: &mut Cluster, id: u8) -> Result<(), TestError> {
     std::fs::remove_dir_all(twin.data()).map_err(TestError::io("removing the twin's data"))
 }
 
-async fn wait_until_safe(cluster: &mut Cluster, id: u8) -> Result<(), TestError> {
+pub(super) async fn wait_until_safe(cluster: &mut Cluster, id: u8) -> Result<(), TestError> {
     let (admin, deadline) = (cluster.clients.of_all()?.admin(), Instant::now() + STEP_TIMEOUT);
     loop {
         match admin.describe_node(NodeId(id.into())).await.map(|node| node.stop_check) {

@@ -103,12 +103,8 @@ pub(super) async fn clock(
     random: &mut SmallRng,
 ) -> Result<String, TestError> {
     let jump = JUMPS[random.random_range(0..JUMPS.len())];
-    let set = |cluster: &mut Cluster, to: &str| match &cluster.machine(id).clock {
-        Some(clock) => clock.set(to),
-        None => Err(TestError::Broken("this run has no fake clocks".to_owned())),
-    };
-    set(cluster, jump)?;
+    cluster.machine(id).set_clock(jump)?;
     cluster.wait(duration).await?;
-    set(cluster, "+0d")?;
+    cluster.machine(id).set_clock("+0d")?;
     Ok(format!("the clock of node {id} showed {jump} for {duration:.1?}"))
 }
