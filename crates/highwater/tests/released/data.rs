@@ -1,5 +1,5 @@
 //! Verifies that this build can open data directories written by released builds, and continue writing to them.
-//! The released nodes were killed, so the test also covers recovery.
+//! The released nodes were killed, so the test also covers recovery. Since version 0.3.0, an archive also has a bucket.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,48 +10,53 @@ use crate::released::queues_and_access::{
     QUEUES, assert_lists_hold, assert_queues_hold, assert_share_group_holds,
 };
 use crate::support::node::{BINARY, Node, program, stderr};
+use crate::support::waiting::wait_for;
 
 const READ_ALL: [&str; 5] = ["--from", "earliest", "--until-end", "--format", "json"];
 
 #[test]
 fn data_of_every_released_format_opens_and_accepts_new_records() {
+    for archive in archives() {
+        open_and_go_on(unpack(&archive).path());
+    }
+}
+
+#[test]
+fn a_lost_cluster_is_restored_from_the_bucket_of_every_released_format() {
+    let mut restored = 0;
+    for archive in archives() {
+        let folder = unpack(&archive);
+        if folder.path().join("bucket").exists() {
+            restore(folder.path());
+            restored += 1;
+        }
+    }
+    assert!(restored > 0, "no archive has a bucket");
+}
+
+fn archives() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released");
     let files = std::fs::read_dir(&folder).expect("the released data").map(|file| file.expect("a file").path());
     let archives: Vec<PathBuf> = files.filter(|path| path.extension().is_some_and(|end| end == "gz")).collect();
     assert!(!archives.is_empty(), "no data in {}", folder.display());
-    for archive in archives {
-        eprintln!("{}", archive.display());
-        open_and_go_on(&archive);
-    }
+    archives
 }
 
-fn open_and_go_on(archive: &Path) {
+fn unpack(archive: &Path) -> tempfile::TempDir {
+    eprintln!("{}", archive.display());
     let folder = tempfile::tempdir().expect("a temporary folder");
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
     assert!(unpacked.expect("tar runs").success());
-    let expected = folder.path().join("expected");
+    folder
+}
 
-    let node = serve(&folder.path().join("data"));
-    let topics: Vec<String> = std::fs::read_dir(&expected)
-        .expect("what the released program read")
-        .filter_map(|file| {
-            file.expect("a file").file_name().into_string().ok()?.strip_suffix(".jsonl").map(str::to_owned)
-        })
-        .collect();
+fn open_and_go_on(folder: &Path) {
+    let expected = folder.join("expected");
+    let node = serve(folder, &[]);
+    let topics = assert_records_hold(&node, &expected);
     let lists = expected.join("lists");
     let queues = QUEUES.iter().filter(|_| lists.exists()).map(|queue| (*queue).to_owned());
     assert_eq!(listed(&node), sorted(queues.chain(topics.clone()).collect()), "a deleted topic stays away");
-    for topic in &topics {
-        let released = std::fs::read_to_string(expected.join(format!("{topic}.jsonl"))).expect("records");
-        assert!(records(&node, topic) == lines(&released), "{topic} has other records");
-    }
-    let progress = |group: &str| {
-        let group: Value = serde_json::from_str(group).expect("JSON");
-        let partitions = group["partitions"].as_array().expect("partitions").iter();
-        let fields =
-            ["topic", "topic_id", "partition", "committed_offset", "log_start_offset", "high_watermark", "lag"];
-        partitions.map(|partition| fields.map(|field| partition[field].clone())).collect::<Vec<_>>()
-    };
     let billing = || node.stdout(&["group", "describe", "billing", "--output", "json"]);
     let released = std::fs::read_to_string(expected.join("billing.json")).expect("a group");
     assert_eq!(progress(&billing()), progress(&released));
@@ -83,22 +88,103 @@ fn open_and_go_on(archive: &Path) {
     assert_eq!(lag_of(&billing()), 0);
     let before: Vec<usize> = topics.iter().map(|topic| records(&node, topic).len()).collect();
     for topic in &topics {
-        let produced = node.feed(&["produce", topic, "--quiet"], b"one more\n");
+        let produced = node.feed(&["produce", topic, "--quiet", "--key", "new"], b"one more\n");
         assert!(produced.status.success(), "{topic}: {}", stderr(&produced));
     }
     drop(node);
-    let node = serve(&folder.path().join("data"));
+    let node = serve(folder, &[]);
     for (topic, before) in topics.iter().zip(before) {
         assert_eq!(records(&node, topic).len(), before + 1, "{topic}");
     }
+    if folder.join("bucket").exists() {
+        assert_old_records_are_cold(&node);
+        compact_commit_and_back_up(&node);
+    }
 }
 
-/// Starts a node on an old data directory. The long retention time preserves offsets committed years ago.
-fn serve(data: &Path) -> Node {
+fn restore(folder: &Path) {
+    std::fs::remove_dir_all(folder.join("data")).expect("the data directory exists");
+    // A sole voter never connects to its own address.
+    let node = serve(folder, &["--cluster-first-voters", "1@127.0.0.1:1"]);
+    node.stdout(&["backup", "restore", "--yes", "--timeout", "2m"]);
+
+    let expected = folder.join("expected/restored");
+    let topics = assert_records_hold(&node, &expected);
+    assert_eq!(listed(&node), sorted(topics));
+    let released = std::fs::read_to_string(expected.join("billing.json")).expect("a group");
+    assert_eq!(
+        progress(&node.stdout(&["group", "describe", "billing", "--output", "json"])),
+        progress(&released)
+    );
+    assert_lists_hold(&node, &folder.join("expected/lists"));
+    compact_commit_and_back_up(&node);
+}
+
+/// Compares each topic with what the released program read from it. Returns the names of the topics.
+fn assert_records_hold(node: &Node, expected: &Path) -> Vec<String> {
+    let topics: Vec<String> = std::fs::read_dir(expected)
+        .expect("what the released program read")
+        .filter_map(|file| {
+            file.expect("a file").file_name().into_string().ok()?.strip_suffix(".jsonl").map(str::to_owned)
+        })
+        .collect();
+    for topic in &topics {
+        let released = std::fs::read_to_string(expected.join(format!("{topic}.jsonl"))).expect("records");
+        assert!(records(node, topic) == lines(&released), "{topic} has other records");
+    }
+    topics
+}
+
+/// The topic has 3.6 MB. If the node stores less than half, the earlier reads have used the bucket.
+fn assert_old_records_are_cold(node: &Node) {
+    let topic: Value =
+        serde_json::from_str(&node.stdout(&["topic", "describe", "tiered", "--output", "json"])).expect("JSON");
+    assert!(topic["partitions"][0]["size_bytes"].as_u64().expect("a size") < 1_800_000, "{topic}");
+}
+
+/// Continues the compaction, the transactions and the backup from the state that the released version left.
+fn compact_commit_and_back_up(node: &Node) {
+    let produce = |args: &[&str], input: &[u8]| {
+        let produced = node.feed(args, input);
+        assert!(produced.status.success(), "{args:?}: {}", stderr(&produced));
+    };
+    let values = |topic: &str| node.stdout(&["consume", topic, "--from", "earliest", "--until-end"]);
+
+    assert!(values("table").starts_with("2\n5\n"), "the released version has compacted the topic");
+    produce(&["produce", "table", "--key", "a"], b"7\n");
+    node.stdout(&["topic", "compact", "table"]);
+    let table = values("table");
+    assert!(table.starts_with("5\n") && table.ends_with("7\n"), "{table}");
+
+    produce(&["produce", "payments", "--atomic"], b"upgraded\n");
+    wait_for("the transaction is visible", || values("payments").contains("upgraded"));
+    let payments = values("payments");
+    assert!(payments.contains("committed") && !payments.contains("aborted"), "{payments}");
+
+    node.stdout(&["backup", "create"]);
+    node.stdout(&["backup", "verify"]);
+}
+
+/// Starts a node on an unpacked archive. The long retention time preserves offsets committed years ago.
+fn serve(folder: &Path, options: &[&str]) -> Node {
     let any = "127.0.0.1:0";
     let listen = ["--listen-grpc", any, "--listen-peer", any, "--listen-http", any, "--listen-kafka", any];
     let settings = ["--node-id", "1", "--groups-offsets-retention", "10years"];
-    Node::run_by(program(BINARY).arg("serve").args(settings).args(listen).arg("--data-dir").arg(data))
+    let mut command = program(BINARY);
+    command.arg("serve").args(settings).args(listen).args(options).arg("--data-dir").arg(folder.join("data"));
+    let bucket = folder.join("bucket");
+    if bucket.exists() {
+        command.arg("--storage-url").arg(format!("file://{}", bucket.display()));
+    }
+    Node::run_by(&mut command)
+}
+
+fn progress(group: &str) -> Vec<[Value; 7]> {
+    let group: Value = serde_json::from_str(group).expect("JSON");
+    let partitions = group["partitions"].as_array().expect("partitions").iter();
+    let fields =
+        ["topic", "topic_id", "partition", "committed_offset", "log_start_offset", "high_watermark", "lag"];
+    partitions.map(|partition| fields.map(|field| partition[field].clone())).collect()
 }
 
 fn listed(node: &Node) -> Vec<String> {
