@@ -76,6 +76,9 @@ pub struct NodeConfig {
     /// Whether to wait for `highwater cluster init` if the node has no data, no seeds and no initial voters. If
     /// false, such a node bootstraps a cluster of its own.
     pub awaits_init: bool,
+    /// Feature level (inclusive) beyond which the cluster does not rise while this node is a member. A cluster that
+    /// already has a higher level keeps that one.
+    pub feature_level_max: Option<u32>,
     /// Whether to listen on the Unix socket `admin.sock` in the data directory. Clients that connect to it have
     /// full access.
     pub admin_socket: bool,
@@ -90,6 +93,8 @@ pub struct NodeConfig {
     pub insecure: bool,
     /// Maximum number of connections per listener.
     pub connections_max: usize,
+    /// Memory that the node plans with. Defaults to the limit of its cgroup, or else to the machine's memory.
+    pub memory_bytes_max: Option<u64>,
     /// Maximum time that a shutdown waits for requests in progress.
     pub shutdown_deadline: Duration,
     /// Interval at which maintenance, such as retention, runs on all partitions.
@@ -175,12 +180,14 @@ impl NodeConfig {
             seeds: Vec::new(),
             first_voters: Vec::new(),
             awaits_init: false,
+            feature_level_max: None,
             admin_socket: false,
             tls: TlsConfig::default(),
             oidc: OidcConfig::default(),
             oidc_audience_claim: "aud".to_owned(),
             insecure: false,
             connections_max: limits::CONNECTIONS_MAX,
+            memory_bytes_max: None,
             shutdown_deadline: Duration::from_secs(10),
             maintenance_interval: Duration::from_secs(10),
             default_partitions: 1,

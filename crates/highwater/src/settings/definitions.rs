@@ -256,6 +256,21 @@ pub(crate) const SETTINGS: &[Setting] = &[
         store: |config, value| config.node.first_voters = value.voters(),
     },
     Setting {
+        name: "cluster.feature_level_max",
+        // Levels that this build does not know are valid, so that one file can serve two versions.
+        kind: Kind::Number { min: 1, max: 1000 },
+        default: Unset,
+        example: "18",
+        documentation: "Holds the cluster's feature level, so that you can go back to the old version after \
+                        the last node is upgraded. Set it to the level in `highwater cluster status`. It never \
+                        lowers the level. Once no node has this setting, the level rises to the newest one \
+                        that all nodes support.",
+        store: |config, value| {
+            let level = u32::try_from(value.number()).expect("the setting's largest value fits");
+            config.node.feature_level_max = Some(level);
+        },
+    },
+    Setting {
         name: "topic.partitions",
         kind: Kind::Number { min: 1, max: limits::PARTITIONS_PER_TOPIC_MAX as u64 },
         default: Is("1"),
@@ -410,6 +425,16 @@ pub(crate) const SETTINGS: &[Setting] = &[
             config.node.connections_max =
                 usize::try_from(value.number()).expect("the setting's largest value fits");
         },
+    },
+    Setting {
+        name: "memory.bytes_max",
+        kind: Kind::Bytes { min: 256 * MIB, max: 64 << 40 },
+        default: Unset,
+        example: "4GiB",
+        documentation: "Memory that the node plans with. If this is not set, it is the limit of the node's \
+                        cgroup, or else the machine's memory. Set it if the node shares that memory with other \
+                        programs.",
+        store: |config, value| config.node.memory_bytes_max = Some(value.number()),
     },
     Setting {
         name: "storage.url",
