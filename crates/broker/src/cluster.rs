@@ -56,7 +56,7 @@ const EXTERNAL_CLIENT_LISTENER: &str = "grpc_external";
 /// The cluster's metadata and nodes.
 pub struct Cluster {
     id: ClusterId,
-    /// Registration of this node. `registered_at` is updated for each registration request.
+    /// Registration of this node. `registered_at` and `feature_level_newest` are updated for each request.
     own: NodeRegistration,
     /// Whether this node bootstraps the cluster if no metadata exists yet.
     is_founder: bool,
@@ -119,6 +119,11 @@ impl Cluster {
     /// Returns the incarnation of this node's data directory.
     pub(crate) fn incarnation(&self) -> Incarnation {
         self.own.incarnation
+    }
+
+    /// Returns the highest feature level that this node agrees to: its build's newest, unless an operator holds it.
+    pub(crate) fn feature_level_max(&self) -> FeatureLevel {
+        self.own.feature_level_newest
     }
 
     /// Returns this node's id.
@@ -211,12 +216,13 @@ fn own_registration(options: &BrokerOptions) -> NodeRegistration {
     ];
     let addresses =
         addresses.into_iter().filter_map(|(listener, address)| Some((listener.to_owned(), address?.clone())));
+    let level_max = options.feature_level_max.map_or(FeatureLevel::NEWEST, FeatureLevel);
     NodeRegistration {
         id: options.node,
         incarnation: options.incarnation,
         addresses: addresses.gather(),
         rack: options.rack.clone(),
-        feature_level_newest: FeatureLevel::NEWEST,
+        feature_level_newest: level_max.clamp(FeatureLevel::ONE_NODE, FeatureLevel::NEWEST),
         registered_at: TimestampMs::NONE,
     }
 }

@@ -1,11 +1,14 @@
 //! Registers this node with the cluster, keeps it registered, and detects its removal.
+//!
+//! A node holds the feature level by registering as if it supported no newer one. Metadata leaders of every version
+//! respect that, also while the node is down.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use highwater_controller::{FeatureLevel, MetadataCommand, NodeRegistration};
-use highwater_types::ErrorCode;
+use highwater_types::{ErrorCode, limits};
 use tokio::time::{Instant, sleep};
 
 use super::{Cluster, NodeMembership};
@@ -30,7 +33,7 @@ impl Cluster {
     pub(crate) async fn join(self: &Arc<Self>) -> Result<(), BrokerError> {
         if self.is_founder && self.image().cluster().is_none() && self.metadata_group.is_sole_voter() {
             let (cluster, at) = (self.id, self.clock.now());
-            let born = MetadataCommand::ClusterBorn { cluster, feature_level: FeatureLevel::NEWEST, at };
+            let born = MetadataCommand::ClusterBorn { cluster, feature_level: self.feature_level_max(), at };
             self.propose(&born).await?;
         }
         let is_known =
@@ -80,8 +83,7 @@ impl Cluster {
         let (mut logged, mut logged_at) = (String::new(), Instant::now());
         loop {
             let registering = async {
-                let register = self.registration();
-                let mut registering = std::pin::pin!(self.propose_until_shown(&register, Some(SHOWN_WITHIN)));
+                let mut registering = std::pin::pin!(self.register(SHOWN_WITHIN));
                 loop {
                     tokio::select! {
                         registered = &mut registering => break registered,
@@ -97,7 +99,8 @@ impl Cluster {
                 registered = registering => registered,
             };
             match registered {
-                Ok(_) => {
+                Ok(level) => {
+                    self.log_hold(level);
                     self.is_registered.store(true, Ordering::Relaxed);
                     return Ok(());
                 }
@@ -125,11 +128,41 @@ impl Cluster {
     /// # Errors
     /// Returns an error if no metadata leader responds in time.
     pub async fn refresh(&self) -> Result<(), BrokerError> {
-        self.propose(&self.registration()).await.map(drop)
+        self.register(Duration::from_millis(limits::ADMIN_TIMEOUT_MS)).await.map(drop)
     }
 
-    fn registration(&self) -> MetadataCommand {
-        let node = NodeRegistration { registered_at: self.clock.now(), ..self.own.clone() };
-        MetadataCommand::RegisterNode { cluster: self.id, node }
+    /// Commits this node's registration. Returns the feature level in it: the node's maximum, or the cluster's level
+    /// if that is higher.
+    async fn register(&self, shown_within: Duration) -> Result<FeatureLevel, BrokerError> {
+        let present = self.image().cluster().map_or(FeatureLevel::ONE_NODE, |cluster| cluster.feature_level);
+        let mut level = present.clamp(self.feature_level_max(), FeatureLevel::NEWEST);
+        loop {
+            let registered_at = self.clock.now();
+            let node = NodeRegistration { feature_level_newest: level, registered_at, ..self.own.clone() };
+            let command = MetadataCommand::RegisterNode { cluster: self.id, node };
+            match self.propose_until_shown(&command, Some(shown_within)).await {
+                // A node with no or old metadata does not know the cluster's level, and the refusal has no field for
+                // it. Single steps find it without passing it. A refusal for another reason is returned at the end.
+                Err(error) if error.code == ErrorCode::InvalidRequest && level < FeatureLevel::NEWEST => {
+                    level = FeatureLevel(level.0 + 1);
+                }
+                outcome => return outcome.map(|_| level),
+            }
+        }
+    }
+
+    fn log_hold(&self, registered: FeatureLevel) {
+        let (max, newest) = (self.feature_level_max(), FeatureLevel::NEWEST);
+        if registered > max {
+            tracing::warn!(
+                "cluster.feature_level_max is {max}, but the cluster already has feature level {registered}: it stays \
+                 there, and cannot go back to a version without that level"
+            );
+        } else if registered < newest {
+            tracing::warn!(
+                "this node holds the feature level at {registered}, although it supports {newest}: remove \
+                 cluster.feature_level_max to finish the upgrade"
+            );
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Output, Stdio};
 use std::sync::mpsc;
@@ -20,6 +21,8 @@ use crate::support::waiting::wait_for;
 const NODES: usize = 3;
 /// Feature level of version 0.1.0, which has neither queues nor a listener for Kafka's clients.
 const FIRST_RELEASE_LEVEL: u64 = 3;
+/// Feature level of version 0.2.0, which has neither transactions nor a compressed journal.
+const SECOND_RELEASE_LEVEL: u64 = 12;
 
 const PRODUCE: &[&str] = &["produce", "orders", "--quiet", "--rate", "500"];
 const CONSUME: &[&str] = &["consume", "orders", "--group", "billing"];
@@ -47,6 +50,50 @@ fn a_cluster_is_upgraded_node_by_node_while_released_programs_produce_and_consum
     }
 }
 
+#[test]
+fn a_cluster_with_a_held_feature_level_goes_back_after_its_last_node_was_upgraded() {
+    // Version 0.2.0 lacks six of this build's levels, so it would refuse the data without the hold.
+    let Some(released) = released_binaries().into_iter().find(|path| path.ends_with("d1fe7105/highwater"))
+    else {
+        eprintln!("skipped: tests/released/build has not built version 0.2.0");
+        return;
+    };
+    let machines = Machines::new();
+    let mut nodes: Vec<NodeProcess> = (0..NODES).map(|node| machines.start(&released, node)).collect();
+    machines.wait_until_healthy();
+    machines.stdout(&["topic", "create", "orders", "--partitions", "3", "--replication-factor", "3"]);
+    machines.produce_numbers("orders", 0..100, &[]);
+
+    machines.restart_each(&mut nodes, Path::new(BINARY), Some(SECOND_RELEASE_LEVEL));
+    machines.produce_numbers("orders", 100..200, &[]);
+    machines.stdout(&["consume", "orders", "--group", "billing", "--from", "earliest", "--count", "150"]);
+    machines.stdout(&["topic", "create", "large", "--partitions", "1", "--replication-factor", "3"]);
+    check_journal_is_not_compressed(&machines, 0);
+    machines.assert_level_is_held(SECOND_RELEASE_LEVEL);
+
+    machines.restart_each(&mut nodes, &released, None);
+    machines.produce_numbers("orders", 200..300, &[]);
+    assert_eq!(machines.numbers("orders"), (0..300).collect::<Vec<u64>>());
+    assert_eq!(machines.stdout(&["consume", "large", "--until-end"]).lines().count(), 20);
+    let billing = machines.stdout(&["group", "describe", "billing", "--output", "json"]);
+    let billing: Value = serde_json::from_str(&billing).expect("JSON");
+    let partitions = billing["partitions"].as_array().expect("partitions").iter();
+    assert_eq!(partitions.filter_map(|partition| partition["committed_offset"].as_u64()).sum::<u64>(), 150);
+}
+
+#[test]
+fn a_new_cluster_starts_at_the_held_level_admits_nodes_with_a_lower_one_and_rises_when_released() {
+    let (machines, binary) = (Machines::new(), Path::new(BINARY));
+    let holds = [SECOND_RELEASE_LEVEL, FIRST_RELEASE_LEVEL, SECOND_RELEASE_LEVEL];
+    let mut nodes: Vec<NodeProcess> =
+        (0..NODES).map(|node| machines.start_with_hold(binary, node, Some(holds[node]))).collect();
+    machines.wait_until_healthy();
+    machines.assert_level_is_held(SECOND_RELEASE_LEVEL);
+
+    machines.restart_each(&mut nodes, binary, None);
+    wait_for("the level rises", || machines.feature_level() > SECOND_RELEASE_LEVEL);
+}
+
 fn upgrade(released: &Path) {
     let machines = Machines::new();
     let mut nodes: Vec<NodeProcess> = (0..NODES).map(|node| machines.start(released, node)).collect();
@@ -54,7 +101,8 @@ fn upgrade(released: &Path) {
     machines.stdout(&["topic", "create", "orders", "--partitions", "4", "--replication-factor", "3"]);
     machines.stdout(&["topic", "create", "large", "--partitions", "1", "--replication-factor", "3"]);
 
-    let is_first_release = machines.status()["feature_level"] == FIRST_RELEASE_LEVEL;
+    let level = machines.feature_level();
+    let is_first_release = level == FIRST_RELEASE_LEVEL;
 
     if !is_first_release {
         fill_table(&machines);
@@ -77,16 +125,14 @@ fn upgrade(released: &Path) {
         nodes.insert(node, machines.start(Path::new(BINARY), node));
         machines.wait_until_healthy();
         if node < NODES - 1 {
-            check_mixed_cluster(&machines, node, is_first_release);
+            check_mixed_cluster(&machines, node, level);
         }
     }
     let produced = producer.finish();
     assert!(produced > 0);
 
     let all: Vec<u64> = (0..produced).collect();
-    let read = machines.stdout(&["consume", "orders", "--until-end"]);
-    let mut stored: Vec<u64> = read.lines().map(|line| line.parse().expect("a number")).collect();
-    stored.sort_unstable();
+    let stored = machines.numbers("orders");
     assert!(stored == all, "{produced} were acknowledged, {} are stored", stored.len());
     consumer.wait_for(&all.into_iter().collect());
 
@@ -115,14 +161,19 @@ fn upgrade(released: &Path) {
 }
 
 /// `node` has just been upgraded, and the nodes after it have not.
-fn check_mixed_cluster(machines: &Machines, node: usize, is_first_release: bool) {
+fn check_mixed_cluster(machines: &Machines, node: usize, level: u64) {
+    let is_first_release = level == FIRST_RELEASE_LEVEL;
     let status = machines.status();
     let versions =
         status["nodes"].as_array().expect("nodes").iter().map(|node| node["server_version"].as_str());
     assert_eq!(versions.collect::<BTreeSet<_>>().len(), 2, "the status tells the builds apart");
-    let refused = machines.run(&["produce", "orders", "--atomic"], &machines.grpc(node));
-    assert!(stderr(&refused).contains("finish the upgrade"), "{}", stderr(&refused));
-    check_journal_is_not_compressed(machines, node);
+    if level <= SECOND_RELEASE_LEVEL {
+        let refused = machines.run(&["produce", "orders", "--atomic"], &machines.grpc(node));
+        assert!(stderr(&refused).contains("finish the upgrade"), "{}", stderr(&refused));
+        check_journal_is_not_compressed(machines, node);
+    } else {
+        check_transaction_commits(machines, node);
+    }
     // Old nodes do not know every call that a new one makes for a new queue.
     if !is_first_release {
         let create = machines.run(&["queue", "create", &format!("new-{node}")], &machines.grpc(node));
@@ -140,6 +191,14 @@ fn check_mixed_cluster(machines: &Machines, node: usize, is_first_release: bool)
         });
         machines.wait_until_healthy();
     }
+}
+
+/// The topic has a partition for each node, so that leaders of both builds can take part.
+fn check_transaction_commits(machines: &Machines, node: usize) {
+    let topic = format!("mixed-{node}");
+    machines.stdout(&["topic", "create", &topic, "--partitions", "3"]);
+    machines.produce_numbers(&topic, 0..30, &["--atomic"]);
+    wait_for("the transaction is visible", || machines.numbers(&topic).into_iter().eq(0..30_u64));
 }
 
 /// The node may still go back to the released build, which could not read such a journal.
@@ -171,7 +230,7 @@ fn read_compacted_table(released: &Path, machines: &Machines) {
     );
 }
 
-/// A released client knows nothing of transactions, so the nodes must hide aborted records and markers.
+/// A client before version 0.3.0 knows nothing of transactions, so the nodes must hide aborted records and markers.
 fn read_transactions(released: &Path, machines: &Machines) {
     machines.stdout(&["topic", "create", "atomic", "--partitions", "1"]);
     tokio::runtime::Runtime::new()
@@ -226,6 +285,10 @@ impl Machines {
     }
 
     fn start(&self, binary: &Path, node: usize) -> NodeProcess {
+        self.start_with_hold(binary, node, None)
+    }
+
+    fn start_with_hold(&self, binary: &Path, node: usize, level_max: Option<u64>) -> NodeProcess {
         let id = node + 1;
         let voters: Vec<String> = (0..NODES).map(|node| format!("{}@{}", node + 1, self.grpc(node))).collect();
         let peer = format!("127.0.0.1:{}", self.ports[NODES + node]);
@@ -242,9 +305,52 @@ impl Machines {
         if binary == Path::new(BINARY) {
             command.args(["--listen-kafka", &self.kafka(node)]);
         }
+        if let Some(level) = level_max {
+            command.args(["--cluster-feature-level-max", &level.to_string()]);
+        }
         let data = self.folder.path().join(format!("node-{id}"));
         command.arg("--data-dir").arg(&data);
         NodeProcess::start(&mut command, data.with_extension("log")).expect("the binary runs")
+    }
+
+    /// Restarts one node at a time. The first is killed and the others stop cleanly, so that `binary` has to read
+    /// both a journal and a final checkpoint.
+    fn restart_each(&self, nodes: &mut [NodeProcess], binary: &Path, level_max: Option<u64>) {
+        for (node, process) in nodes.iter_mut().enumerate() {
+            process.signal(if node == 0 { "KILL" } else { "TERM" }).expect("the node runs");
+            wait_for("the node ends", || process.exit_status().expect("the node can be watched").is_some());
+            *process = self.start_with_hold(binary, node, level_max);
+            self.wait_until_healthy();
+        }
+    }
+
+    fn feature_level(&self) -> u64 {
+        self.status()["feature_level"].as_u64().expect("a feature level")
+    }
+
+    /// Also checks the nodes' registrations, because they decide whether the level rises a moment later.
+    fn assert_level_is_held(&self, level: u64) {
+        let status = self.status();
+        assert_eq!(status["feature_level"], level);
+        for node in status["nodes"].as_array().expect("nodes") {
+            assert_eq!(node["feature_level_supported"], level);
+        }
+    }
+
+    /// Each number is also its record's key, which spreads the records over the partitions.
+    fn produce_numbers(&self, topic: &str, numbers: Range<u64>, options: &[&str]) {
+        let file = self.folder.path().join("numbers.txt").display().to_string();
+        let lines: Vec<String> = numbers.map(|number| format!("{number}:{number}\n")).collect();
+        std::fs::write(&file, lines.concat()).expect("the folder exists");
+        self.stdout(&[&["produce", topic, "-K", ":", file.as_str()][..], options].concat());
+    }
+
+    /// Returns the values of a topic in ascending order.
+    fn numbers(&self, topic: &str) -> Vec<u64> {
+        let read = self.stdout(&["consume", topic, "--until-end"]);
+        let mut numbers: Vec<u64> = read.lines().map(|line| line.parse().expect("a number")).collect();
+        numbers.sort_unstable();
+        numbers
     }
 
     /// Waits until every node reports that the cluster is healthy. Asking one node is not enough, because
