@@ -12,6 +12,7 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use url::Url;
 
+use crate::directory::Directory;
 use crate::http_client::HttpsClient;
 use crate::store::Store;
 
@@ -109,7 +110,8 @@ impl StorageUrl {
         let (address, prefix, directory) = (self.url.to_string(), self.prefix.clone(), self.directory.clone());
         if directory.is_some() {
             let objects = Arc::new(LocalFileSystem::new().with_fsync(true));
-            return Ok(Arc::new(Store { objects, address, prefix, directory, secrets: Vec::new() }));
+            let store = Store { objects, address, prefix, directory, secrets: Vec::new() };
+            return Ok(Arc::new(Directory::new(store)));
         }
         // A secret from a file often ends with a line break.
         let variables = variables.into_iter().map(|(name, value)| (name, value.trim().to_owned()));

@@ -103,10 +103,6 @@ impl Bucket for Store {
     }
 
     async fn copy(&self, from: &str, to: &str) -> Result<(), BucketError> {
-        if self.directory.is_some() {
-            // The library would make a hard link, which many network file systems lack.
-            return self.put(to, vec![self.get(from, None).await?]).await;
-        }
         self.objects.copy(&self.path(from), &self.path(to)).await.map_err(|error| self.failed(&error))?;
         // S3 may report the failure of a copy with status 200, and the library knows only some of those errors.
         self.objects.head(&self.path(to)).await.map(drop).map_err(|error| BucketError::Failed {

@@ -1,11 +1,18 @@
 //! What the simulated bucket and a directory have in common. `tests/backup` runs against a real S3 server.
 
+use std::fs::File;
+use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
+use futures_util::future::join_all;
 use highwater_archive::{Bucket, BucketError, SimBucket};
 use highwater_bucket::StorageUrl;
 use highwater_types::SystemRandom;
+use tokio::runtime::Builder;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 fn directory(path: &std::path::Path) -> Arc<dyn Bucket> {
     format!("file://{}", path.display())
@@ -38,4 +45,29 @@ async fn a_missing_directory_is_an_outage_and_is_not_created() {
     let bucket = directory(&folder.path().join("mount"));
     assert!(matches!(bucket.put("a", Vec::new()).await, Err(BucketError::Failed { .. })));
     assert!(matches!(bucket.get("a", None).await, Err(BucketError::Failed { .. })));
+}
+
+#[test]
+fn reads_that_time_out_in_a_hung_directory_leave_threads_for_the_disk() {
+    const POOL_THREADS: usize = 80;
+    let folder = tempfile::tempdir().unwrap();
+    // Opening a named pipe hangs until it has a writer.
+    let pipe = folder.path().join("hung");
+    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let runtime =
+        Builder::new_current_thread().max_blocking_threads(POOL_THREADS).enable_all().build().unwrap();
+    let bucket = directory(folder.path());
+    let has_thread = runtime.block_on(async {
+        for _ in 0..3 {
+            let read = |_| timeout(Duration::from_millis(200), bucket.get("hung", None));
+            assert!(join_all((0..POOL_THREADS).map(read)).await.iter().all(Result::is_err));
+        }
+        timeout(Duration::from_secs(20), spawn_blocking(|| ())).await.is_ok()
+    });
+    let _writer = File::options().read(true).write(true).open(&pipe).unwrap();
+    let stored =
+        runtime.block_on(async { timeout(Duration::from_secs(20), bucket.put("a", vec!["1".into()])).await });
+    runtime.shutdown_background();
+    assert!(has_thread);
+    assert_eq!(stored, Ok(Ok(())), "the bucket works again once the directory does");
 }
