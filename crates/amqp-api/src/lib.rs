@@ -22,7 +22,6 @@ use highwater_gateway::inbound_budget::InboundBudget;
 use highwater_gateway::{ByteBudget, Gateway};
 use highwater_listener::{Incoming, serve_each};
 use highwater_queues::QueueEngine;
-use highwater_types::limits::NODE_TRANSACTIONS_BYTES_MAX;
 use tokio_util::sync::CancellationToken;
 
 /// Resources shared by all connections.
@@ -40,10 +39,11 @@ pub fn serve(
     gateway: Gateway,
     engine: QueueEngine,
     inbound: InboundBudget,
+    transactions_bytes_max: usize,
     incoming: Incoming,
     stopping: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    let transactions = ByteBudget::new(NODE_TRANSACTIONS_BYTES_MAX);
+    let transactions = ByteBudget::new(transactions_bytes_max);
     let services = Arc::new(Services { gateway, engine, inbound, transactions });
     Box::pin(serve_each(incoming, stopping.clone(), move |connection| {
         connection::serve(connection, Arc::clone(&services), stopping.clone())

@@ -65,8 +65,10 @@ impl Archive {
         cluster: ClusterId,
         disk: Arc<dyn Disk>,
         random: Arc<dyn Random>,
+        cache_bytes_max: usize,
     ) -> Arc<Self> {
-        let (cache, recent_points, losses, transfers) = Default::default();
+        let cache = Cache::new(cache_bytes_max as u64);
+        let (recent_points, losses, transfers) = Default::default();
         Arc::new(Self { bucket, cluster, disk, random, cache, recent_points, losses, transfers })
     }
 

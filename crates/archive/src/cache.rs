@@ -15,9 +15,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::{Archive, ArchiveError};
 
-const IN_USE_BYTES_MAX: u64 = 192 << 20;
-/// Parts that have been read serve a second reader close behind.
-const UNUSED_BYTES_MAX: u64 = 32 << 20;
+/// One in this many bytes is for parts that have been read. They serve a second reader close behind.
+const UNUSED_ONE_IN: u64 = 7;
 /// Each part counts as at least this, which limits their number.
 const PART_BYTES_MIN: u64 = 64 << 10;
 /// After this time without a read, its reader counts as gone.
@@ -31,8 +30,11 @@ const ROOM_INTERVAL: Duration = Duration::from_millis(50);
 type Name = (String, u64, u64);
 type Outcome = watch::Receiver<Option<Result<Bytes, ArchiveError>>>;
 
-#[derive(Default)]
-pub(crate) struct Cache(Mutex<BTreeMap<Name, Part>>);
+pub(crate) struct Cache {
+    parts: Mutex<BTreeMap<Name, Part>>,
+    in_use_bytes_max: u64,
+    unused_bytes_max: u64,
+}
 
 struct Part {
     outcome: Outcome,
@@ -76,6 +78,11 @@ impl Part {
 }
 
 impl Cache {
+    pub(crate) fn new(bytes_max: u64) -> Self {
+        let unused_bytes_max = bytes_max / UNUSED_ONE_IN;
+        Self { parts: Mutex::default(), in_use_bytes_max: bytes_max - unused_bytes_max, unused_bytes_max }
+    }
+
     /// Returns the outcome of a part's download, or starts it.
     pub(crate) fn get(
         &self,
@@ -84,7 +91,7 @@ impl Cache {
         range: Range<u64>,
         need: Need,
     ) -> Result<Result<Bytes, ArchiveError>, Download> {
-        let (mut parts, name, now) = (self.0.lock(), name(key, &range), Instant::now());
+        let (mut parts, name, now) = (self.parts.lock(), name(key, &range), Instant::now());
         if let Some(part) =
             parts.get_mut(&name).filter(|part| part.failed_at.is_none_or(|at| now < at + RETRY_AFTER))
         {
@@ -98,10 +105,13 @@ impl Cache {
         parts.remove(&name);
         let bytes = (range.end - range.start).max(PART_BYTES_MIN);
         let in_use: u64 = parts.values().filter(|part| part.is_in_use()).map(|part| part.bytes).sum();
-        if need != Need::Index && in_use + bytes > IN_USE_BYTES_MAX / if need == Need::Soon { 2 } else { 1 } {
+        let room = self.in_use_bytes_max / if need == Need::Soon { 2 } else { 1 };
+        // A part that is larger than a small cache is read alone.
+        let is_alone = need == Need::Now && in_use == 0;
+        if need != Need::Index && !is_alone && in_use + bytes > room {
             return Err(Download(None));
         }
-        evict(&mut parts);
+        evict(&mut parts, self.unused_bytes_max);
         let ((sender, outcome), archive, key) = (watch::channel(None), Arc::clone(archive), key.to_owned());
         tokio::spawn(async move { sender.send_replace(Some(archive.get(&key, Some(range), bytes).await)) });
         parts.insert(
@@ -118,24 +128,24 @@ impl Cache {
     }
 
     pub(crate) fn has(&self, key: &str, range: &Range<u64>) -> bool {
-        self.0.lock().contains_key(&name(key, range))
+        self.parts.lock().contains_key(&name(key, range))
     }
 
     /// Notes that a reader has reached the end of a part.
     pub(crate) fn finish(&self, key: &str, range: &Range<u64>) {
-        self.0.lock().entry(name(key, range)).and_modify(|part| part.is_finished = true);
+        self.parts.lock().entry(name(key, range)).and_modify(|part| part.is_finished = true);
     }
 
     /// Lets a part with a wrong checksum be downloaded again.
     pub(crate) fn distrust(&self, key: &str, range: &Range<u64>) {
-        self.0
+        self.parts
             .lock()
             .entry(name(key, range))
             .and_modify(|part| part.failed_at = part.failed_at.or(Some(Instant::now())));
     }
 
     pub(crate) fn drop_idle(&self) {
-        self.0.lock().retain(|_, part| part.is_in_use() || part.used_at.elapsed() < DROPPED_AFTER);
+        self.parts.lock().retain(|_, part| part.is_in_use() || part.used_at.elapsed() < DROPPED_AFTER);
     }
 }
 
@@ -144,13 +154,13 @@ fn name(key: &str, range: &Range<u64>) -> Name {
 }
 
 /// Keeps the most recently used of the parts that nobody reads.
-fn evict(parts: &mut BTreeMap<Name, Part>) {
+fn evict(parts: &mut BTreeMap<Name, Part>, unused_bytes_max: u64) {
     let mut unused: Vec<_> = parts.iter().filter(|(_, part)| !part.is_in_use()).collect();
     unused.sort_by_key(|(_, part)| part.used_at);
     let mut kept_bytes = 0;
     let surplus = unused.into_iter().rev().skip_while(|(_, part)| {
         kept_bytes += part.bytes;
-        kept_bytes <= UNUSED_BYTES_MAX
+        kept_bytes <= unused_bytes_max
     });
     for name in surplus.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
         parts.remove(&name);

@@ -17,7 +17,13 @@ use uuid::Uuid;
 /// Stores an object whose record at each offset has that timestamp.
 async fn stored(records: i64, value_bytes: usize) -> (Arc<SimBucket>, Arc<Archive>, ObjectRecord) {
     let (bucket, cluster) = (SimBucket::new(Arc::new(SystemRandom)), ClusterId(Uuid::from_u128(1)));
-    let archive = Archive::new(bucket.clone(), cluster, Arc::new(SimDisk::new(1)), Arc::new(SystemRandom));
+    let archive = Archive::new(
+        bucket.clone(),
+        cluster,
+        Arc::new(SimDisk::new(1)),
+        Arc::new(SystemRandom),
+        highwater_types::limits::NODE_BUCKET_CACHE_BYTES_MAX,
+    );
     let mut writer = ObjectWriter::default();
     for offset in 0..records {
         let mut builder = BatchBuilder::new();

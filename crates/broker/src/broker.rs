@@ -80,10 +80,9 @@ impl Broker {
                 stopping: stopping.clone(),
             };
             let disk = Arc::clone(host.store().disk());
-            let archive = options
-                .bucket
-                .clone()
-                .map(|bucket| Archive::new(bucket, options.cluster, disk, Arc::clone(&random)));
+            let archive = options.bucket.clone().map(|bucket| {
+                Archive::new(bucket, options.cluster, disk, Arc::clone(&random), options.bucket_cache_bytes_max)
+            });
             let replicas =
                 Arc::new(LocalReplicas::new(options.node, host, Arc::clone(&clock), shard_parts, archive));
             let transactions = Arc::new(Transactions::new(
@@ -97,6 +96,7 @@ impl Broker {
                 Arc::clone(&leaders),
                 Arc::clone(&replicas),
                 Arc::clone(&transactions),
+                &options,
                 stopping.clone(),
             ));
             let topics = Arc::new(Topics::new(

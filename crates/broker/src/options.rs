@@ -52,6 +52,14 @@ pub struct BrokerOptions {
     pub catch_up_bytes_per_second: u64,
     /// Where backups and cold records go.
     pub bucket: Option<Arc<dyn Bucket>>,
+    /// Memory for produce requests that have not been answered yet.
+    pub in_flight_bytes_max: usize,
+    /// Memory for records on their way to clients.
+    pub outbound_bytes_max: usize,
+    /// Memory for records that were downloaded from the bucket.
+    pub bucket_cache_bytes_max: usize,
+    /// Highest feature level that the operator allows. `None` means no limit.
+    pub feature_level_max: Option<u32>,
 }
 
 /// A node's addresses for clients outside its network, `host:port`.

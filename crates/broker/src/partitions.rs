@@ -12,31 +12,36 @@ mod in_flight_limit;
 mod leader_epoch;
 mod nearby_replica;
 mod offsets;
+mod outbound_budget;
 mod produce;
 mod request_metrics;
 mod route;
+mod shortage;
 mod subscribe;
 
 use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
-use highwater_types::{NodeId, PartitionId, limits};
+use highwater_types::{NodeId, PartitionId};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
 use crate::leaders::Leaders;
+use crate::options::BrokerOptions;
 use crate::remote::LeadersUpdate;
 use crate::replicas::LocalReplicas;
 use crate::transactions::Transactions;
 
 pub use byte_budget::{ByteBudget, BytesPermit};
 pub use end_watch::{EndWatch, EndWatcher};
+pub use outbound_budget::{OutboundBudget, OutboundBytes};
 pub use produce::{PendingProduce, Submission};
 pub(crate) use request_metrics::LATENCY_FIRST_BOUND_US;
 use request_metrics::RequestCounters;
 pub use request_metrics::RequestMetrics;
 pub use route::Location;
 pub(crate) use route::Route;
+pub use shortage::Shortage;
 pub use subscribe::{StartAt, Subscribe, Subscription, SubscriptionRead};
 
 /// Serves requests for the partitions on this node.
@@ -47,6 +52,7 @@ pub struct Partitions {
     transactions: Arc<Transactions>,
     /// Limits the total size of pending produce requests.
     budget: ByteBudget,
+    outbound: OutboundBudget,
     counters: RequestCounters,
     stopping: CancellationToken,
 }
@@ -57,18 +63,25 @@ impl Partitions {
         leaders: Arc<Leaders>,
         replicas: Arc<LocalReplicas>,
         transactions: Arc<Transactions>,
+        options: &BrokerOptions,
         stopping: CancellationToken,
     ) -> Self {
-        let budget = ByteBudget::new(limits::NODE_IN_FLIGHT_BYTES_MAX);
+        let budget = ByteBudget::new(options.in_flight_bytes_max);
         Self {
             cluster,
             leaders,
             replicas,
             transactions,
             budget,
+            outbound: OutboundBudget::new(options.outbound_bytes_max),
             counters: RequestCounters::default(),
             stopping,
         }
+    }
+
+    /// Returns the memory for responses, which admits every fetch and every read of a subscription.
+    pub fn outbound(&self) -> &OutboundBudget {
+        &self.outbound
     }
 
     /// Returns the replicas of a partition that were not in sync when its leader last looked, a few seconds ago at most.

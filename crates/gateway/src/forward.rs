@@ -93,8 +93,8 @@ pub struct PooledClient<C> {
 
 impl Forwarding {
     /// Creates an instance for calls forwarded by `node`. Connections are opened on first use.
-    pub fn new(node: NodeId, dial: Dial, known: KnownNodes) -> Self {
-        Self { node, sender: Rights::of_node(), pool: Arc::new(Pool::new(dial, known)) }
+    pub fn new(node: NodeId, dial: Dial, known: KnownNodes, received_bytes_max: usize) -> Self {
+        Self { node, sender: Rights::of_node(), pool: Arc::new(Pool::new(dial, known, received_bytes_max)) }
     }
 
     /// Returns an instance that forwards the calls of one client. It shares the connections.

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_broker::{ByteBudget, BytesPermit};
+use highwater_broker::{ByteBudget, BytesPermit, Shortage};
 use highwater_types::limits;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -22,6 +22,7 @@ const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone)]
 pub struct InboundBudget {
     bytes: ByteBudget,
+    shortage: Arc<Shortage>,
     pending: Arc<Mutex<PendingMessages>>,
 }
 
@@ -55,7 +56,7 @@ pub struct NoRoom;
 impl InboundBudget {
     /// Creates a budget of `capacity` bytes.
     pub fn new(capacity: usize) -> Self {
-        Self { bytes: ByteBudget::new(capacity), pending: Arc::default() }
+        Self { bytes: ByteBudget::new(capacity), shortage: Arc::default(), pending: Arc::default() }
     }
 
     /// Returns the underlying byte budget, for metrics.
@@ -66,6 +67,11 @@ impl InboundBudget {
     /// Returns the size of the whole budget.
     pub fn capacity_bytes(&self) -> usize {
         self.bytes.capacity_bytes()
+    }
+
+    /// Returns the record of long waits and evictions.
+    pub fn shortage(&self) -> &Shortage {
+        &self.shortage
     }
 
     /// Reserves memory if it is free now. Evicts nothing.
@@ -79,7 +85,8 @@ impl InboundBudget {
         if let Some(permit) = self.bytes.try_acquire(bytes) {
             return Ok(permit);
         }
-        let deadline = Instant::now() + Duration::from_millis(limits::INBOUND_WAIT_MS);
+        let since = Instant::now();
+        let deadline = since + Duration::from_millis(limits::INBOUND_WAIT_MS);
         let mut acquired = std::pin::pin!(self.bytes.acquire(bytes));
         loop {
             self.evict_stalled(bytes);
@@ -88,6 +95,7 @@ impl InboundBudget {
                 permit = &mut acquired => return Ok(permit),
                 () = tokio::time::sleep(EVICTION_INTERVAL) => {}
             }
+            self.shortage.note_wait(since);
             if Instant::now() >= deadline {
                 return Err(NoRoom);
             }
@@ -113,6 +121,7 @@ impl InboundBudget {
             if let Some(waiting) = pending.waiting.remove(&key) {
                 room += waiting.bytes;
                 waiting.evicted.cancel();
+                self.shortage.note();
             }
         }
     }

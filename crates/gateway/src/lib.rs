@@ -15,6 +15,7 @@ pub mod access;
 mod browser_logins;
 pub mod calls;
 mod cluster_view;
+pub mod compute;
 pub mod convert;
 mod delegate;
 mod denials;
@@ -40,12 +41,12 @@ pub use highwater_broker::{
     CreatedTopic, DeleteRecords, EndWatch, EndWatcher, Fetch, FetchPartition, FetchedOffset, FirstSequence,
     FoundOffset, GroupDescription, GroupSummary, Heartbeat, InTransaction, Isolation, KafkaBroker,
     KafkaListener, LeaderHint, ListTopics, MetadataQuorum, MetadataReplica, MovingPartition, NewOffset,
-    NodeDescription, NodeMode, NodeStatus, OffsetLookup, OffsetQuery, OffsetReader, PartitionDescription,
-    PartitionProblem, PartitionRef, PendingProduce, PlannedMove, PlannedReassignment, PointChoice,
-    PreferredElection, ProduceData, Produced, QueueError, ReassignmentGoal, ReassignmentPlan,
-    ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize, ReplyMailbox, RestoreTopic, Restored,
-    SettingChanges, SettingsRecords, SettingsScope, ShareProgress, StartAt, StopCheck, StuckPartition,
-    Submission, TopicDescription, TopicRef, TopicSummary,
+    NodeDescription, NodeMode, NodeStatus, OffsetLookup, OffsetQuery, OffsetReader, OutboundBudget,
+    OutboundBytes, PartitionDescription, PartitionProblem, PartitionRef, PendingProduce, PlannedMove,
+    PlannedReassignment, PointChoice, PreferredElection, ProduceData, Produced, QueueError, ReassignmentGoal,
+    ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize, ReplyMailbox, RestoreTopic,
+    Restored, SettingChanges, SettingsRecords, SettingsScope, ShareProgress, StartAt, StopCheck,
+    StuckPartition, Submission, TopicDescription, TopicRef, TopicSummary,
 };
 pub use local_partitions::{FetchTurn, PartitionRead, PartitionWriter, TopicWriter};
 pub use session::Session;

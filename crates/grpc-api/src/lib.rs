@@ -30,8 +30,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use highwater_gateway::access::{Principal, Rights};
 use highwater_gateway::forward::Origin;
-use highwater_gateway::{BrokerError, ByteBudget, Gateway, Session, convert};
-use highwater_listener::slow_readers::BudgetExhausted;
+use highwater_gateway::{Gateway, OutboundBudget, Session};
 use highwater_listener::{Budgets, ClientConnection};
 use highwater_monitor::Monitor;
 use highwater_proto::DESCRIPTORS;
@@ -44,14 +43,14 @@ use highwater_proto::v1::monitor_service_server::MonitorServiceServer;
 use highwater_proto::v1::queue_service_server::QueueServiceServer;
 use highwater_proto::v1::transaction_service_server::TransactionServiceServer;
 use highwater_queues::QueueEngine;
-use highwater_types::{ErrorCode, limits};
+use highwater_types::limits;
 use tokio_util::sync::CancellationToken;
+use tonic::Request;
 use tonic::body::Body;
 use tonic::server::NamedService as _;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Router;
-use tonic::{Request, Status};
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tower_layer::{Identity, Layer as _, Stack};
@@ -118,7 +117,7 @@ struct Api {
     monitor: Arc<Monitor>,
     console_url: Option<Arc<str>>,
     /// Memory budget for responses that clients have not received yet.
-    outbound: ByteBudget,
+    outbound: OutboundBudget,
     stopping: CancellationToken,
 }
 
@@ -177,7 +176,7 @@ impl Grpc {
             let stopped = CancellationToken::new();
             tokio::spawn(report_stop(reporter, stopping.clone(), stopped.clone()));
 
-            let (Budgets { inbound, outbound }, access) = (budgets, gateway.access().clone());
+            let (Budgets { inbound, outbound, .. }, access) = (budgets, gateway.access().clone());
             let api = Api { gateway, engine, monitor, console_url, outbound, stopping: stopping.clone() };
             let calls = CallLayer::new(calls, inbound, stopped);
             let in_process = calls.layer(api.add_services(Routes::default()).prepare());
@@ -250,16 +249,4 @@ async fn report_stop(reporter: HealthReporter, stopping: CancellationToken, stop
     stopping.cancelled().await;
     report_health(&reporter, ServingStatus::NotServing).await;
     stopped.cancel();
-}
-
-/// Returns the error for a response that does not fit into the node's outbound budget. Responses to slow
-/// clients have used up the budget.
-fn budget_exhausted(exhausted: BudgetExhausted) -> Status {
-    let max = limits::NODE_OUTBOUND_BYTES_MAX;
-    let message = format!(
-        "a response of {} bytes does not fit into the {max} bytes that the node holds for slow clients; try \
-         again later",
-        exhausted.bytes
-    );
-    convert::broker_error::status(BrokerError::new(ErrorCode::Throttled, message))
 }

@@ -11,10 +11,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
+use crate::Api;
 use crate::call_layer::{OutboundPermits, record_topic};
 use crate::response_stream::{PUSHES_WAITING_MAX, ResponseSender, ResponseStream};
 use crate::subscribe::SubscribeStream;
-use crate::{Api, budget_exhausted};
 
 #[tonic::async_trait]
 impl LogService for Api {
@@ -52,10 +52,9 @@ impl LogService for Api {
         if let Some(first) = request.partitions.first() {
             record_topic(&first.topic);
         }
-        let (answer, bytes) = session.fetch(request, &self.outbound).await.map_err(status)?;
+        let (answer, bytes) = session.fetch(request).await.map_err(status)?;
         let outbound = OutboundPermits::default();
-        let permit = OutboundPermit::acquire(&self.outbound, bytes, connection.as_ref()).await;
-        outbound.add(permit.map_err(budget_exhausted)?);
+        outbound.add(OutboundPermit::new(&self.outbound, bytes, connection.as_ref()));
         let mut response = Response::new(answer);
         response.extensions_mut().insert(outbound);
         Ok(response)

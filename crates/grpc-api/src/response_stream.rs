@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use highwater_gateway::convert::broker_error::status;
-use highwater_gateway::{BrokerError, ByteBudget};
+use highwater_gateway::{BrokerError, OutboundBudget};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_listener::slow_readers::OutboundPermit;
 use highwater_types::limits;
@@ -29,7 +29,7 @@ pub(crate) type ResponseStream<M> = Pin<Box<dyn Stream<Item = Result<M, Status>>
 /// Sends messages to one response stream. Clones share the stream.
 pub(crate) struct ResponseSender<M> {
     messages: mpsc::Sender<Sent<M>>,
-    budget: ByteBudget,
+    budget: OutboundBudget,
     connection: Option<ConnectionInfo>,
 }
 
@@ -55,7 +55,7 @@ impl<M: Send + 'static> ResponseSender<M> {
     /// to be sent.
     pub(crate) fn open(
         waiting_max: usize,
-        budget: ByteBudget,
+        budget: OutboundBudget,
         connection: Option<ConnectionInfo>,
     ) -> (Self, Response<ResponseStream<M>>) {
         let (messages, receiver) = mpsc::channel::<Sent<M>>(waiting_max);
@@ -76,13 +76,7 @@ impl<M: Send + 'static> ResponseSender<M> {
     /// Sends a message that contains `bytes` bytes of records. Disconnects the client if it does not receive
     /// the message in time.
     pub(crate) async fn send(&self, message: M, bytes: usize) -> Result<(), StreamEnd> {
-        let permit = match bytes {
-            0 => None,
-            bytes => {
-                let permit = OutboundPermit::acquire(&self.budget, bytes, self.connection.as_ref()).await;
-                Some(permit.map_err(|exhausted| StreamEnd::Failed(super::budget_exhausted(exhausted)))?)
-            }
-        };
+        let permit = (bytes > 0).then(|| OutboundPermit::new(&self.budget, bytes, self.connection.as_ref()));
         let deadline = Duration::from_millis(limits::SEND_DEADLINE_MS);
         let Ok(sent) = timeout(deadline, self.messages.send(Ok((message, permit)))).await else {
             self.connection.iter().for_each(|connection| connection.disconnect_slow_client(deadline, None));

@@ -29,7 +29,7 @@ pub(crate) fn bind(route: &Route, uri: &Uri, body: Bytes) -> Result<DynamicMessa
         Input::Raw => message.set_field_by_name("body", Value::Bytes(body)),
         // Some libraries send an empty object with each POST.
         _ if matches!(body.trim_ascii(), b"" | b"{}") => {}
-        Input::Json | Input::JsonOf(_) => message = parse_json(route.fields(), &bytes_as_utf8(&body))?,
+        Input::Json | Input::JsonOf(_) => message = parse_json(route.fields(), &bytes_as_utf8(&body), "")?,
         Input::Query => {
             return Err(Failure::invalid("this route takes no body: put its parameters into the query"));
         }
@@ -105,12 +105,13 @@ fn parse_text(field: &FieldDescriptor, text: &str) -> Result<Value, Failure> {
     value.ok_or_else(|| Failure::invalid(format!("'{}' must be {expected}, not '{text}'", field.name())))
 }
 
-fn parse_json(descriptor: MessageDescriptor, json: &[u8]) -> Result<DynamicMessage, Failure> {
-    if count_values(json) > JSON_VALUES_MAX {
-        let message =
-            format!("the body has more than {JSON_VALUES_MAX} JSON values: split it into several requests");
-        return Err(Failure::new(ErrorCode::MessageTooLarge, message));
-    }
+/// `within` is the path that leads to this part of the body, with a dot at its end.
+pub(crate) fn parse_json(
+    descriptor: MessageDescriptor,
+    json: &[u8],
+    within: &str,
+) -> Result<DynamicMessage, Failure> {
+    check_value_count(json)?;
     let (mut reader, mut place) =
         (serde_json::Deserializer::from_slice(json), serde_path_to_error::Track::new());
     let parsed = DynamicMessage::deserialize(
@@ -118,23 +119,40 @@ fn parse_json(descriptor: MessageDescriptor, json: &[u8]) -> Result<DynamicMessa
         serde_path_to_error::Deserializer::new(&mut reader, &mut place),
     );
     parsed.and_then(|message| reader.end().map(|()| message)).map_err(|error| match error.is_data() {
-        true => Failure::invalid(format!("the body is wrong at '{}': {error}", place.path())),
+        true => Failure::invalid(format!("the body is wrong at '{within}{}': {error}", place.path())),
         false => Failure::invalid(format!("the body is not JSON: {error}")),
     })
 }
 
-/// Each nested value follows a comma or an opening bracket that is not in a string.
-fn count_values(json: &[u8]) -> usize {
-    let (mut count, mut is_in_string, mut bytes) = (0, false, json.iter());
-    while let Some(byte) = bytes.next() {
+/// Returns the number of values, unless there are too many.
+pub(crate) fn check_value_count(json: &[u8]) -> Result<usize, Failure> {
+    let count = count_values(json);
+    if count > JSON_VALUES_MAX {
+        let message =
+            format!("the body has more than {JSON_VALUES_MAX} JSON values: split it into several requests");
+        return Err(Failure::new(ErrorCode::MessageTooLarge, message));
+    }
+    Ok(count)
+}
+
+/// Each nested value follows a comma or an opening bracket.
+pub(crate) fn count_values(json: &[u8]) -> usize {
+    punctuation(json).filter(|(_, byte)| matches!(byte, b',' | b'[' | b'{')).count()
+}
+
+/// Returns the commas and brackets that are not in a string, with their positions.
+pub(crate) fn punctuation(json: &[u8]) -> impl Iterator<Item = (usize, u8)> {
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    json.iter().copied().enumerate().filter(move |&(_, byte)| {
         match byte {
-            b'\\' => _ = bytes.next(),
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
             b'"' => is_in_string = !is_in_string,
-            b',' | b'[' | b'{' if !is_in_string => count += 1,
+            b',' | b'[' | b'{' | b']' | b'}' => return !is_in_string,
             _ => {}
         }
-    }
-    count
+        false
+    })
 }
 
 #[cfg(test)]

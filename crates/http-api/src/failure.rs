@@ -6,7 +6,7 @@ use highwater_proto::v1::ErrorDetail;
 use highwater_types::ErrorCode;
 use http::header::{ALLOW, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
-use serde_json::{Value, json};
+use serde_json::json;
 use tonic::{Code, Status};
 
 use crate::response::{self, Response};
@@ -18,8 +18,8 @@ pub(crate) struct Failure {
     pub(crate) detail: Box<ErrorDetail>,
     /// The methods of a path that lacks the requested one.
     pub(crate) allowed: Option<String>,
-    /// The outcome of each record, if only some were written.
-    pub(crate) records: Option<Value>,
+    /// The outcome of each record as a JSON list, if only some were written.
+    pub(crate) records: Option<String>,
 }
 
 impl Failure {
@@ -50,11 +50,11 @@ impl Failure {
 
     pub(crate) fn to_json(&self) -> String {
         let ErrorDetail { code, message, retriable, .. } = &*self.detail;
-        let mut json = json!({ "error": { "code": code, "message": message, "retriable": retriable } });
-        if let Some(records) = &self.records {
-            json["records"] = records.clone();
+        let error = json!({ "code": code, "message": message, "retriable": retriable });
+        match &self.records {
+            Some(records) => format!(r#"{{"error":{error},"records":{records}}}"#),
+            None => format!(r#"{{"error":{error}}}"#),
         }
-        json.to_string()
     }
 
     pub(crate) fn into_response(self) -> Response {

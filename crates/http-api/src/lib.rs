@@ -15,9 +15,11 @@ mod cluster;
 mod console;
 mod content;
 mod failure;
+mod large_request;
 mod login;
 mod openapi;
 mod queues;
+mod record_list;
 mod records;
 mod request_body;
 mod response;
@@ -137,12 +139,16 @@ impl HttpApi {
         }
         let rights = self.log_in(&head.headers, &connection).await?;
         let route = routes::find(&head.method, head.uri.path())?;
-        let (body, memory) = request_body::receive(body, &self.budgets.inbound).await?;
+        let (body, memory) = request_body::receive(body, &self.budgets).await?;
+        let last_event_id =
+            head.headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
+        let caller = Caller { api: self, rights, connection, last_event_id };
+        if body.len() > schema::SMALL_BYTES_MAX {
+            return Box::pin(large_request::execute(route, head.uri, body, memory, caller)).await;
+        }
         let message = binding::bind(route, &head.uri, body)?;
         // The call reserves its own memory from the same budget.
         drop(memory);
-        let last_event_id =
-            head.headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
-        route.execute(Caller { api: self, rights, connection, last_event_id }, message).await
+        route.execute(caller, message, false).await
     }
 }

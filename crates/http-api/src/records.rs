@@ -15,7 +15,7 @@ use tokio::time::timeout;
 pub(crate) use self::filter::SEARCH_THREADS_MAX;
 use self::reader::Reader;
 pub(crate) use self::tail::tail;
-pub(crate) use self::write::{write, write_one};
+pub(crate) use self::write::{write, write_list, write_one};
 use crate::binding::wait_time;
 use crate::caller::Caller;
 use crate::failure::Failure;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_gateway::BytesPermit;
 use highwater_gateway::inbound_budget::InboundBudget;
+use highwater_listener::Budgets;
 use highwater_types::{ErrorCode, limits};
 use http::StatusCode;
 use http_body::Body as _;
@@ -13,6 +14,7 @@ use tokio::time::{Instant, sleep_until};
 use tonic::body::Body;
 
 use crate::failure::Failure;
+use crate::schema::SMALL_BYTES_MAX;
 
 /// Holds the largest batch in base64.
 const BODY_BYTES_MAX: usize = limits::BATCH_BYTES_MAX / 2 * 3;
@@ -21,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(crate) async fn receive(
     mut body: Body,
-    budget: &InboundBudget,
+    budgets: &Budgets,
 ) -> Result<(Bytes, Option<BytesPermit>), Failure> {
     if body.is_end_stream() {
         return Ok((Bytes::new(), None));
@@ -39,15 +41,11 @@ pub(crate) async fn receive(
     if length > BODY_BYTES_MAX {
         return Err(too_large());
     }
-    let memory = budget.acquire(length).await.map_err(|_| {
-        Failure::new(
-            ErrorCode::Throttled,
-            "other requests hold all of the node's memory for requests: try again later",
-        )
-    })?;
+    let budget = if length <= SMALL_BYTES_MAX { &budgets.inbound } else { &budgets.http_bodies };
+    let memory = reserve(budget, length).await?;
     let due =
         Instant::now() + PATIENCE + Duration::from_secs((length / limits::INBOUND_BYTES_PER_SECOND_MIN) as u64);
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::with_capacity(if body.size_hint().exact().is_some() { length } else { 0 });
     loop {
         let pending = budget.wait_for_sender(length, due);
         let frame = tokio::select! {
@@ -63,4 +61,13 @@ pub(crate) async fn receive(
             return Err(too_large());
         }
     }
+}
+
+pub(crate) async fn reserve(budget: &InboundBudget, bytes: usize) -> Result<BytesPermit, Failure> {
+    budget.acquire(bytes).await.map_err(|_| {
+        Failure::new(
+            ErrorCode::Throttled,
+            "other requests hold all of the node's memory for requests: try again later",
+        )
+    })
 }

@@ -1,14 +1,14 @@
 //! Builds responses. A browser must never take one for a page or a script, because records are untrusted.
 
 use bytes::Bytes;
+use highwater_gateway::compute::ComputeThreads;
 use highwater_listener::slow_readers::OutboundPermit;
-use highwater_types::ErrorCode;
 use http::HeaderValue;
 use http_body_util::Full;
 use tonic::body::Body;
 
 use crate::caller::Caller;
-use crate::failure::Failure;
+use crate::schema::SMALL_BYTES_MAX;
 
 /// A response whose body is complete or a stream.
 pub type Response = http::Response<Body>;
@@ -20,8 +20,10 @@ const HEADERS: [(&str, &str); 4] = [
     ("x-content-type-options", "nosniff"),
 ];
 
-/// A smaller response needs no reservation. It may report a change that has been made, so it must not fail.
-const RESERVED_BYTES_MIN: usize = 16 << 10;
+/// Separate from the parsers, so that a bulk load does not delay readers.
+static PRINTERS: ComputeThreads = ComputeThreads::new(2);
+/// A message exists with its own type, as a dynamic message, and as text.
+const MEMORY_PER_PRINTED_BYTE: usize = 3;
 
 pub(crate) fn with_json(json: Bytes) -> Response {
     with_body("application/json", Body::new(Full::new(json)))
@@ -35,8 +37,13 @@ pub(crate) fn with_body(content_type: &'static str, body: Body) -> Response {
     response
 }
 
-/// Counts the text toward the node's budget for slow readers until it is sent. Disconnects a client that takes too long.
-pub(crate) async fn reserve(caller: &Caller, text: String) -> Result<Bytes, Failure> {
+/// Prints a message whose encoding has `bytes` bytes. The text counts toward the node's outbound budget until it is sent, and
+/// a client that takes too long is disconnected. Never fails, because the message may report a change that has been made.
+pub(crate) async fn print(
+    caller: &Caller,
+    bytes: usize,
+    to_text: impl FnOnce() -> String + Send + 'static,
+) -> Bytes {
     struct Reserved {
         text: String,
         _permit: OutboundPermit,
@@ -48,14 +55,12 @@ pub(crate) async fn reserve(caller: &Caller, text: String) -> Result<Bytes, Fail
         }
     }
 
-    if text.len() < RESERVED_BYTES_MIN {
-        return Ok(text.into());
+    let budget = &caller.api.budgets.outbound;
+    let printing = budget.count(bytes * MEMORY_PER_PRINTED_BYTE);
+    let (text, _printing) = PRINTERS.run(bytes > SMALL_BYTES_MAX, move || (to_text(), printing)).await;
+    if text.len() <= SMALL_BYTES_MAX {
+        return text.into();
     }
-    match OutboundPermit::acquire(&caller.api.budgets.outbound, text.len(), Some(&caller.connection)).await {
-        Ok(_permit) => Ok(Bytes::from_owner(Reserved { text, _permit })),
-        Err(_) => Err(Failure::new(
-            ErrorCode::Timeout,
-            "the request was executed, but slow clients hold all of the node's memory for responses",
-        )),
-    }
+    let permit = OutboundPermit::new(budget, text.len(), Some(&caller.connection));
+    Bytes::from_owner(Reserved { text, _permit: permit })
 }

@@ -2,9 +2,11 @@
 //!
 //! Invariant: `GET` changes nothing, because any web page can cause such a request.
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_proto::v1;
 use http::{Method, StatusCode};
+use prost::Message as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, MethodDescriptor};
 
 use self::Input::{Json, JsonOf, Query, Raw};
@@ -41,17 +43,24 @@ pub(crate) enum Handler {
     /// The gRPC method with the name of the operation.
     Grpc,
     /// A function of this crate, with the name of its response.
-    Own(fn(&Caller, DynamicMessage) -> BoxFuture<'_, Result<DynamicMessage, Failure>>, &'static str),
+    Own(OwnHandler, &'static str),
     Tail,
 }
+
+/// Takes a request and whether its body was large. Returns the response's JSON.
+type OwnHandler = fn(&Caller, DynamicMessage, bool) -> BoxFuture<'_, Result<Bytes, Failure>>;
 
 macro_rules! own {
     ($module:ident::$function:ident -> $response:ident) => {
         Handler::Own(
-            |caller, request| {
+            |caller, request, is_large| {
                 Box::pin(async move {
-                    let response: v1::$response = $module::$function(caller, schema::typed(request)).await?;
-                    Ok(schema::dynamic(stringify!($response), &response))
+                    let request = schema::PARSERS.run(is_large, move || schema::typed(request)).await;
+                    let answer: v1::$response = $module::$function(caller, request).await?;
+                    let bytes = answer.encoded_len();
+                    let to_text =
+                        move || schema::to_json(schema::dynamic(stringify!($response), &answer)) + "\n";
+                    Ok(response::print(caller, bytes, to_text).await)
                 })
             },
             stringify!($response),
@@ -227,13 +236,21 @@ impl Route {
             .expect("the table names a gRPC method")
     }
 
-    pub(crate) async fn execute(&self, caller: Caller, request: DynamicMessage) -> Result<Response, Failure> {
-        let answer = match self.handler {
-            Handler::Grpc => caller.unary(self.grpc_method(), request).await?,
-            Handler::Own(function, _) => function(&caller, request).await?,
+    pub(crate) async fn execute(
+        &self,
+        caller: Caller,
+        request: DynamicMessage,
+        is_large: bool,
+    ) -> Result<Response, Failure> {
+        let json = match self.handler {
+            Handler::Grpc => {
+                let answer = caller.unary(self.grpc_method(), request).await?;
+                response::print(&caller, answer.encoded_len(), move || schema::to_json(answer) + "\n").await
+            }
+            Handler::Own(function, _) => function(&caller, request, is_large).await?,
             Handler::Tail => return records::tail(caller, schema::typed(request)).await,
         };
-        Ok(response::with_json(response::reserve(&caller, schema::to_json(answer) + "\n").await?))
+        Ok(response::with_json(json))
     }
 }
 

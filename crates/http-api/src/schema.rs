@@ -2,7 +2,13 @@
 
 use std::sync::LazyLock;
 
+use highwater_gateway::compute::ComputeThreads;
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions};
+
+/// A message of up to this size is parsed or printed on an async worker, without a reservation.
+pub(crate) const SMALL_BYTES_MAX: usize = 16 << 10;
+/// Few, so that bulk loads leave the cores to producers and consumers.
+pub(crate) static PARSERS: ComputeThreads = ComputeThreads::new(2);
 
 const PACKAGE: &str = "highwater.v1";
 

@@ -3,13 +3,12 @@
 
 use std::io;
 
-use highwater_gateway::ByteBudget;
+use highwater_gateway::OutboundBudget;
 use highwater_kafka::Frame;
 use highwater_listener::connection::ConnectionInfo;
-use highwater_listener::slow_readers::{OutboundPermit, send_deadline};
+use highwater_listener::slow_readers::disconnect_when_slow;
 use highwater_listener::vectored_write::write_slices;
 use tokio::io::AsyncWrite;
-use tokio::time::timeout;
 
 /// Maximum size of a response that does not count toward the outbound budget, in bytes.
 const SMALL_BYTES: usize = 64 << 10;
@@ -17,12 +16,12 @@ const SMALL_BYTES: usize = 64 << 10;
 /// Writes responses, and disconnects clients that do not receive them in time.
 pub(crate) struct ResponseWriter<W> {
     io: W,
-    budget: ByteBudget,
+    budget: OutboundBudget,
     connection: ConnectionInfo,
 }
 
 impl<W: AsyncWrite + Unpin> ResponseWriter<W> {
-    pub(crate) fn new(io: W, budget: ByteBudget, connection: ConnectionInfo) -> Self {
+    pub(crate) fn new(io: W, budget: OutboundBudget, connection: ConnectionInfo) -> Self {
         Self { io, budget, connection }
     }
 
@@ -32,13 +31,11 @@ impl<W: AsyncWrite + Unpin> ResponseWriter<W> {
         if bytes <= SMALL_BYTES {
             return write_slices(&mut self.io, frame.0).await;
         }
-        let permit = OutboundPermit::acquire(&self.budget, bytes, None).await;
-        let _permit = permit.map_err(|_| io::Error::from(io::ErrorKind::OutOfMemory))?;
-        let deadline = send_deadline(bytes);
-        match timeout(deadline, write_slices(&mut self.io, frame.0)).await {
-            Ok(written) => written,
-            Err(_) => {
-                self.connection.disconnect_slow_client(deadline, Some(bytes));
+        let _counted = self.budget.count(bytes);
+        tokio::select! {
+            biased;
+            written = write_slices(&mut self.io, frame.0) => written,
+            () = disconnect_when_slow(&self.budget, bytes, &self.connection) => {
                 Err(io::ErrorKind::ConnectionAborted.into())
             }
         }
@@ -53,6 +50,7 @@ mod tests {
     use bytes::Bytes;
     use tokio::io::{AsyncReadExt as _, BufWriter, DuplexStream, duplex};
     use tokio::sync::Semaphore;
+    use tokio::time::timeout;
     use tokio_util::sync::CancellationToken;
 
     use super::*;
@@ -68,7 +66,7 @@ mod tests {
         let connection = connection();
         let info = connection.info();
         let (near, _silent) = duplex(1024);
-        let mut writer = ResponseWriter::new(near, ByteBudget::new(1 << 20), info.clone());
+        let mut writer = ResponseWriter::new(near, OutboundBudget::new(1 << 20), info.clone());
         let response = Frame(vec![Bytes::from(vec![7; 2 * SMALL_BYTES])]);
         let error = writer.write(response).await.expect_err("nobody reads it");
         assert_eq!(error.kind(), io::ErrorKind::ConnectionAborted);
@@ -79,7 +77,7 @@ mod tests {
     async fn a_response_arrives_completely_although_the_connection_buffers_its_end() {
         let info = connection().info();
         let (near, mut client) = duplex(1024);
-        let mut writer = ResponseWriter::new(BufWriter::new(near), ByteBudget::new(0), info);
+        let mut writer = ResponseWriter::new(BufWriter::new(near), OutboundBudget::new(0), info);
         writer.write(Frame(vec![Bytes::from_static(b"response")])).await.expect("written");
         let mut received = [0; 8];
         let arrived = timeout(Duration::from_secs(10), client.read_exact(&mut received)).await;

@@ -11,6 +11,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -200,6 +201,7 @@ pub struct ConnectionInfo {
     /// Port or socket on which the connection was accepted.
     pub entrance: Entrance,
     client_name: Arc<OnceLock<String>>,
+    sent_bytes: Arc<AtomicUsize>,
     disconnected: CancellationToken,
 }
 
@@ -233,6 +235,16 @@ impl ConnectionInfo {
     /// Returns what the client calls itself, which may be nothing.
     pub fn client_name(&self) -> &str {
         self.client_name.get().map_or("", String::as_str)
+    }
+
+    /// Returns the number of bytes that the socket has accepted. It wraps around.
+    pub(crate) fn sent_bytes(&self) -> usize {
+        self.sent_bytes.load(Ordering::Relaxed)
+    }
+
+    fn count_sent(&self, bytes: usize) -> usize {
+        self.sent_bytes.fetch_add(bytes, Ordering::Relaxed);
+        bytes
     }
 
     /// Closes the connection and all of its streams immediately.
@@ -285,6 +297,7 @@ impl<IO: ClientStream> Connection<IO> {
             logins: Logins::default(),
             entrance: Entrance::Clients,
             client_name: Arc::default(),
+            sent_bytes: Arc::default(),
             disconnected: disconnected.clone(),
         };
         let disconnected = Box::pin(disconnected.cancelled_owned());
@@ -373,7 +386,7 @@ impl<IO: ClientStream> AsyncWrite for Connection<IO> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         self.check_connected(context)?;
-        Pin::new(&mut self.io).poll_write(context, bytes)
+        Pin::new(&mut self.io).poll_write(context, bytes).map_ok(|written| self.info.count_sent(written))
     }
 
     fn poll_write_vectored(
@@ -382,14 +395,14 @@ impl<IO: ClientStream> AsyncWrite for Connection<IO> {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         self.check_connected(context)?;
-        let Self { io, page_cache, .. } = &mut *self;
+        let Self { io, page_cache, info, .. } = &mut *self;
         if let Some(mapped) = MappedSlice::find(slices)
             && let Some(socket) = io.plain_socket()
             && let Some(written) = ready!(page_cache.poll_write(socket, context, slices, &mapped))?
         {
-            return Poll::Ready(Ok(written));
+            return Poll::Ready(Ok(info.count_sent(written)));
         }
-        Pin::new(io).poll_write_vectored(context, slices)
+        Pin::new(io).poll_write_vectored(context, slices).map_ok(|written| info.count_sent(written))
     }
 
     fn is_write_vectored(&self) -> bool {

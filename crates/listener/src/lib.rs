@@ -14,9 +14,8 @@ use std::io;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
-use highwater_gateway::ByteBudget;
+use highwater_gateway::OutboundBudget;
 use highwater_gateway::inbound_budget::InboundBudget;
-use highwater_types::limits;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -34,15 +33,23 @@ pub struct Budgets {
     /// For requests that are being received.
     pub inbound: InboundBudget,
     /// For responses that clients have not received yet.
-    pub outbound: ByteBudget,
+    pub outbound: OutboundBudget,
+    /// For large HTTP bodies, until they are parsed. Such a request waits for `http_parsed` next, and then for `inbound`.
+    /// With one pool for all three steps, requests could wait for each other.
+    pub http_bodies: InboundBudget,
+    /// For large HTTP requests, from before they are parsed until they are answered.
+    pub http_parsed: InboundBudget,
 }
 
-impl Default for Budgets {
-    fn default() -> Self {
-        Self {
-            inbound: InboundBudget::new(limits::NODE_INBOUND_BYTES_MAX),
-            outbound: ByteBudget::new(limits::NODE_OUTBOUND_BYTES_MAX),
+impl Budgets {
+    /// Returns `requests` or `responses` if, within the last ten seconds, a client has waited for more than a second for
+    /// that memory, or was refused or evicted for it.
+    pub fn shortage(&self) -> Option<&'static str> {
+        let requests = [&self.inbound, &self.http_bodies, &self.http_parsed];
+        if requests.iter().any(|budget| budget.shortage().is_recent()) {
+            return Some("requests");
         }
+        self.outbound.shortage().is_recent().then_some("responses")
     }
 }
 

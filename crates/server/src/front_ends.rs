@@ -8,6 +8,7 @@ use highwater_broker::{Broker, KafkaListener};
 use highwater_gateway::Gateway;
 use highwater_gateway::access::{Access, Rights};
 use highwater_gateway::forward::{Forwarding, Origin};
+use highwater_gateway::inbound_budget::InboundBudget;
 use highwater_grpc_api::{Backends, CallStats, Grpc};
 use highwater_http_api::HttpApi;
 use highwater_kafka_api::{KafkaOptions, NodeSettings, RequestStats};
@@ -23,6 +24,7 @@ use crate::bootstrap::Bootstrap;
 use crate::cluster_service::Cluster;
 use crate::config::{KAFKA_PORT, NodeConfig};
 use crate::error::StartError;
+use crate::memory_plan::MemoryPlan;
 use crate::metrics::ListenerStats;
 
 /// What the front ends of a node share.
@@ -32,6 +34,7 @@ pub(crate) struct FrontEnds {
     pub(crate) engine: QueueEngine,
     monitor: Arc<Monitor>,
     budgets: Budgets,
+    plan: MemoryPlan,
     grpc_stats: Arc<CallStats>,
     kafka_stats: Arc<RequestStats>,
     stopping: CancellationToken,
@@ -55,16 +58,16 @@ impl FrontEnds {
             monitor.start_sampling(gateway.session(Rights::of_node(), Origin::Client), stopping.clone());
         }
         let (grpc_stats, kafka_stats) = (CallStats::new(config.node, config.slow_call), Arc::default());
-        Self {
-            broker,
-            gateway,
-            engine,
-            monitor,
-            budgets: Budgets::default(),
-            grpc_stats,
-            kafka_stats,
-            stopping,
-        }
+        let plan = MemoryPlan::of(config);
+        let budgets = Budgets {
+            inbound: InboundBudget::new(plan.inbound_bytes),
+            outbound: broker.partitions().outbound().clone(),
+            http_bodies: InboundBudget::new(plan.http_bytes),
+            http_parsed: InboundBudget::new(plan.http_bytes),
+        };
+        let watched = budgets.clone();
+        broker.admin().set_memory_shortage(move || watched.shortage());
+        Self { broker, gateway, engine, monitor, budgets, plan, grpc_stats, kafka_stats, stopping }
     }
 
     /// Builds the gRPC server, with the services for clients and for other nodes.
@@ -123,20 +126,26 @@ impl FrontEnds {
     pub(crate) fn serve_amqp(&self, incoming: Incoming) -> JoinHandle<()> {
         let (gateway, engine, inbound) =
             (self.gateway.clone(), self.engine.clone(), self.budgets.inbound.clone());
-        tokio::spawn(highwater_amqp_api::serve(gateway, engine, inbound, incoming, self.stopping.clone()))
+        tokio::spawn(highwater_amqp_api::serve(
+            gateway,
+            engine,
+            inbound,
+            self.plan.amqp_transactions_bytes,
+            incoming,
+            self.stopping.clone(),
+        ))
     }
 
     /// Returns the counters for the metrics. `connections` contains the slots of each listener.
     pub(crate) fn stats(&self, connections: Vec<(&'static str, Slots)>) -> ListenerStats {
-        let (access, Budgets { inbound, outbound }) = (self.gateway.access(), self.budgets.clone());
+        let (access, budgets) = (self.gateway.access(), self.budgets.clone());
         let (calls, kafka) = (Arc::clone(&self.grpc_stats), Arc::clone(&self.kafka_stats));
         ListenerStats {
             calls,
             kafka,
             quotas: access.quotas().stats(),
             logins: access.stats(),
-            inbound,
-            outbound,
+            budgets,
             connections,
         }
     }

@@ -16,6 +16,7 @@ mod error;
 mod front_ends;
 mod http;
 mod listener;
+mod memory_plan;
 mod metrics;
 mod node;
 
@@ -31,6 +32,7 @@ use highwater_types::SystemRandom;
 use tokio_util::sync::CancellationToken;
 
 use self::front_ends::FrontEnds;
+use self::memory_plan::MemoryPlan;
 
 pub use self::config::{
     AMQP_PORT, FirstVoter, GRPC_PORT, HTTP_PORT, KAFKA_EXTERNAL_PORT, KAFKA_PORT, NodeConfig, PEER_PORT,
@@ -71,7 +73,9 @@ pub async fn serve_grpc<IO: ClientStream>(
     let config = NodeConfig { node, ..NodeConfig::local(PathBuf::new()) };
     let (bootstrap, _) = bootstrap::Bootstrap::new(&config, String::new(), &SystemRandom);
     bootstrap.set_stage(bootstrap::Stage::InCluster { cluster, founder: true, is_member: true });
-    let forwarding = Forwarding::new(node, Arc::new(|endpoint| endpoint.connect_lazy()), KnownNodes::new());
+    let forwarded_bytes = MemoryPlan::of(&config).forwarded_bytes;
+    let forwarding =
+        Forwarding::new(node, Arc::new(|endpoint| endpoint.connect_lazy()), KnownNodes::new(), forwarded_bytes);
     let grpc =
         FrontEnds::new(broker, forwarding, Default::default(), &config, stopping).grpc(bootstrap, None).await?;
     let incoming = incoming.map(|accepted| accepted.map(|io| Box::new(io) as Box<dyn ClientStream>));

@@ -53,6 +53,7 @@ use crate::listener::admin_socket::{self, AdminSocket};
 use crate::listener::peer_port::PeerPort;
 use crate::listener::removed_nodes::closing_removed_nodes;
 use crate::listener::{Listener, connections_max};
+use crate::memory_plan::MemoryPlan;
 use crate::metrics::{self, ListenerStats};
 
 pub use self::environment::{NodeData, NodeEnvironment, load_certificates, open_bucket};
@@ -133,10 +134,14 @@ impl Node {
     }
 
     async fn begin(
-        config: NodeConfig,
+        mut config: NodeConfig,
         mut environment: NodeEnvironment,
         bucket: Option<Arc<dyn Bucket>>,
     ) -> Result<Self, StartError> {
+        if matches!(&environment.data, NodeData::Disk(disk) if disk.is_simulated()) {
+            // A simulation must not depend on the machine's memory.
+            config.memory_bytes_max.get_or_insert(u64::MAX);
+        }
         let (grpc, http, peer) =
             (environment.grpc.address(), environment.http.address(), environment.peer.address());
         let kafka = environment.kafka.as_ref().map(Listener::address);
@@ -163,7 +168,9 @@ impl Node {
         let (bootstrap, assignments) = Bootstrap::new(&config, address, &*environment.random);
         let clock = Arc::clone(&environment.clock);
         let known = KnownNodes::new();
-        let forwarding = Forwarding::new(config.node, Arc::clone(&environment.dial), known.clone());
+        let forwarded_bytes = MemoryPlan::of(&config).forwarded_bytes;
+        let forwarding =
+            Forwarding::new(config.node, Arc::clone(&environment.dial), known.clone(), forwarded_bytes);
         let members = Members::new(known.clone());
         let PeerPort { replication, calls, open: peer_port } =
             PeerPort::open(environment.peer, Arc::clone(&members), environment.own_thread)

@@ -9,13 +9,17 @@ use std::time::Duration;
 use highwater_client::{Client, ProducerConfig, ProducerRecord};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
+use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_server::NodeConfig;
-use highwater_types::NodeId;
+use highwater_types::{NodeId, limits};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tonic::transport::Endpoint;
 
 use crate::support::clusters::leader;
-use crate::support::{TestNode, http_get, soon};
+use crate::support::{TestNode, batch, data, fetch, http_get, produce, soon};
 
 /// Opens a connection and makes one call. The client then hangs until the returned sender is dropped.
 async fn hung_connection(node: &TestNode) -> mpsc::Sender<()> {
@@ -96,5 +100,35 @@ async fn a_connection_on_which_nothing_was_sent_does_not_delay_a_shutdown() {
         let what = format!("the node stops while a client is connected to {listener}");
         soon(&what, node.shutdown()).await.expect("in good order");
         drop((silent, directory));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn frozen_consumers_that_exhaust_the_memory_for_responses_are_evicted_for_a_healthy_one() {
+    // Long before the frozen clients reach their ordinary deadline.
+    let patience = Duration::from_millis(limits::SEND_DEADLINE_MS / 2);
+    for format in [v1::RecordFormat::Batches, v1::RecordFormat::Records] {
+        let small = |config| NodeConfig { memory_bytes_max: Some(128 << 20), ..config };
+        let node = TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), small).await;
+        node.create("orders", 1, &[]).await;
+        let mut log = node.log().await;
+        for _ in 0..20 {
+            log.produce(produce("orders", 0, batch(1, 900_000).into_bytes())).await.expect("appended");
+        }
+        let request = v1::FetchRequest { max_bytes: 50 << 20, format: format.into(), ..fetch("orders", 0, 0) };
+        let mut frozen = JoinSet::new();
+        for _ in 0..40 {
+            let endpoint =
+                Endpoint::from_shared(format!("http://{}", node.node.grpc_address())).expect("an address");
+            // Without a window, the node can send no byte of the response.
+            let channel = endpoint.initial_stream_window_size(0).connect().await.expect("it listens");
+            let request = request.clone();
+            frozen.spawn(async move { LogServiceClient::new(channel).fetch(request).await.is_err() });
+        }
+        let first = timeout(patience, frozen.join_next()).await.expect("a frozen client is evicted");
+        assert!(first.expect("there are some").expect("no panic"));
+        assert!(node.node.broker().partitions().outbound().shortage().is_recent());
+        let answer = timeout(patience, log.fetch(request)).await.expect("in time").expect("answered");
+        assert!(data(answer.into_inner().results.remove(0)).expect("records").next_offset > 0);
     }
 }

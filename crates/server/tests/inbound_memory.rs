@@ -1,10 +1,11 @@
-//! Tests clients that start large messages and never finish them. The node limits the total memory for
-//! unfinished messages, and frees it when other clients need it. The test measures the memory of its process,
-//! so it runs in a process of its own.
+//! Tests the memory of large requests. The node limits the total memory for unfinished messages, and frees it when
+//! other clients need it. Each test measures the memory of its process, so it runs in a process of its own.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use highwater_server::NodeConfig;
 use highwater_types::limits;
 use http::{Method, Request};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
@@ -81,4 +82,30 @@ async fn unfinished_messages_use_bounded_memory_and_are_evicted_for_others() {
     for value_bytes in [1 << 20, 15 << 20] {
         append(value_bytes).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_http_body_with_many_records_takes_a_small_multiple_of_its_size() {
+    const RECORDS: usize = 160_000;
+    if passed_in_own_process(an_http_body_with_many_records_takes_a_small_multiple_of_its_size) {
+        return;
+    }
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let node = TestNode::start_in(directory, |config| NodeConfig { http_api: true, ..config }).await;
+    node.create("orders", 1, &[("max.message.bytes", "16777216")]).await;
+    let records = vec![r#"{"key": "k100000", "value": "order 100000"}"#; RECORDS].join(",");
+    let body = format!(r#"{{"records": [{records}]}}"#);
+    let (address, length) = (node.node.http_address(), body.len());
+    let request = format!(
+        "POST /v1/topics/orders/records HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\
+         content-length: {length}\r\n\r\n{body}"
+    );
+    let before = memory("VmRSS");
+    let mut stream = TcpStream::connect(address).await.expect("it listens");
+    stream.write_all(request.as_bytes()).await.expect("sent");
+    let mut answer = String::new();
+    soon("the response", stream.read_to_string(&mut answer)).await.expect("text");
+    assert!(answer.contains(r#",{"partition":0,"offset":"159999"}]}"#), "{answer:.500}");
+    let grown = memory("VmHWM").saturating_sub(before);
+    assert!(grown < 100 << 20, "{} MiB", grown >> 20);
 }

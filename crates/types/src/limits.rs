@@ -1,4 +1,6 @@
 //! Named limits and sizes. Sizes are in bytes unless the name says otherwise.
+//!
+//! The limits for the memory of a whole node are upper bounds. A node with little memory uses less (docs/memory.md).
 
 /// Maximum size of a compressed batch, regardless of the topic's `max.message.bytes`.
 pub const BATCH_BYTES_MAX: usize = 16 << 20;
@@ -144,6 +146,12 @@ pub const SEND_BYTES_PER_SECOND_MIN: usize = 256 << 10;
 /// Maximum total size of the responses that a node holds in memory until clients accept them, across all
 /// connections.
 pub const NODE_OUTBOUND_BYTES_MAX: usize = 512 << 20;
+/// Maximum memory for large HTTP bodies that a node is receiving, and again for those that it has parsed.
+pub const NODE_HTTP_BYTES_MAX: usize = 256 << 20;
+/// Maximum memory for the parts of objects that a node has downloaded for its readers.
+pub const NODE_BUCKET_CACHE_BYTES_MAX: usize = 224 << 20;
+/// Maximum size of the records that a node decodes for one response. An async worker encodes them in one go.
+pub const DECODED_FETCH_BYTES_MAX: usize = 2 << 20;
 /// Maximum total size of the produce requests in flight per stream.
 pub const PRODUCE_STREAM_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of produce requests in flight per stream.

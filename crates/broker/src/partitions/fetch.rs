@@ -124,7 +124,12 @@ impl Partitions {
         outcomes
     }
 
+    /// Holds memory only while it reads, so a long poll waits without any. The caller counts what it keeps.
     async fn read_all(&self, request: &Fetch, routes: &[Result<Route, BrokerError>], near: &[NodeId]) -> Pass {
+        let asked = request.partitions.iter().fold(0, |sum: usize, p| sum.saturating_add(p.max_bytes));
+        let asked = asked.min(request.max_bytes);
+        let memory = self.outbound.admit(asked).await;
+        let max_bytes = if memory.bytes() < asked { memory.bytes() } else { request.max_bytes };
         let mut pass = Pass { outcomes: Vec::with_capacity(routes.len()), bytes: 0, is_final: false };
         for (wanted, route) in request.partitions.iter().zip(routes) {
             let outcome = match route {
@@ -135,7 +140,7 @@ impl Partitions {
                     let (left, is_first) = if follower.is_some() {
                         (0, false)
                     } else {
-                        (request.max_bytes.saturating_sub(pass.bytes), pass.bytes == 0)
+                        (max_bytes.saturating_sub(pass.bytes), pass.bytes == 0)
                     };
                     let result = self
                         .read_one(

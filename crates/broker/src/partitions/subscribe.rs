@@ -155,11 +155,12 @@ impl Subscription {
                 waiter.wait().await;
                 self.waiting = None;
             }
+            let memory = self.partitions.outbound.admit(max_bytes).await;
             for step in 0..self.readers.len() {
                 let turn = (self.turn + step) % self.readers.len();
                 let Reader { route, position } = &self.readers[turn];
                 let began = Instant::now();
-                let result = match route.partition.fetch(*position, max_bytes).await {
+                let result = match route.partition.fetch(*position, memory.bytes()).await {
                     Ok(fetched) if fetched.next_offset == *position => continue,
                     Ok(fetched) => {
                         self.partitions.counters.read_us.record_time(began.elapsed());

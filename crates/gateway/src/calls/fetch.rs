@@ -7,9 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
-use highwater_broker::{
-    Broker, BrokerError, ByteBudget, Fetch, FetchOutcome, FetchPartition, Isolation, LeaderHint,
-};
+use highwater_broker::{Broker, BrokerError, Fetch, FetchOutcome, FetchPartition, Isolation, LeaderHint};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset, PartitionIndex, limits};
 
@@ -34,15 +32,13 @@ const ANSWER_BYTES_DEFAULT: usize = 4 << 20;
 const RESULT_BYTES: usize = 512;
 
 impl Session {
-    /// Reads partitions from whichever nodes lead them. Returns the response and the total size of its records. Records
-    /// from other nodes count toward `outbound` until the response is complete.
-    pub fn fetch<'a>(
-        &'a self,
+    /// Reads partitions from whichever nodes lead them. Returns the response and the total size of its records. The
+    /// caller must count that size toward the outbound budget.
+    pub fn fetch(
+        &self,
         request: v1::FetchRequest,
-        outbound: &'a ByteBudget,
-    ) -> BoxFuture<'a, Result<(v1::FetchResponse, usize), BrokerError>> {
-        let fetcher =
-            Fetcher { broker: &self.broker, forwarding: &self.forwarding, origin: self.origin, outbound };
+    ) -> BoxFuture<'_, Result<(v1::FetchResponse, usize), BrokerError>> {
+        let fetcher = Fetcher { broker: &self.broker, forwarding: &self.forwarding, origin: self.origin };
         Box::pin(self.checked_fetch(request, move |request| fetcher.fetch(request)))
     }
 
@@ -81,9 +77,6 @@ pub(crate) struct Fetcher<'a> {
     pub(crate) broker: &'a Broker,
     pub(crate) forwarding: &'a Forwarding,
     pub(crate) origin: Origin,
-    /// Memory budget for records received from other nodes. These records are kept until the response is
-    /// complete.
-    pub(crate) outbound: &'a ByteBudget,
 }
 
 impl Fetcher<'_> {
@@ -130,24 +123,43 @@ pub fn fetch_from<'a>(
     Box::pin(async move {
         match leader {
             None => serve_locally(broker, request).await,
-            Some(leader) => forward(forwarding, leader, request).await,
+            Some(leader) => forward(broker, forwarding, leader, request).await,
         }
     })
 }
 
 /// Fetches partitions from another node. On failure, the result for each partition contains the error.
+///
+/// The other node may wait for records, so no memory is reserved during the call. Records that arrive when the outbound
+/// budget has no room are dropped, and fetched again.
 async fn forward(
+    broker: &Broker,
     forwarding: &Forwarding,
     leader: &LeaderHint,
     mut request: v1::FetchRequest,
 ) -> Result<(v1::FetchResponse, usize), BrokerError> {
-    let asked = request.partitions.clone();
-    let max = u32::try_from(limits::FORWARDED_FETCH_BYTES_MAX).unwrap_or(u32::MAX);
-    request.max_bytes = if request.max_bytes == 0 { max } else { request.max_bytes.min(max) };
+    let (budget, max) = (broker.partitions().outbound(), limits::FORWARDED_FETCH_BYTES_MAX);
+    loop {
+        let share = budget.admit(convert::bytes_or(request.max_bytes, max).min(max)).await.bytes();
+        request.max_bytes = u32::try_from(share).unwrap_or(u32::MAX);
+        let (answer, bytes) = forward_once(forwarding, leader, &request).await?;
+        if bytes == 0 || budget.has_room() {
+            return Ok((answer, bytes));
+        }
+        request.max_wait_ms = 0;
+    }
+}
+
+async fn forward_once(
+    forwarding: &Forwarding,
+    leader: &LeaderHint,
+    request: &v1::FetchRequest,
+) -> Result<(v1::FetchResponse, usize), BrokerError> {
+    let asked = &request.partitions;
     let wait = Duration::from_millis(u64::from(request.max_wait_ms).min(limits::FETCH_WAIT_MS_MAX));
     let fetched = async {
         let PooledClient { mut client, slot: _slot } = forwarding.records(leader)?;
-        let call = client.fetch(forwarding.request(request));
+        let call = client.fetch(forwarding.request(request.clone()));
         await_response(leader, CallKind::Read, deadline_after(wait + FORWARD_TIMEOUT), call).await
     };
     let answer = match fetched.await {
@@ -188,18 +200,46 @@ async fn serve_locally(
 ) -> Result<(v1::FetchResponse, usize), BrokerError> {
     let format = RecordFormat::parse(request.format)?;
     let asked: Vec<_> = request.partitions.iter().map(|p| (p.topic.clone(), p.partition, p.offset)).collect();
-    let fetch = parse(request)?;
-    let mut bytes_left = fetch.max_bytes;
+    let mut fetch = parse(request)?;
+    let max_bytes = format.limit(fetch.max_bytes);
+    fetch.max_bytes = max_bytes;
     let outcomes = broker.partitions().fetch(fetch).await?;
+    let (mut stored_bytes, mut converts) = (0, false);
+    for fetched in outcomes.iter().filter_map(|outcome| outcome.result.as_ref().ok()) {
+        stored_bytes += fetched.size_bytes();
+        converts |= format.converts(fetched);
+    }
+    let render = move |max_bytes| render_all(format, asked, outcomes, max_bytes);
+    if !converts {
+        return Ok(render(max_bytes));
+    }
+    Ok(format.convert_within(broker.partitions().outbound(), stored_bytes, max_bytes, render).await)
+}
+
+/// `asked` contains the topic, the partition and the offset of each outcome.
+fn render_all(
+    format: RecordFormat,
+    asked: Vec<(String, u32, i64)>,
+    outcomes: Vec<FetchOutcome>,
+    mut bytes_left: usize,
+) -> (v1::FetchResponse, usize) {
     let mut results = Vec::with_capacity(outcomes.len());
     let mut bytes = 0;
-    for ((topic, partition, offset), outcome) in asked.into_iter().zip(outcomes) {
+    for ((topic, partition, offset), mut outcome) in asked.into_iter().zip(outcomes) {
+        // Each further partition would otherwise decompress a whole batch for one record.
+        if bytes_left == 0
+            && let Ok(fetched) = &mut outcome.result
+            && format.converts(fetched)
+        {
+            fetched.batches.clear();
+            fetched.next_offset = Offset(offset);
+        }
         let (result, size) = render(format, topic, partition, Offset(offset), outcome, bytes_left);
         bytes += size;
         bytes_left = bytes_left.saturating_sub(size);
         results.push(result);
     }
-    Ok((v1::FetchResponse { results }, bytes))
+    (v1::FetchResponse { results }, bytes)
 }
 
 fn parse(request: v1::FetchRequest) -> Result<Fetch, BrokerError> {

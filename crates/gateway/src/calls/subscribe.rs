@@ -3,9 +3,10 @@
 mod sources;
 mod upstreams;
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
-use highwater_broker::{BrokerError, StartAt, Subscribe, SubscriptionRead};
+use highwater_broker::{BrokerError, StartAt, Subscribe};
 use highwater_proto::v1;
 use highwater_types::{Offset, PartitionIndex, TimestampMs, limits};
 
@@ -25,7 +26,12 @@ pub struct TopicSubscription {
     push_bytes_max: usize,
     format: RecordFormat,
     sources: Sources,
+    /// Outlives a cancelled call of [`TopicSubscription::next`], which every grant of credit causes.
+    converting: Option<(PartitionIndex, BoxFuture<'static, Rendered>)>,
 }
+
+/// Records in the client's format, and their size.
+type Rendered = Result<(v1::RecordData, usize), BrokerError>;
 
 impl Session {
     /// Starts a subscription. Its caller keeps track of the client's credit.
@@ -43,9 +49,18 @@ impl Session {
             let push_bytes_max =
                 convert::bytes_or(start.max_push_bytes, limits::PUSH_BYTES_DEFAULT).min(limits::PUSH_BYTES_MAX);
             let (format, meter) = (RecordFormat::parse(start.format)?, self.meter(Transfer::Consume));
+            let push_bytes_max = format.limit(push_bytes_max);
             let sources =
                 Sources::start(&self.broker, &self.forwarding, self.origin, start, push_bytes_max).await?;
-            Ok(TopicSubscription { session: self.clone(), meter, topic, push_bytes_max, format, sources })
+            Ok(TopicSubscription {
+                session: self.clone(),
+                meter,
+                topic,
+                push_bytes_max,
+                format,
+                sources,
+                converting: None,
+            })
         })
     }
 }
@@ -75,14 +90,10 @@ impl TopicSubscription {
     ) -> BoxFuture<'_, Result<Option<(v1::SubscribeResponse, usize)>, BrokerError>> {
         Box::pin(async move {
             self.meter.ready().await;
-            let next = self.sources.next(self.push_bytes_max, has_credit).await;
+            let next = self.next_response(has_credit).await;
             // The client might have lost access while it was waiting for records.
             self.topic.authorize(&self.session)?;
-            let response = match next {
-                Next::Local(read) => self.render(read),
-                Next::Remote(response) => response,
-                Next::Done => return Ok(None),
-            };
+            let Some(response) = next else { return Ok(None) };
             let bytes = match &response.message {
                 Some(v1::subscribe_response::Message::Push(push)) => {
                     usize::try_from(push.charged_bytes).unwrap_or(usize::MAX)
@@ -94,9 +105,37 @@ impl TopicSubscription {
         })
     }
 
-    fn render(&mut self, (partition, from, result): SubscriptionRead) -> v1::SubscribeResponse {
+    async fn next_response(&mut self, has_credit: bool) -> Option<v1::SubscribeResponse> {
+        let (format, max_bytes) = (self.format, self.push_bytes_max);
+        loop {
+            if let Some((partition, converting)) = &mut self.converting {
+                let (partition, rendered) = (*partition, converting.await);
+                self.converting = None;
+                return Some(self.respond(partition, rendered));
+            }
+            let next = self.sources.next(max_bytes, has_credit).await;
+            match next {
+                Next::Local((partition, from, Ok(fetched))) if format.converts(&fetched) => {
+                    let (budget, stored_bytes) =
+                        (self.session.broker.partitions().outbound().clone(), fetched.size_bytes());
+                    let render = move |max_bytes| format.render(fetched, from, max_bytes);
+                    let converting =
+                        async move { format.convert_within(&budget, stored_bytes, max_bytes, render).await };
+                    self.converting = Some((partition, converting.boxed()));
+                }
+                Next::Local((partition, from, read)) => {
+                    let rendered = read.and_then(|fetched| format.render(fetched, from, max_bytes));
+                    return Some(self.respond(partition, rendered));
+                }
+                Next::Remote(response) => return Some(response),
+                Next::Done => return None,
+            }
+        }
+    }
+
+    fn respond(&mut self, partition: PartitionIndex, rendered: Rendered) -> v1::SubscribeResponse {
         let local = self.sources.local.as_mut().expect("the records have come from it");
-        match result.and_then(|fetched| self.format.render(fetched, from, self.push_bytes_max)) {
+        match rendered {
             Ok((data, bytes)) => {
                 local.advance(partition, Offset(data.next_offset));
                 push(partition, &local.topic_id().to_string(), data, bytes)

@@ -1,11 +1,20 @@
 //! Converts fetched records to the format requested by the client: whole batches as stored, or single records.
 
 use bytes::Bytes;
-use highwater_broker::{BrokerError, Fetched};
+use highwater_broker::{BrokerError, Fetched, OutboundBudget};
 use highwater_proto::v1;
 use highwater_records::{Batch, Compression, Record, RecordsError, split_compacted_batches};
-use highwater_types::{ErrorCode, Offset, TimestampMs};
+use highwater_types::{ErrorCode, Offset, TimestampMs, limits};
 use prost::Message as _;
+
+use crate::compute::ComputeThreads;
+
+/// Also bounds the number of large batches that are being decompressed.
+static CONVERTERS: ComputeThreads = ComputeThreads::new(4);
+/// Fewer stored bytes are not worth the switch to another thread.
+const CONVERTED_IN_PLACE_BYTES_MAX: usize = 32 << 10;
+/// A decoded record exists decompressed, as a struct in a growing list, and in the encoded response.
+const MEMORY_PER_DECODED_BYTE: usize = 4;
 
 /// Size in bytes of the protobuf tag and length in front of each record in a response.
 const FIELD_OVERHEAD_BYTES: usize = 6;
@@ -30,6 +39,35 @@ impl RecordFormat {
             Ok(v1::RecordFormat::Records) => Ok(Self::Records),
             Err(_) => Err(BrokerError::invalid_request(format!("{value} is not a record format"))),
         }
+    }
+
+    /// Lowers the size limit of a response to what this format allows.
+    pub(crate) fn limit(self, max_bytes: usize) -> usize {
+        match self {
+            Self::Batches => max_bytes,
+            Self::Records => max_bytes.min(limits::DECODED_FETCH_BYTES_MAX),
+        }
+    }
+
+    /// Returns whether [`RecordFormat::render`] has to decode or copy these records.
+    pub(crate) fn converts(self, fetched: &Fetched) -> bool {
+        !fetched.batches.is_empty() && (self == Self::Records || fetched.has_gaps)
+    }
+
+    /// Reserves memory for the conversion of `stored_bytes` that have just been read. Then runs `render` with the size
+    /// limit that this memory allows.
+    pub(crate) async fn convert_within<T: Send + 'static>(
+        self,
+        budget: &OutboundBudget,
+        stored_bytes: usize,
+        max_bytes: usize,
+        render: impl FnOnce(usize) -> T + Send + 'static,
+    ) -> T {
+        let factor = if self == Self::Records { MEMORY_PER_DECODED_BYTE } else { 1 };
+        let (converted, stored) = (budget.share(max_bytes * factor), budget.count(stored_bytes));
+        // The result carries the reservations until the caller continues.
+        let work = move || (render(converted.bytes() / factor), converted, stored);
+        CONVERTERS.run(stored_bytes > CONVERTED_IN_PLACE_BYTES_MAX, work).await.0
     }
 
     /// Converts the records, starting at offset `from`, and returns them with their total size. In the

@@ -45,8 +45,8 @@ struct Pooled {
 }
 
 impl Pool {
-    pub(super) fn new(dial: Dial, known: KnownNodes) -> Self {
-        let budget = InboundBudget::new(limits::NODE_FORWARDED_BYTES_MAX);
+    pub(super) fn new(dial: Dial, known: KnownNodes, received_bytes_max: usize) -> Self {
+        let budget = InboundBudget::new(received_bytes_max);
         Self { dial, known, open: Mutex::default(), budget }
     }
 
@@ -132,7 +132,7 @@ mod tests {
 
     #[tokio::test]
     async fn calls_beyond_the_limit_are_refused_and_freed_slots_are_reused() {
-        let pool = Pool::new(Arc::new(|endpoint| endpoint.connect_lazy()), KnownNodes::new());
+        let pool = Pool::new(Arc::new(|endpoint| endpoint.connect_lazy()), KnownNodes::new(), 1 << 20);
         let max = limits::FORWARD_CONNECTIONS_MAX * limits::FORWARD_CALLS_PER_CONNECTION_MAX;
         let mut calls: Vec<_> = (0..max).map(|_| pool.channel("127.0.0.1:1").expect("room")).collect();
         let refused = pool.channel("127.0.0.1:1").expect_err("full");

@@ -117,21 +117,21 @@ fn shutdown_trailers() -> Result<Frame<Bytes>, Status> {
 
 #[cfg(test)]
 mod tests {
-    use highwater_gateway::ByteBudget;
+    use highwater_gateway::OutboundBudget;
 
     use super::*;
 
-    #[tokio::test]
-    async fn memory_is_returned_when_the_last_slice_of_the_frame_is_dropped() {
-        let budget = ByteBudget::new(100);
+    #[test]
+    fn memory_is_returned_when_the_last_slice_of_the_frame_is_dropped() {
+        let budget = OutboundBudget::new(100);
         let permits = OutboundPermits::default();
-        permits.add(OutboundPermit::acquire(&budget, 60, None).await.expect("free"));
+        permits.add(OutboundPermit::new(&budget, 60, None));
         let frame = permits.attach(Bytes::from_static(b"a frame"));
         let tail = frame.slice(2..);
         assert_eq!(tail, "frame");
         drop(frame);
-        assert_eq!(budget.free_bytes(), 40);
+        assert_eq!(budget.held_bytes(), 60);
         drop(tail);
-        assert_eq!(budget.free_bytes(), 100);
+        assert_eq!(budget.held_bytes(), 0);
     }
 }

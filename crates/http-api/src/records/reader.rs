@@ -68,9 +68,20 @@ impl Reader {
         let mut draft = Draft { page: v1::RecordPage::default(), records_left: self.limit, bytes: 0, deadline };
         let mut fetch_bytes = (self.limit * FIRST_FETCH_BYTES_PER_RECORD).min(FETCH_BYTES_MAX);
         let mut wait = wait;
+        let budget = self.caller.api.budgets.outbound.clone();
         loop {
-            let has_advanced = match self.fetch(fetch_bytes, wait).await {
-                Ok(results) => self.add(&mut draft, results).await,
+            let _drafted = budget.count(draft.bytes);
+            let fetched = tokio::select! {
+                biased;
+                fetched = self.fetch(fetch_bytes, wait) => fetched,
+                () = budget.wanted_back(), if draft.bytes > 0 => break,
+            };
+            let has_advanced = match fetched {
+                Ok(results) => {
+                    // A search keeps the records while it waits for a thread.
+                    let _fetched = budget.count(results.iter().map(memory_bytes).sum());
+                    self.add(&mut draft, results).await
+                }
                 Err(failure) if draft.page.records.is_empty() => return Err(failure),
                 // The next page meets the failure again.
                 Err(_) => break,
@@ -83,6 +94,7 @@ impl Reader {
             }
             if !has_advanced
                 || draft.is_full()
+                || (draft.bytes > 0 && budget.is_exhausted())
                 || Instant::now() >= draft.deadline
                 || (draft.page.is_at_end && wait.is_zero())
             {
@@ -159,6 +171,13 @@ impl Reader {
             }
         }
         None
+    }
+}
+
+fn memory_bytes(result: &v1::FetchResult) -> usize {
+    match &result.result {
+        Some(Fetched::Data(data)) => data.encoded_len() + size_of_val(data.records.as_slice()),
+        _ => 0,
     }
 }
 

@@ -10,6 +10,7 @@ use highwater_proto::v1;
 use http::HeaderValue;
 use http_body::Frame;
 use http_body_util::StreamBody;
+use prost::Message as _;
 use tokio::time::{Instant, sleep_until};
 use tonic::body::Body;
 
@@ -85,10 +86,11 @@ impl Tail {
         if page.scanned == 0 {
             sleep_until(retry_at).await;
         }
-        let event =
-            format!("id: {}\ndata: {}\n\n", page.cursor, schema::to_json(schema::dynamic("RecordPage", &page)));
-        drop(page);
-        response::reserve(&self.reader.caller, event).await
+        let bytes = page.encoded_len();
+        let to_text = move || {
+            format!("id: {}\ndata: {}\n\n", page.cursor, schema::to_json(schema::dynamic("RecordPage", &page)))
+        };
+        Ok(response::print(&self.reader.caller, bytes, to_text).await)
     }
 
     async fn next_page(&mut self, wait: Duration) -> Result<v1::RecordPage, Failure> {

@@ -1,11 +1,11 @@
 //! Metrics for the memory used by requests and responses, and for the limits on this memory.
 
-use highwater_broker::ByteBudget;
+use highwater_listener::Budgets;
 
 use super::family::Family;
 
 /// Returns the metrics for memory usage and its limits, by purpose.
-pub(super) fn families(budgets: &[(&'static str, &ByteBudget)], in_flight: (u64, u64)) -> Vec<Family> {
+pub(super) fn families(budgets: &Budgets, in_flight: (u64, u64)) -> Vec<Family> {
     let held = Family::gauge(
         "highwater_held_bytes",
         "Memory held by requests and responses, in bytes, by purpose: requests being received (receive), \
@@ -17,10 +17,15 @@ pub(super) fn families(budgets: &[(&'static str, &ByteBudget)], in_flight: (u64,
          then rejected with THROTTLED.",
     );
     let produce = ("produce", in_flight.0, in_flight.1);
-    let others = budgets.iter().map(|(of, budget)| {
-        let capacity = budget.capacity_bytes();
-        (*of, (capacity - budget.free_bytes()) as u64, capacity as u64)
-    });
+    let Budgets { inbound, outbound, http_bodies, http_parsed } = budgets;
+    let requests = [("receive", inbound), ("receive_http", http_bodies), ("parse_http", http_parsed)].map(
+        |(of, budget)| {
+            let capacity = budget.capacity_bytes();
+            (of, (capacity - budget.bytes().free_bytes()) as u64, capacity as u64)
+        },
+    );
+    let answer = ("answer", outbound.held_bytes() as u64, outbound.capacity_bytes() as u64);
+    let others = requests.into_iter().chain([answer]);
     let (held, max) =
         std::iter::once(produce).chain(others).fold((held, max), |(held, max), (of, bytes, most)| {
             let labels = || vec![("purpose", of.to_owned())];

@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use highwater_broker::{BrokerError, BytesPermit};
+use highwater_broker::{BrokerError, OutboundBytes};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, limits};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
 use super::{Fetcher, LeaderPart, convert, failed, forward, missing_result, serve_locally, size_bytes};
 use crate::forward::{CallKind, merge, timed_out};
@@ -34,8 +34,8 @@ const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 struct LeaderResult {
     results: Vec<v1::FetchResult>,
     bytes: usize,
-    /// Memory reserved for records from another node.
-    _permit: Option<BytesPermit>,
+    /// Counts the records while the fetch waits for other leaders.
+    _permit: Option<OutboundBytes>,
 }
 
 type ResultFuture<'a> = Pin<Box<dyn Future<Output = (usize, Result<LeaderResult, BrokerError>)> + Send + 'a>>;
@@ -79,22 +79,15 @@ impl MultiLeaderFetch<'_> {
         };
         let fetcher = self.fetcher;
         Box::pin(async move {
-            let read = async {
-                match leader {
-                    None => {
-                        let (answer, bytes) = serve_locally(fetcher.broker, request_part).await?;
-                        Ok(LeaderResult { results: answer.results, bytes, _permit: None })
-                    }
-                    Some(leader) => {
-                        let (answer, bytes) = forward(fetcher.forwarding, leader, request_part).await?;
-                        let limit = Duration::from_millis(limits::SEND_DEADLINE_MS);
-                        let permit = timeout(limit, fetcher.outbound.acquire(bytes)).await;
-                        let permit = permit.map_err(|_| no_room(bytes))?;
-                        Ok(LeaderResult { results: answer.results, bytes, _permit: Some(permit) })
-                    }
-                }
+            let read = match leader {
+                None => serve_locally(fetcher.broker, request_part).await,
+                Some(leader) => forward(fetcher.broker, fetcher.forwarding, leader, request_part).await,
             };
-            (part, read.await)
+            let result = read.map(|(answer, bytes)| {
+                let permit = fetcher.broker.partitions().outbound().count(bytes);
+                LeaderResult { results: answer.results, bytes, _permit: Some(permit) }
+            });
+            (part, result)
         })
     }
 
@@ -106,10 +99,12 @@ impl MultiLeaderFetch<'_> {
         let mut asked: FuturesUnordered<_> = (0..count).map(|part| self.ask(part, 1, Duration::ZERO)).collect();
         let mut limit = deadline.max(Instant::now() + FIRST_ANSWER_TIMEOUT) + LAST_ANSWER_GRACE;
         loop {
+            let has_records = leader_results.iter().flatten().any(|result| result.bytes > 0);
             let answered = tokio::select! {
                 biased;
                 answered = asked.next() => answered,
                 () = sleep_until(limit) => None,
+                () = self.fetcher.broker.partitions().outbound().wanted_back(), if has_records => None,
             };
             let Some((part, result)) = answered else { break };
             leader_results[part] = Some(result?);
@@ -146,9 +141,11 @@ impl MultiLeaderFetch<'_> {
         let Some(missing) = missing(leader_results.iter(), min_bytes) else { return Ok(()) };
         asked.extend((0..leader_results.len()).map(|part| ask_again(leader_results, part, missing)));
         loop {
+            let has_records = leader_results.iter().any(|result| result.bytes > 0);
             let answered = tokio::select! {
                 answered = asked.next() => answered,
                 () = sleep_until(deadline + LAST_ANSWER_GRACE) => None,
+                () = self.fetcher.broker.partitions().outbound().wanted_back(), if has_records => None,
             };
             let Some((part, result)) = answered else { return Ok(()) };
             leader_results[part] = result?;
@@ -197,13 +194,4 @@ fn missing<'a>(
         Some(Outcome::Error(_)) | None => true,
     });
     min_bytes.checked_sub(bytes).filter(|&missing| missing > 0 && !is_final)
-}
-
-fn no_room(bytes: usize) -> BrokerError {
-    let max = limits::NODE_OUTBOUND_BYTES_MAX;
-    let message = format!(
-        "{bytes} bytes from other nodes do not fit into the {max} bytes that the node holds for clients; try \
-         again later"
-    );
-    BrokerError::new(ErrorCode::Throttled, message)
 }

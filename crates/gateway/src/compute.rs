@@ -1,0 +1,39 @@
+//! Moves long computations off the async workers, and bounds how many of them run at a time.
+
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::Semaphore;
+use tokio::task::{JoinError, spawn_blocking};
+
+/// Threads for one kind of computation. Each kind has its own, so that a slow one does not delay the others.
+#[derive(Debug)]
+pub struct ComputeThreads(Semaphore);
+
+impl ComputeThreads {
+    /// Starts no thread: they are borrowed from tokio's blocking pool.
+    pub const fn new(threads_max: usize) -> Self {
+        Self(Semaphore::const_new(threads_max))
+    }
+
+    /// Runs `work` on another thread if it is long. A single-threaded runtime, as in a simulation, always runs it in
+    /// place. The work goes on if the future is dropped, so it should own its memory reservation.
+    pub async fn run<T: Send + 'static>(
+        &'static self,
+        is_long: bool,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        if !is_long || Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+            return work();
+        }
+        // A task waits for the turn, because a caller that is not being polled would keep it from everybody else.
+        let running = tokio::spawn(async move {
+            let _turn = self.0.acquire().await;
+            spawn_blocking(work).await
+        });
+        match running.await.unwrap_or_else(Err).map_err(JoinError::try_into_panic) {
+            Ok(value) => value,
+            Err(Ok(panic)) => std::panic::resume_unwind(panic),
+            // The runtime is shutting down, and drops this task too.
+            Err(Err(_)) => std::future::pending().await,
+        }
+    }
+}
