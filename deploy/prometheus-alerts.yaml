@@ -75,6 +75,46 @@ groups:
           summary: "the p99 of journal syncs on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           description: "Producers wait for these syncs. Check what else uses the disk."
 
+      - alert: HighwaterHungDisk
+        expr: highwater_node_faults{kind="disk_hung"} > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "the disk of {{ $labels.instance }} does not answer"
+          description: "Other nodes lead its partitions where they can. Check the volume and the kernel's log."
+
+      - alert: HighwaterWrongClock
+        expr: highwater_node_faults{kind="clock_wrong"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the clock of {{ $labels.instance }} is wrong or has jumped"
+          description: "`highwater cluster status` shows by how much. Correct it now: a single node expires data by the new time after an hour."
+
+      - alert: HighwaterBrokenLink
+        expr: highwater_node_faults{kind="link_broken"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} broken links to or from running nodes"
+          description: "`highwater cluster status` names each link and its direction. Check firewalls, routes and the MTU."
+
+      - alert: HighwaterMemoryShortage
+        expr: highwater_node_faults{kind="memory_short"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "requests or responses wait for memory on {{ $labels.instance }}"
+          description: "The node's log names frozen clients. Give the node more memory, or let clients use smaller requests."
+
+      - alert: HighwaterWorkersStall
+        expr: histogram_quantile(0.99, sum by (instance, le) (rate(highwater_worker_delay_seconds_bucket[5m]))) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "tasks on {{ $labels.instance }} wait {{ $value | humanizeDuration }} for a worker"
+          description: "Every request waits as long. Check whether the node lacks CPU time, is throttled by its cgroup, or swaps."
+
       - alert: HighwaterProduceFails
         expr: sum by (instance, code) (rate(highwater_produce_failures_total{code=~"INTERNAL|NO_SPACE|QUARANTINED|THROTTLED|TIMEOUT"}[5m])) > 0.1
         for: 5m

@@ -52,6 +52,8 @@ pub use reassignments::{
 pub use remove_node::RemoveNode;
 pub use stop_check::StopCheck;
 
+type MemoryShortage = dyn Fn() -> Option<&'static str> + Send + Sync;
+
 /// Serves operator requests.
 pub struct Admin {
     cluster: Arc<Cluster>,
@@ -67,6 +69,7 @@ pub struct Admin {
     /// Function that reports the state of this node's certificate and connections
     /// ([`NodeReport::tls`](crate::NodeReport::tls)). Unset on a node without TLS.
     tls: OnceLock<Box<dyn Fn() -> TlsReport + Send + Sync>>,
+    memory_shortage: OnceLock<Box<MemoryShortage>>,
 }
 
 impl Admin {
@@ -91,7 +94,13 @@ impl Admin {
             presence: Presence::default(),
             stopping,
             tls,
+            memory_shortage: OnceLock::new(),
         }
+    }
+
+    /// Sets the function that tells for what this node lacks memory, if it does.
+    pub fn set_memory_shortage(&self, shortage: impl Fn() -> Option<&'static str> + Send + Sync + 'static) {
+        self.memory_shortage.get_or_init(|| Box::new(shortage));
     }
 
     /// Sets the function that reports the state of this node's certificate and connections.

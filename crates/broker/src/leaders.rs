@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
+use highwater_consensus::RaftGroupStatus;
 use highwater_types::{NodeId, PartitionId, Term};
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -59,13 +60,20 @@ impl Leaders {
     /// Returns the leader of a partition if it is known and is another node.
     pub(crate) fn elsewhere(&self, replicas: &LocalReplicas, id: PartitionId) -> Option<NodeId> {
         let own = replicas.node();
-        let status = replicas.group(id).map(|group| group.status());
-        if status.as_ref().is_some_and(|status| status.is_leader) {
-            return None;
-        }
         // A quarantined replica no longer participates in its Raft group, so it does not know the leader.
-        let known = status.filter(|status| status.quarantined.is_none()).and_then(|status| status.leader);
+        let status =
+            replicas.group(id).map(|group| group.status()).filter(|status| status.quarantined.is_none());
+        let known = status.and_then(|status| self.newest(id, &status).0);
         known.or_else(|| self.leader(id)).filter(|leader| *leader != own)
+    }
+
+    /// Returns the leader and term that a local replica knows, unless a node has reported a later term. A replica learns of no
+    /// election while its disk hangs, or while the new leader cannot reach it.
+    pub(crate) fn newest(&self, id: PartitionId, status: &RaftGroupStatus) -> (Option<NodeId>, Term) {
+        let reported = (!status.is_serving).then(|| self.leader_with_term(id)).flatten();
+        reported
+            .filter(|(term, _)| *term > status.term)
+            .map_or((status.leader, status.term), |(term, node)| (Some(node), term))
     }
 
     /// Like [`Leaders::leader`], but also returns the leader's term.

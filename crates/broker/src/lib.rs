@@ -39,6 +39,7 @@ mod error;
 mod fixtures;
 mod groups;
 mod leaders;
+mod node_fault;
 mod node_report;
 mod options;
 mod partitions;
@@ -73,6 +74,7 @@ pub use highwater_partition::{
     ActiveProducer, Fetched, FirstSequence, Isolation, NewRecord, OffsetQuery, TrafficCounts,
 };
 pub use highwater_storage::StoreMetrics;
+pub use node_fault::NodeFault;
 pub use node_report::{NodeReport, ReplicaRole, ReplicaState, TlsReport};
 pub use options::{BrokerOptions, ExternalAddresses};
 pub use partitions::{

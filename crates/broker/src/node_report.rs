@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use highwater_types::{NodeId, Offset, PartitionId, limits};
 
+use crate::NodeFault;
+
 /// Status report of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeReport {
@@ -26,6 +28,8 @@ pub struct NodeReport {
     pub read_only: Option<String>,
     /// State of the node's certificate and connections. `None` for a node without certificates.
     pub tls: Option<TlsReport>,
+    /// What only half works on the node.
+    pub faults: Vec<NodeFault>,
     /// Partitions led by the node, with their size in bytes.
     pub led: Vec<(PartitionId, u64)>,
     /// Partitions led by the node that are being moved or have out-of-sync replicas, with the state of each

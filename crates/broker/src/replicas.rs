@@ -35,8 +35,8 @@ use highwater_group_coordinator::{Shard, Topics};
 use highwater_partition::{Partition, Traffic, TrafficCounts};
 use highwater_transactions::Markers;
 use highwater_types::{
-    Clock, ErrorCode, Gather as _, NodeId, Offset, PartitionId, PartitionIndex, RaftGroupId, Term, TopicConfig,
-    TopicId, limits,
+    Clock, ErrorCode, Gather as _, Histogram, NodeId, Offset, PartitionId, PartitionIndex, RaftGroupId, Term,
+    TopicConfig, TopicId, limits,
 };
 use parking_lot::RwLock;
 use tokio::sync::{mpsc, watch};
@@ -54,6 +54,8 @@ pub(crate) type Decided = (PartitionId, Term, Markers);
 
 /// All replicas on this node.
 pub(crate) struct LocalReplicas {
+    /// How long a ready task has waited for one of the workers on which the replicas run.
+    pub(crate) worker_delay_us: Histogram,
     node: NodeId,
     host: Arc<RaftHost>,
     clock: Arc<dyn Clock>,
@@ -95,6 +97,7 @@ impl LocalReplicas {
         archive: Option<Arc<Archive>>,
     ) -> Self {
         Self {
+            worker_delay_us: Histogram::new(2000),
             node,
             host,
             clock,

@@ -98,7 +98,7 @@ impl Topics {
             placement,
             overrides: request.configs,
             internal,
-            at: self.clock.now(),
+            at: self.clock.latest(),
         };
         if request.validate_only {
             self.cluster.check(&create)?;
@@ -274,7 +274,7 @@ impl Topics {
     pub async fn delete(&self, topic: &TopicRef) -> Result<u64, BrokerError> {
         let image = self.cluster.image();
         let record = not_internal(find_topic(&image, topic)?)?;
-        let delete = MetadataCommand::DeleteTopic { topic: record.id, at: self.clock.now() };
+        let delete = MetadataCommand::DeleteTopic { topic: record.id, at: self.clock.latest() };
         let deleted = self.cluster.check_or_propose(&delete, false).await;
         deleted.map_err(|error| error.with_topic(&topic.name))
     }

@@ -12,6 +12,7 @@
 //! | [`periodic_maintenance`] | retention and data removal; uses [`remove_deleted_topics`] and [`remove_replicas`] |
 //! | [`schedule_compaction`], [`cleaner`] | log compaction |
 //! | [`watch_disk`] | a full disk, and the space that is reserved for it |
+//! | [`watch_machine`] | stalls of the workers, and the log lines about a disk, clock or link that half works |
 //! | [`checkpoints`] | checkpoint scheduling |
 //! | [`allow_journal_compression`] | the journal's format, which follows the feature level |
 //! | [`repair_corrupt_segments`], [`scrub`] | detection and repair of corrupt segments |
@@ -42,6 +43,7 @@ mod supervise_partitions;
 mod throttle_replication;
 mod wake_readers;
 mod watch_disk;
+mod watch_machine;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -107,6 +109,9 @@ impl Upkeep {
             let throttle = throttle_replication::throttle_replication(cluster, host, catch_up_bytes_per_second);
             tasks.push(tokio::spawn(self.until_stopped(throttle)));
             tasks.push(tokio::spawn(self.connect_to_nodes()));
+            tasks.push(tokio::spawn(
+                self.until_stopped(watch_machine::watch_machine(Arc::clone(&self.replicas))),
+            ));
             tasks.push(tokio::spawn(self.until_stopped(find_nodes::find_nodes(Arc::clone(&self.cluster)))));
             tasks.push(tokio::spawn(self.supervise_metadata()));
             if let Err(error) = self.cluster.join().await {

@@ -217,7 +217,9 @@ impl CliError {
             | Self::NoTerminalToConfirm { .. }
             | Self::PortTooHigh { .. } => 2,
             Self::WaitInterrupted { .. } | Self::InputInterrupted => INTERRUPTED,
-            Self::NodeFailed(NodeFailure::Disk { .. } | NodeFailure::DataNotNeeded) => DISK_FAILED,
+            Self::NodeFailed(
+                NodeFailure::Disk { .. } | NodeFailure::DataNotNeeded | NodeFailure::OldCopy { .. },
+            ) => DISK_FAILED,
             Self::NodeFailed(NodeFailure::ShutOut { .. }) => SHUT_OUT,
             Self::NodeShutdown(error) if error.is_disk_failure() => DISK_FAILED,
             _ => 1,

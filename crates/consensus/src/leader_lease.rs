@@ -86,13 +86,22 @@ impl RaftGroup {
         heard.zip(self.log().vote()).is_some_and(|(heard, vote)| heard.term == vote.term)
     }
 
-    /// Returns whether the leader is alive and has not restarted since it last contacted this replica.
+    /// Returns whether the leader is alive and has neither restarted nor resigned since it last contacted this replica.
     pub(crate) fn has_live_leader(&self, status: &RaftGroupStatus) -> bool {
         if mutant!(PromiseIgnored) {
             return false;
         }
         let Some(leader) = status.leader.filter(|leader| *leader != self.shared.node) else { return false };
         let heard = self.shared.heard_leader.lock().filter(|heard| heard.term == status.term);
-        heard.is_some_and(|heard| self.shared.liveness.support_for(leader) == Some(heard.epoch))
+        let liveness = &self.shared.liveness;
+        heard.is_some_and(|heard| {
+            liveness.support_for(leader) == Some(heard.epoch) && !liveness.has_resigned(leader, heard.at)
+        })
+    }
+
+    /// Returns whether this node has been without the support of a majority for at least `time`.
+    pub fn lacks_majority_for(&self, time: Duration) -> bool {
+        let (shared, status) = (&self.shared, self.shared.status.borrow().clone());
+        !status.has_majority(|voter| voter == shared.node || shared.liveness.unsupported_for(voter) < time)
     }
 }

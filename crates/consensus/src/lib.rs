@@ -19,9 +19,11 @@
 
 mod apply_retry;
 mod catch_up_throttle;
+mod cluster_clock;
 mod driver;
 mod election_metrics;
 mod error;
+mod fitness;
 mod follower_acks;
 mod follower_fast_path;
 mod follower_reservations;
@@ -49,9 +51,12 @@ mod status_publisher;
 mod throttle;
 mod transport;
 mod unsafe_recovery;
+mod vitals;
 
+pub use cluster_clock::{ClockFault, ClockReference};
 pub use election_metrics::ElectionMetrics;
 pub use error::{ConsensusError, RefusedRequest};
+pub use fitness::{DiskFault, Fitness, Link};
 pub use highwater_storage::history::{CleanerStatus, Cleanliness, HistoryChunk};
 pub use highwater_storage::{
     Durability, Entry, LogId, Payload, RaftLogOptions, Reservation, ReserveError, Vote,
@@ -71,3 +76,4 @@ pub use segment_repair::{RepairError, RepairedSegment};
 pub use throttle::{Throttle, Turn};
 pub use transport::{NoPeers, Transport, TransportError};
 pub use unsafe_recovery::{LogSummary, make_sole_voter, summarize_log};
+pub use vitals::{MachineFaults, Vitals};

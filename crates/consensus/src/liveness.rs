@@ -40,6 +40,9 @@ use tokio::time::Instant;
 
 pub(crate) use pinger::ping_nodes;
 
+use crate::Vitals;
+use crate::fitness::{Fitness, FitnessJudge};
+
 /// How long a promise of support lasts.
 pub(crate) const SUPPORT: Duration = Duration::from_millis(600);
 /// Interval between pings to the same node.
@@ -48,18 +51,22 @@ const PING_INTERVAL: Duration = Duration::from_millis(75);
 const DRIFT: Duration = Duration::from_millis(12);
 
 /// A request for a promise of support.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ping {
     /// Epoch of the sender's process. Later processes have greater epochs.
     pub epoch: ProcessEpoch,
     /// Sender's time in microseconds, echoed in the response. Opaque to the receiver.
     pub sent_at_us: u64,
-    /// Whether the sender has recently heard from the receiver.
+    /// Whether the sender has recently heard from the receiver, and wants its support.
     pub is_heard: bool,
+    /// Whether the ping fills several packets. A link that loses only large packets then fails for pings too.
+    pub is_padded: bool,
+    /// `None` from a node of an older version.
+    pub vitals: Option<Vitals>,
 }
 
 /// Response to a ping: either a promise of support or a plain acknowledgement.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pong {
     /// Epoch of the responding process.
     pub epoch: ProcessEpoch,
@@ -68,6 +75,8 @@ pub struct Pong {
     /// Run number, which identifies the uninterrupted period of support that the promise belongs to. `None` if
     /// the response contains no promise.
     pub run: Option<u64>,
+    /// `None` from a node of an older version.
+    pub vitals: Option<Vitals>,
 }
 
 /// Identifies an uninterrupted period of support from another node: the epoch of the supporting process and
@@ -79,6 +88,8 @@ struct Given {
     epoch: ProcessEpoch,
     until: Instant,
     run: u64,
+    /// Start of the run.
+    since: Instant,
 }
 
 /// A promise from another node to this node.
@@ -104,17 +115,19 @@ pub(crate) struct Liveness {
     /// Notified when another node starts to support this node, or renews a promise that this node already
     /// considered expired.
     gained: watch::Sender<()>,
+    pub(crate) judge: RwLock<FitnessJudge>,
 }
 
 impl Liveness {
     /// Creates the liveness state of a newly started process.
-    pub(crate) fn new(epoch: ProcessEpoch) -> Self {
+    pub(crate) fn new(node: NodeId, epoch: ProcessEpoch) -> Self {
         Self {
             epoch,
             started_at: Instant::now(),
             peers: RwLock::default(),
             withheld_until: Mutex::default(),
             gained: watch::Sender::new(()),
+            judge: RwLock::new(FitnessJudge::new(node)),
         }
     }
 
@@ -128,7 +141,9 @@ impl Liveness {
         let sent_at_us = u64::try_from(self.started_at.elapsed().as_micros()).unwrap_or(u64::MAX);
         let heard_at = self.peers.read().get(&to).and_then(|peer| peer.heard_at);
         let is_heard = heard_at.is_some_and(|heard_at| heard_at.elapsed() < SUPPORT);
-        Ping { epoch: self.epoch, sent_at_us, is_heard }
+        // Small pings must not revive a link that a large one has found broken.
+        let (is_padded, is_heard) = (!is_heard, is_heard && !self.judge.read().is_resigning());
+        Ping { epoch: self.epoch, sent_at_us, is_heard, is_padded, vitals: None }
     }
 
     /// Responds to a ping, and promises support if the sender can hear this node. Returns `None` if this node
@@ -140,22 +155,23 @@ impl Liveness {
         if given.as_ref().is_some_and(|given| given.epoch > ping.epoch && given.until >= now) {
             return None;
         }
-        let pong = Pong { epoch: self.epoch, sent_at_us: ping.sent_at_us, run: None };
+        let pong = Pong { epoch: self.epoch, sent_at_us: ping.sent_at_us, run: None, vitals: None };
         if !ping.is_heard || self.withheld_until.lock().is_some_and(|until| now < until) {
             return Some(pong);
         }
-        let run = match given {
-            Some(given) if given.epoch == ping.epoch && given.until >= now => given.run,
-            Some(given) => given.run + 1,
-            None => 0,
+        let (run, since) = match given {
+            Some(given) if given.epoch == ping.epoch && given.until >= now => (given.run, given.since),
+            Some(given) => (given.run + 1, now),
+            None => (0, now),
         };
-        *given = Some(Given { epoch: ping.epoch, until: now + SUPPORT, run });
+        *given = Some(Given { epoch: ping.epoch, until: now + SUPPORT, run, since });
         Some(Pong { run: Some(run), ..pong })
     }
 
     /// Processes the response to a ping. Returns `true` if the response contains a new promise, or renews a
     /// promise that this node already considered expired.
     pub(crate) fn receive_pong(&self, by: NodeId, pong: Pong) -> bool {
+        self.judge.write().note_answer(by);
         let until = self.started_at + Duration::from_micros(pong.sent_at_us) + SUPPORT - DRIFT;
         let now = Instant::now();
         let mut peers = self.peers.write();
@@ -214,6 +230,19 @@ impl Liveness {
         (given.until > Instant::now()).then_some(given.epoch)
     }
 
+    /// Returns whether `node` is unfit, and this node's support for it has lapsed after `heard_at`. The node then no longer
+    /// counts what this one acknowledged at that time.
+    pub(crate) fn has_resigned(&self, node: NodeId, heard_at: Instant) -> bool {
+        let since = self.peers.read().get(&node).and_then(|peer| Some(peer.given.as_ref()?.since));
+        since.is_some_and(|since| since > heard_at) && self.judge.read().fitness_of(node) == Fitness::Unfit
+    }
+
+    /// Returns for how long this node has been without support from `by`.
+    pub(crate) fn unsupported_for(&self, by: NodeId) -> Duration {
+        let until = self.peers.read().get(&by).and_then(|peer| Some(peer.received.as_ref()?.until));
+        until.unwrap_or(self.started_at).elapsed()
+    }
+
     /// Returns the time since the node last responded to a ping, or `None` if it never has.
     pub(crate) fn last_heard(&self, node: NodeId) -> Option<Duration> {
         let heard_at = self.peers.read().get(&node)?.heard_at?;
@@ -244,7 +273,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_leader_stops_counting_on_a_promise_before_it_ends() {
-        let (leader, follower) = (Liveness::new(ProcessEpoch(1)), Liveness::new(ProcessEpoch(1)));
+        let (leader, follower) = (Liveness::new(L, ProcessEpoch(1)), Liveness::new(F, ProcessEpoch(1)));
         exchange(&leader, &follower);
         let ping = leader.ping(F);
         // A slow ping must not make the leader rely on the promise for longer.
@@ -262,7 +291,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_expired_promise_changes_the_run_though_the_leader_saw_no_gap() {
-        let (leader, follower) = (Liveness::new(ProcessEpoch(1)), Liveness::new(ProcessEpoch(1)));
+        let (leader, follower) = (Liveness::new(L, ProcessEpoch(1)), Liveness::new(F, ProcessEpoch(1)));
         exchange(&leader, &follower);
         let first = leader.support_from(F, Duration::ZERO);
         advance(SUPPORT / 2).await;
@@ -280,7 +309,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_waiting_caller_is_woken_when_support_resumes_in_the_same_run() {
-        let (leader, follower) = (Liveness::new(ProcessEpoch(1)), Liveness::new(ProcessEpoch(1)));
+        let (leader, follower) = (Liveness::new(L, ProcessEpoch(1)), Liveness::new(F, ProcessEpoch(1)));
         exchange(&leader, &follower);
         let first = leader.support_from(F, Duration::ZERO);
         advance(SUPPORT * 3 / 4).await;
@@ -296,7 +325,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_leader_that_does_not_hear_the_answers_loses_its_support() {
-        let (leader, follower) = (Liveness::new(ProcessEpoch(1)), Liveness::new(ProcessEpoch(1)));
+        let (leader, follower) = (Liveness::new(L, ProcessEpoch(1)), Liveness::new(F, ProcessEpoch(1)));
         exchange(&leader, &follower);
         assert!(follower.support_for(L).is_some());
         for _ in 0..20 {
@@ -308,10 +337,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_node_that_lost_its_disk_and_has_an_earlier_clock_is_heard_once_its_old_promises_expired() {
-        let (leader, follower) = (Liveness::new(ProcessEpoch(9)), Liveness::new(ProcessEpoch(9)));
+        let (leader, follower) = (Liveness::new(L, ProcessEpoch(9)), Liveness::new(F, ProcessEpoch(9)));
         exchange(&leader, &follower);
         let old = leader.support_from(F, Duration::ZERO);
-        let emptied = Liveness::new(ProcessEpoch(3));
+        let emptied = Liveness::new(L, ProcessEpoch(3));
         exchange(&leader, &emptied);
         assert_eq!(leader.support_from(F, Duration::ZERO), old, "the old promise still lasts");
         advance(SUPPORT + DRIFT).await;
@@ -320,7 +349,7 @@ mod tests {
         assert!(run.is_some() && run != old, "{run:?}");
 
         // The node with the wiped disk gets no support until the promise to its old process has expired.
-        let emptied = Liveness::new(ProcessEpoch(3));
+        let emptied = Liveness::new(L, ProcessEpoch(3));
         assert!(emptied.ping(F).epoch < leader.ping(F).epoch);
         exchange(&leader, &follower);
         assert_eq!(follower.receive_ping(L, emptied.ping(F)), None);
@@ -332,8 +361,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_replaced_process_gets_no_support_and_takes_none_from_its_successor() {
-        let (old, new) = (Liveness::new(ProcessEpoch(4)), Liveness::new(ProcessEpoch(5)));
-        let follower = Liveness::new(ProcessEpoch(1));
+        let (old, new) = (Liveness::new(L, ProcessEpoch(4)), Liveness::new(F, ProcessEpoch(5)));
+        let follower = Liveness::new(L, ProcessEpoch(1));
         exchange(&old, &follower);
         exchange(&new, &follower);
         assert_eq!(follower.receive_ping(L, old.ping(F)), None);
@@ -342,7 +371,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_new_process_votes_only_after_its_predecessors_promises_expired() {
-        let follower = Liveness::new(ProcessEpoch(1));
+        let follower = Liveness::new(L, ProcessEpoch(1));
         assert!(!follower.may_vote());
         advance(SUPPORT).await;
         assert!(!follower.may_vote());

@@ -93,7 +93,7 @@ pub(crate) struct Shared {
     pub(crate) heard_leader: Mutex<Option<HeardLeader>>,
     /// Serializes requests from leaders. openraft must not receive entries and a snapshot concurrently
     /// (openraft issue 2116).
-    pub(crate) inbound: tokio::sync::Mutex<()>,
+    pub(crate) inbound: Arc<tokio::sync::Mutex<()>>,
     pub(crate) fast_path: tokio::sync::Mutex<FastPath>,
     /// An unfinished copy of the records before a snapshot. Locked until that snapshot is installed or refused.
     pub(crate) history_copy: Arc<tokio::sync::Mutex<Option<Box<HistoryCopy>>>>,

@@ -16,6 +16,7 @@ pub use seed_group::Seed;
 pub use start_group::InitialState;
 use tokio::sync::{Notify, watch};
 
+use crate::cluster_clock::ClusterClock;
 use crate::driver::{self, Driver};
 use crate::election_metrics::ElectionMetrics;
 use crate::error::{ConsensusError, RefusedRequest};
@@ -37,7 +38,7 @@ pub struct HostParts {
     pub epoch: ProcessEpoch,
     /// The store that holds the groups' logs.
     pub store: Arc<Store>,
-    /// The wall clock.
+    /// The machine's wall clock.
     pub clock: Arc<dyn Clock>,
     /// Random number source for elections.
     pub random: Arc<dyn Random>,
@@ -50,7 +51,9 @@ pub struct RaftHost {
     parts: HostParts,
     liveness: Arc<Liveness>,
     driver: Arc<Driver>,
-    peers: Mutex<BTreeSet<NodeId>>,
+    pub(crate) clock: Arc<ClusterClock>,
+    /// `None` until the metadata is known. Before that, a node must not believe that it is alone.
+    peers: Mutex<Option<BTreeSet<NodeId>>>,
     groups: RwLock<BTreeMap<RaftGroupId, RaftGroup>>,
     failure: watch::Sender<Option<String>>,
     changes: watch::Sender<u64>,
@@ -64,7 +67,8 @@ impl RaftHost {
     /// Creates a host without groups and spawns its driver task. The task finishes when the host is dropped.
     pub fn new(parts: HostParts) -> Arc<Self> {
         let host = Arc::new(Self {
-            liveness: Arc::new(Liveness::new(parts.epoch)),
+            liveness: Arc::new(Liveness::new(parts.member.node, parts.epoch)),
+            clock: Arc::new(ClusterClock::new(Arc::clone(&parts.clock))),
             driver: Arc::default(),
             peers: Mutex::default(),
             incarnations: Arc::new(IncarnationGenerator::new(parts.epoch)),
@@ -89,6 +93,11 @@ impl RaftHost {
     /// Returns this node and the incarnation of its data directory.
     pub fn member(&self) -> Member {
         self.parts.member
+    }
+
+    /// Returns the clock that a majority of the nodes agrees with. Everything that expires or becomes due must use it (R24).
+    pub fn clock(&self) -> Arc<dyn Clock> {
+        self.clock.clone()
     }
 
     pub(crate) fn incarnations(&self) -> &IncarnationGenerator {
@@ -135,7 +144,8 @@ impl RaftHost {
 
     /// Replaces the list of the other nodes in the cluster.
     pub fn set_peers(&self, peers: BTreeSet<NodeId>) {
-        *self.peers.lock() = peers;
+        self.clock.compare(&peers);
+        *self.peers.lock() = Some(peers);
     }
 
     /// Exchanges pings with the other nodes until the host is dropped. Call this once. If possible, run the
@@ -148,10 +158,13 @@ impl RaftHost {
     ///
     /// # Errors
     /// Returns an error if a newer process on the same node has replaced the sender.
-    pub fn receive_ping(&self, from: NodeId, ping: Ping) -> Result<Pong, RefusedRequest> {
+    pub fn receive_ping(&self, from: NodeId, mut ping: Ping) -> Result<Pong, RefusedRequest> {
         let refused =
             || RefusedRequest::Malformed { reason: format!("node {from} has been started again since") };
-        self.liveness.receive_ping(from, ping).ok_or_else(refused)
+        let (epoch, vitals) = (ping.epoch, ping.vitals.take());
+        let pong = self.liveness.receive_ping(from, ping).ok_or_else(refused)?;
+        self.hear_vitals(from, epoch, vitals);
+        Ok(Pong { vitals: Some(self.vitals()), ..pong })
     }
 
     /// Wakes all groups that `node` is a member of.
@@ -180,6 +193,10 @@ impl RaftHost {
     }
 
     pub(crate) fn peers(&self) -> BTreeSet<NodeId> {
+        self.known_peers().unwrap_or_default()
+    }
+
+    pub(crate) fn known_peers(&self) -> Option<BTreeSet<NodeId>> {
         self.peers.lock().clone()
     }
 

@@ -177,7 +177,7 @@ async fn the_only_replica_with_a_damaged_segment_is_quarantined_and_says_what_to
     disk.flip_bit(log_files(&disk).remove(0), 20_000, 5).unwrap();
     assert_eq!(scrub(&cluster, only), 1);
     let refused = repair(&cluster, only).await.unwrap_err();
-    assert!(refused.to_string().contains("restore it from a backup"), "{refused}");
+    assert!(refused.to_string().contains("restore the topic from a backup"), "{refused}");
     cluster.kill(only);
     disk.remove_file(log_files(&disk).remove(0).as_ref()).unwrap();
     cluster.start(only).await;

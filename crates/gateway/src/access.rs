@@ -191,7 +191,7 @@ impl Access {
 
     /// Returns the remaining lifetime of a login in milliseconds, or 0 if the login has no expiry time.
     pub fn remaining_ms(&self, principal: &Principal) -> i64 {
-        principal.valid_until().map_or(0, |until| until.0.saturating_sub(self.broker.clock().now().0).max(1))
+        principal.valid_until().map_or(0, |until| until.0.saturating_sub(self.broker.clock().latest().0).max(1))
     }
 
     /// Returns whether tokens of an identity provider are accepted.

@@ -81,7 +81,7 @@ impl<'a> BrowserLogins<'a> {
     /// Returns the rights for one request with a cookie.
     pub async fn check(self, secret: &str, host: Option<IpAddr>) -> Result<Rights, BrokerError> {
         let user = self.use_at_issuer(secret, LoginUse::Unspecified).await?.user;
-        let valid_until = TimestampMs(self.broker.clock().now().0 + REQUEST_LIFETIME_MS);
+        let valid_until = TimestampMs(self.broker.clock().latest().0 + REQUEST_LIFETIME_MS);
         Ok(self.access.rights(Principal::TokenUser(TokenUser { user, valid_until }), host))
     }
 

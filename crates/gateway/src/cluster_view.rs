@@ -13,18 +13,19 @@ pub struct ClusterView<'a>(pub(crate) &'a Broker);
 
 impl<'a> ClusterView<'a> {
     delegate! { cluster: Cluster =>
-        fn identity() -> (ClusterId, NodeId);
-        fn version() -> u64;
-        fn describe() -> Result<ClusterDescription, BrokerError>;
-        fn read_only() -> Option<String>;
-        fn is_reachable(node: NodeId) -> bool;
-        fn topic_name(topic: TopicId) -> Option<String>;
-        fn kafka_brokers(listener: KafkaListener) -> Vec<KafkaBroker>;
-        fn kafka_broker(node: NodeId, listener: KafkaListener) -> Option<KafkaBroker>;
-        async fn wait_for_version(version: u64) -> Result<(), BrokerError>;
-        async fn refresh() -> Result<(), BrokerError>;
-        async fn has_lost_node(within: Duration) -> bool;
-    }
+            fn identity() -> (ClusterId, NodeId);
+            fn version() -> u64;
+            fn describe() -> Result<ClusterDescription, BrokerError>;
+            fn read_only() -> Option<String>;
+            fn is_reachable(node: NodeId) -> bool;
+    fn is_out_of_touch() -> bool;
+            fn topic_name(topic: TopicId) -> Option<String>;
+            fn kafka_brokers(listener: KafkaListener) -> Vec<KafkaBroker>;
+            fn kafka_broker(node: NodeId, listener: KafkaListener) -> Option<KafkaBroker>;
+            async fn wait_for_version(version: u64) -> Result<(), BrokerError>;
+            async fn refresh() -> Result<(), BrokerError>;
+            async fn has_lost_node(within: Duration) -> bool;
+        }
 
     delegate! { partitions: Partitions =>
         fn known_leader(topic: &str, index: PartitionIndex) -> Option<(NodeId, LeaderEpoch)>;

@@ -3,6 +3,7 @@
 //!
 //! A cluster is healthy if
 //! - every node responds, accepts records and has disk space, unless the balancer has moved everything away from it,
+//! - no node reports a fault of its disk, clock, links or memory,
 //! - the metadata group and every partition have a leader,
 //! - all expected voters have joined the metadata group, and
 //! - every replica is in sync and free of corruption.
@@ -13,9 +14,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use highwater_proto::v1::{TransactionState, TransactionSummary};
+use highwater_proto::v1::{NodeFault, TransactionState, TransactionSummary};
 use highwater_types::limits::{DISK_RESERVE_BYTES, TRANSACTION_NOTICE_MS};
 use highwater_types::wording::{bytes, counted, escaped, name_list, span};
+use serde::de::value::{self, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
 use crate::Backup;
@@ -44,6 +46,12 @@ pub enum FindingKind {
     NodeUnreachable,
     NodeReadOnly,
     DiskFull,
+    DiskHung,
+    DiskSlow,
+    ClockWrong,
+    /// One running node cannot reach another.
+    LinkBroken,
+    MemoryShort,
     PartitionsUnderReplicated,
     /// The nodes report a problem that this program does not recognize.
     Other,
@@ -81,13 +89,20 @@ pub struct Finding {
 
 pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
     use FindingKind as Kind;
-    let mut found = Vec::new();
+    let mut found: Vec<Finding> = Vec::new();
+    // Causes come before their effects. Both ends of a link may report it.
+    for fault in status.nodes.iter().filter(|node| !node.is_vacated).flat_map(|node| &node.faults) {
+        if found.iter().all(|known| known.message != fault.message) {
+            found.push(fault.clone());
+        }
+    }
     if status.controller_node_id.is_none() {
         let message = "the metadata has no leader: topics and nodes cannot be changed";
         found.push(cluster_finding(
             Kind::NoMetadataLeader,
             message,
-            "start nodes until a majority of the metadata's voters is up",
+            "start nodes until a majority of the metadata's voters is up; if their disks are gone for good, stop the other nodes \
+             too, and run `highwater recover` on one of them",
         ));
     }
     let describe = |first: &str| format!("`highwater partition describe {first}`");
@@ -244,6 +259,12 @@ fn vacated(node: &NodeView) -> Finding {
 
 pub(crate) fn cluster_finding(kind: FindingKind, message: &str, next: &str) -> Finding {
     Finding { kind, node_id: None, message: message.to_owned(), next: next.to_owned() }
+}
+
+pub(crate) fn fault_finding(node_id: u64, fault: &NodeFault) -> Finding {
+    let kind = FindingKind::deserialize(StrDeserializer::<value::Error>::new(&fault.kind))
+        .unwrap_or(FindingKind::Other);
+    Finding { kind, node_id: Some(node_id), message: fault.message.clone(), next: fault.next.clone() }
 }
 
 fn node_finding(kind: FindingKind, node: &NodeView, message: String, next: String) -> Finding {

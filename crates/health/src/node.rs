@@ -3,6 +3,8 @@
 use highwater_proto::v1;
 use serde::{Deserialize, Serialize};
 
+use crate::findings::{Finding, fault_finding};
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeMode {
@@ -67,6 +69,9 @@ pub struct NodeView {
     pub kafka_address: Option<String>,
     pub incarnation: String,
     pub feature_level_supported: u32,
+    /// What only half works on the node. These are also among the cluster's problems.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<Finding>,
 }
 
 impl From<v1::NodeMode> for NodeMode {
@@ -121,6 +126,11 @@ impl From<v1::NodeStatus> for NodeView {
             kafka_address: told(&node.kafka_address),
             incarnation: node.incarnation.clone(),
             feature_level_supported: node.feature_level_supported,
+            faults: report
+                .iter()
+                .flat_map(|report| &report.faults)
+                .map(|fault| fault_finding(node.node_id, fault))
+                .collect(),
         }
     }
 }

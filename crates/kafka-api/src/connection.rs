@@ -53,6 +53,11 @@ use crate::share_session::ShareSession;
 use crate::throttle::throttle_time_ms;
 use crate::{Budgets, api_versions, produce, transactions};
 
+/// Clients ask the broker that they are connected to, for as long as it answers. A node that is out of touch therefore
+/// answers a connection's questions about the cluster only for this long. That is enough to learn of the other brokers, and
+/// to use the partitions that only this node has.
+const OUT_OF_TOUCH_GRACE: Duration = Duration::from_secs(2);
+
 /// Why a connection was closed.
 #[derive(Debug, thiserror::Error)]
 enum ConnectionError {
@@ -72,6 +77,8 @@ enum ConnectionError {
         "an EndTxn may be a late one for an earlier transaction; a client that still waits will send it again"
     )]
     LateEndTxn,
+    #[error("this node is out of touch with the cluster, so the client should ask another one")]
+    OutOfTouch,
 }
 
 /// Response to a request in progress. `None` if the client does not expect one.
@@ -116,6 +123,9 @@ pub(crate) async fn serve<IO: ClientStream>(
         Ok(()) => {}
         Err(ConnectionError::Frame(FrameError::Io(error))) => {
             tracing::debug!(?peer, %error, "a Kafka client's connection broke");
+        }
+        Err(error @ ConnectionError::OutOfTouch) => {
+            tracing::debug!(?peer, %error, "sending a Kafka client away")
         }
         Err(error) => tracing::warn!(?peer, %error, "closing the connection of a Kafka client"),
     }
@@ -176,6 +186,25 @@ async fn respond<W: AsyncWrite + Unpin>(
     Ok(())
 }
 
+/// Handles a request that any other node could answer too.
+async fn unless_out_of_touch(
+    handler: Arc<Handler>,
+    call: Call,
+    request: Request,
+    connected_at: Instant,
+) -> Result<Option<Frame>, ConnectionError> {
+    let out_of_touch = async {
+        while connected_at.elapsed() < OUT_OF_TOUCH_GRACE || !handler.gateway.cluster().is_out_of_touch() {
+            tokio::time::sleep(OUT_OF_TOUCH_GRACE).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = out_of_touch => Err(ConnectionError::OutOfTouch),
+        frame = handler.handle(&call, request) => Ok(Some(frame)),
+    }
+}
+
 /// Returns whether a request can wait for minutes, for something that only its client needs. A waiting `JoinGroup`
 /// would even keep a dead member in its group.
 fn is_long_poll(api: Api) -> bool {
@@ -209,6 +238,7 @@ struct Requests<R> {
     turn: Arc<Semaphore>,
     /// Delay before the next frame is received. Set when the client has exceeded its quota.
     pause: Duration,
+    connected_at: Instant,
 }
 
 impl<R: AsyncRead + Unpin> Requests<R> {
@@ -233,6 +263,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             produces: TaskTracker::new(),
             turn,
             pause: Duration::ZERO,
+            connected_at: Instant::now(),
         }
     }
 
@@ -336,6 +367,9 @@ impl<R: AsyncRead + Unpin> Requests<R> {
                 Ok(Some(call.respond(&response)))
             }
             .boxed(),
+            Request::Metadata(_) | Request::FindCoordinator(_) | Request::InitProducerId(_) => {
+                unless_out_of_touch(handler, call, request, self.connected_at).boxed()
+            }
             request => async move { Ok(Some(handler.handle(&call, request).await)) }.boxed(),
         };
         Ok(Started { api, received_at, response, _turn: Some(turn), _memory: permit })

@@ -96,7 +96,7 @@ impl Handler {
         let transaction =
             request.transactional_id.filter(|id| !id.is_empty()).map(|id| InTransaction { id, is_announced });
         let mut topics = Vec::with_capacity(request.topic_data.len());
-        let mut enlisting = Vec::new();
+        let mut waiting = Vec::new();
         let is_held = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum::<usize>()
             >= HELD_BATCHES_MIN;
         for TopicProduceData { name, topic_id, partition_data } in request.topic_data {
@@ -118,16 +118,13 @@ impl Handler {
                     (None, Err((code, reason))) => BatchState::Invalid(*code, reason),
                     (None, Ok(writer)) => {
                         match self.submit_batch(call, writer, index, batch, producer, deadline).await {
-                            Ok(Submission::Waiting(queued)) if transaction.is_some() => {
+                            Ok(Submission::Waiting(queued)) => {
                                 let (place, topic) = ((topics.len(), partitions.len()), writer.topic().clone());
-                                enlisting.push(async move { (place, BatchState::new(topic, queued.await)) });
-                                BatchState::Invalid(
-                                    Kafka::NotEnoughReplicas,
-                                    "the partition is not enlisted yet",
-                                )
+                                waiting.push(async move { (place, BatchState::new(topic, queued.await)) });
+                                BatchState::Invalid(Kafka::NotEnoughReplicas, "the batch is not queued yet")
                             }
-                            Ok(submission) => {
-                                BatchState::new(writer.topic().clone(), submission.queued().await)
+                            Ok(Submission::Queued(pending)) => {
+                                BatchState::Queued(writer.topic().clone(), pending)
                             }
                             Err(error) => BatchState::Failed(writer.topic().clone(), error),
                         }
@@ -140,8 +137,12 @@ impl Handler {
             }
             topics.push(SubmittedTopic { name, id: topic_id, partitions });
         }
-        // Together, so that the partitions share an entry of the coordinator's log.
-        for ((topic, partition), state) in join_all(enlisting).await {
+        // A partition without a majority must not hold up the others.
+        if !waiting.is_empty() && transaction.is_none() {
+            topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(|batch| batch.state.release());
+        }
+        // Together, so that the waits do not add up, and a transaction's partitions share an entry of the coordinator's log.
+        for ((topic, partition), state) in join_all(waiting).await {
             topics[topic].partitions[partition].state = state;
         }
         SubmittedProduce(topics)

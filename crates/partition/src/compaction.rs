@@ -62,7 +62,8 @@ impl Partition {
         &self,
         silence: impl Fn(NodeId) -> Duration,
     ) -> Result<bool, PartitionError> {
-        let (config, before, now) = (self.config(), self.compaction_goals(), self.inner.clock.now());
+        let Some(now) = self.inner.clock.trusted() else { return Ok(false) };
+        let (config, before) = (self.config(), self.compaction_goals());
         if !config.cleanup_policy.compacts() || self.inner.serving_status().is_err() {
             return Ok(false);
         }
@@ -93,7 +94,7 @@ impl Partition {
                 .min()
                 .filter(|mark| has_tombstones(goals.mark..*mark))
             {
-                (goals.mark, goals.marked_at) = (mark, self.inner.clock.now());
+                (goals.mark, goals.marked_at) = (mark, self.inner.clock.latest());
             }
         }
         self.raise_goals(before, goals).await

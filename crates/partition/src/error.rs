@@ -152,7 +152,7 @@ pub enum PartitionError {
     },
     /// The read hit a corrupt segment.
     #[error("offset {offset} cannot be read, its segment is damaged: {reason}; {}", match .is_alone {
-        true => "there is no other replica to fetch it from: restore it from a backup",
+        true => "there is no other replica to fetch it from: restore the topic from a backup",
         false => "it is being fetched from another replica, try again",
     })]
     Damaged {

@@ -150,7 +150,7 @@ impl<R: Replica> Partition<R> {
         first: FirstSequence,
         deadline: Instant,
     ) -> Result<NewAppend<R>, PartitionError> {
-        let batch = validation::check_batch(batch, &self.config(), self.inner.clock.now())?;
+        let batch = validation::check_batch(batch, &self.config(), self.inner.clock.latest())?;
         Ok(NewAppend::new(&self.inner, Work::Batch(batch, first), deadline))
     }
 
@@ -187,7 +187,7 @@ impl<R: Replica> Partition<R> {
         records: Vec<NewRecord>,
         deadline: Instant,
     ) -> Result<NewAppend<R>, PartitionError> {
-        validation::check_records(&records, &self.config(), self.inner.clock.now())?;
+        validation::check_records(&records, &self.config(), self.inner.clock.latest())?;
         Ok(NewAppend::new(&self.inner, Work::Records(records), deadline))
     }
 

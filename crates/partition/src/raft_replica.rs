@@ -4,6 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use highwater_consensus::{
     ConsensusError, Proposal, ProposalHandle, RaftGroup, RaftGroupStatus, Reservation, ReserveError,
@@ -53,6 +54,10 @@ impl Replica for RaftGroup {
 
     async fn until_settled(&self) {
         RaftGroup::until_settled(self).await;
+    }
+
+    fn lacks_majority_for(&self, time: Duration) -> bool {
+        RaftGroup::lacks_majority_for(self, time)
     }
 
     fn watermarks(&self) -> Watermarks {

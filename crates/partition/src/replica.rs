@@ -5,6 +5,7 @@
 //! [`PartitionError`]s, so that callers do not depend on the layers below.
 
 use std::future::Future;
+use std::time::Duration;
 
 pub use highwater_consensus::{Proposal, RaftGroupStatus};
 use highwater_storage::Watermarks;
@@ -63,6 +64,9 @@ pub trait Replica: Send + Sync + 'static {
     /// Waits until this node can serve or is no longer the leader, or until the Raft group has stopped.
     /// Cancel-safe.
     fn until_settled(&self) -> impl Future<Output = ()> + Send;
+
+    /// Returns whether this node has been without a quorum for at least `time`.
+    fn lacks_majority_for(&self, time: Duration) -> bool;
 
     /// Returns the log start and the high watermark.
     fn watermarks(&self) -> Watermarks;

@@ -44,6 +44,16 @@ pub enum NotAdmitted {
         /// Incarnation of the node's data.
         found: Incarnation,
     },
+    /// The node has less than it had made durable.
+    #[error(
+        "node {node} runs on an old copy of its data directory, or its disk has lost synced writes: its journal lacks at least {commits} commits"
+    )]
+    OldCopy {
+        /// The rejected node.
+        node: NodeId,
+        /// Number of commit batches that are known to be missing.
+        commits: u64,
+    },
     /// The node was removed from the cluster.
     #[error(
         "node {node} was removed from the cluster, and its data directory cannot come back; start it with an empty directory to join again"
@@ -77,6 +87,7 @@ impl NotAdmitted {
     pub(crate) fn code(self) -> RefusalCode {
         match self {
             Self::StaleIncarnation { .. } => RefusalCode::StaleIncarnation,
+            Self::OldCopy { .. } => RefusalCode::OldCopy,
             Self::Removed { .. } => RefusalCode::Removed,
             Self::NoMember { .. } => RefusalCode::NoMember,
             Self::LeftBehind { .. } => RefusalCode::LeftBehind,

@@ -199,6 +199,8 @@ pub enum RefusalCode {
     LeftBehind,
     /// The dialer has not joined the cluster.
     NoMember,
+    /// The dialer runs on an old copy of its data directory.
+    OldCopy,
     /// A code unknown to this build.
     Unknown(u32),
 }
@@ -215,6 +217,7 @@ impl RefusalCode {
             Self::UnknownLane => 7,
             Self::LeftBehind => 8,
             Self::NoMember => 9,
+            Self::OldCopy => 10,
             Self::Unknown(number) => number,
         }
     }
@@ -230,6 +233,7 @@ impl RefusalCode {
             7 => Self::UnknownLane,
             8 => Self::LeftBehind,
             9 => Self::NoMember,
+            10 => Self::OldCopy,
             number => Self::Unknown(number),
         }
     }
@@ -247,6 +251,7 @@ impl fmt::Display for RefusalCode {
             Self::UnknownLane => "unknown lane",
             Self::LeftBehind => "left behind",
             Self::NoMember => "no member",
+            Self::OldCopy => "old copy",
             Self::Unknown(number) => return write!(f, "code {number}"),
         })
     }

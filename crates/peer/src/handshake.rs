@@ -205,6 +205,7 @@ impl From<PeerIdentity> for wire::Identity {
             node: identity.node.0,
             incarnation: identity.incarnation.0,
             process: identity.process.0,
+            recovered_lsn: identity.recovered_lsn,
         }
     }
 }
@@ -218,6 +219,7 @@ fn identity(message: Option<wire::Identity>) -> Result<PeerIdentity, PeerError> 
         node: NodeId(message.node),
         incarnation: Incarnation(message.incarnation),
         process: ProcessEpoch(message.process),
+        recovered_lsn: message.recovered_lsn,
     })
 }
 

@@ -51,6 +51,8 @@ pub(crate) struct Identity {
     pub(crate) incarnation: u64,
     #[prost(fixed64, tag = "4")]
     pub(crate) process: u64,
+    #[prost(uint64, optional, tag = "5")]
+    pub(crate) recovered_lsn: Option<u64>,
 }
 
 /// Accepts a connection.
@@ -408,7 +410,7 @@ pub(crate) struct Failure {
 
 /// Asks for a promise of support: for a short time, the receiver neither votes against the sender nor campaigns
 /// in any group that the sender leads.
-#[derive(Clone, Copy, PartialEq, Message)]
+#[derive(Clone, PartialEq, Message)]
 pub(crate) struct Ping {
     #[prost(uint64, tag = "1")]
     pub(crate) epoch: u64,
@@ -416,10 +418,14 @@ pub(crate) struct Ping {
     pub(crate) sent_at_us: u64,
     #[prost(bool, tag = "3")]
     pub(crate) is_heard: bool,
+    #[prost(message, optional, tag = "4")]
+    pub(crate) vitals: Option<Vitals>,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub(crate) padding: Bytes,
 }
 
 /// Reply to a ping.
-#[derive(Clone, Copy, PartialEq, Message)]
+#[derive(Clone, PartialEq, Message)]
 pub(crate) struct Pong {
     #[prost(uint64, tag = "1")]
     pub(crate) epoch: u64,
@@ -427,4 +433,28 @@ pub(crate) struct Pong {
     pub(crate) sent_at_us: u64,
     #[prost(uint64, optional, tag = "3")]
     pub(crate) run: Option<u64>,
+    #[prost(message, optional, tag = "4")]
+    pub(crate) vitals: Option<Vitals>,
+}
+
+/// What a node says about its disk, its clock and its links.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Vitals {
+    #[prost(fixed64, tag = "1")]
+    pub(crate) incarnation: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) durable_lsn: u64,
+    #[prost(int64, tag = "3")]
+    pub(crate) machine_time_ms: i64,
+    #[prost(int64, optional, tag = "4")]
+    pub(crate) agreed_time_ms: Option<i64>,
+    #[prost(uint64, tag = "5")]
+    pub(crate) disk_wait_ms: u64,
+    /// 0: fit, 1: on probation, 2: slow, anything else: unfit.
+    #[prost(uint32, tag = "6")]
+    pub(crate) fitness: u32,
+    #[prost(uint64, repeated, tag = "7")]
+    pub(crate) reached: Vec<u64>,
+    #[prost(uint64, repeated, tag = "8")]
+    pub(crate) unreached: Vec<u64>,
 }

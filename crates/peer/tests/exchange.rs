@@ -138,7 +138,13 @@ async fn every_reply_arrives_as_it_was_sent_and_a_refusal_with_its_reason() {
 #[tokio::test(start_paused = true)]
 async fn a_ping_is_answered_on_a_connection_of_its_own() {
     let pair = Pair::new();
-    let ping = Ping { epoch: identity(CLIENT).process, sent_at_us: 12, is_heard: true };
+    let ping = Ping {
+        epoch: identity(CLIENT).process,
+        sent_at_us: 12,
+        is_heard: true,
+        is_padded: false,
+        vitals: None,
+    };
     let pong = pair.transport.ping(SERVER, ping, PATIENCE).await.unwrap();
     assert_eq!((pong.sent_at_us, pong.run), (12, Some(3)));
     let stranger = Ping { epoch: ProcessEpoch(999), ..ping };

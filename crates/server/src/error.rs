@@ -102,6 +102,16 @@ pub enum NodeFailure {
          the data aside and rejoins as a new member"
     )]
     DataNotNeeded,
+    /// Another node knows that this one had stored more than its data directory has now. The next start treats the data as
+    /// damaged.
+    #[error(
+        "{reason}. Its vote could erase acknowledged records. Start the node again: it sets the data aside and rejoins as a new \
+         member, once the other nodes have all of it"
+    )]
+    OldCopy {
+        /// Reason given by the node that rejected the connection.
+        reason: String,
+    },
     /// The cluster no longer accepts this node: the node was removed, its data directory was replaced, or the
     /// cluster lost its majority and was recovered from a different node. This node can rejoin only with an
     /// empty data directory.

@@ -13,6 +13,7 @@ mod family;
 mod groups;
 mod journal;
 mod logins;
+mod machine;
 mod memory;
 mod process;
 mod procfs;
@@ -73,6 +74,7 @@ pub(crate) async fn of(
     families.extend(topics::families(broker.admin().topic_metrics()));
     families.extend(requests::families(work));
     families.extend(memory::families(&budgets, in_flight));
+    families.extend(machine::families(&broker.admin().faults(), broker.admin().worker_delays()));
     families.extend(journal::families(broker.admin().store_metrics()));
     families.extend(replication::families(&broker.admin().replication_metrics().await));
     families.extend(calls::families(&listeners.calls, &listeners.kafka, &listeners.connections));

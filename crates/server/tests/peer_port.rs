@@ -88,12 +88,12 @@ impl Dialer for Certified {
 async fn ping(node: &SecureNode, client: Client) -> Result<(), TransportError> {
     let (cluster, _) = node.node.node.broker().cluster().identity();
     let (id, incarnation, process) = (NodeId(2), Incarnation(7), ProcessEpoch(7));
-    let identity = PeerIdentity { cluster, node: id, incarnation, process };
+    let identity = PeerIdentity { cluster, node: id, incarnation, process, recovered_lsn: None };
     let options = PeerOptions { identity, admission: Arc::new(AdmitAll), limits: PeerLimits::default() };
     let dialer = Arc::new(Certified { tls: node.tls(client, b"highwater-peer") });
     let transport = PeerTransport::new(options, dialer, Arc::new(SystemRandom));
     transport.set(NodeId(1), &node.node.node.peer_address().to_string());
-    let ping = Ping { epoch: process, sent_at_us: 0, is_heard: false };
+    let ping = Ping { epoch: process, sent_at_us: 0, is_heard: false, is_padded: false, vitals: None };
     transport.ping(NodeId(1), ping, Duration::from_secs(20)).await.map(drop)
 }
 

@@ -86,7 +86,7 @@ pub enum CheckpointError {
     Io(#[from] io::Error),
     /// Both copies are corrupt.
     #[error(
-        "both copies of the checkpoint are damaged ({first}; {second}): restore the data directory from a backup"
+        "both copies of the checkpoint are damaged ({first}; {second}): start the node in an empty directory: it copies its data from the other nodes, or from a backup with `highwater backup restore`"
     )]
     Damaged {
         /// Problem with copy `a`.

@@ -8,6 +8,7 @@
 //! ├── recovery        record of the last `highwater recover --unsafe`, if any
 //! ├── boot            shutdown state of the last process, with its boot id and mount
 //! ├── lock            locked by the running process; contains its pid
+//! ├── peers           how far the other nodes' journals have come
 //! ├── reserve         disk space that is kept for the next start
 //! ├── journal/        write-ahead journal shared by all Raft groups
 //! ├── checkpoint/     state of all Raft groups as of the last checkpoint
@@ -31,6 +32,7 @@ mod identity;
 mod is_data_directory;
 pub mod layout;
 mod lock;
+pub mod old_copy;
 mod replace_incarnation;
 pub mod reserve;
 mod unsafe_recovery;
@@ -242,6 +244,7 @@ impl DataDirectory {
     /// other changes made by the recovery are durable.
     pub fn finish_recovery(&mut self) -> io::Result<()> {
         let Some(record) = &mut self.recovery else { return Ok(()) };
+        old_copy::unmark(&*self.disk)?;
         let identity = Identity { cluster: record.cluster, ..self.identity };
         identity.write(&*self.disk)?;
         self.identity = identity;

@@ -24,6 +24,7 @@ pub use metrics::StoreMetrics;
 pub use open::StoreOptions;
 
 use self::take_checkpoint::Checkpoints;
+use crate::directory::old_copy::PeerJournals;
 use crate::disk::Disk;
 use crate::journal::{DiskDelay, Journal, JournalError};
 use crate::raft_log::{RaftLog, Services};
@@ -36,6 +37,8 @@ pub type OnFailure = Arc<dyn Fn(&JournalError) + Send + Sync>;
 pub struct Store {
     services: Services,
     journal_id: u64,
+    recovered_lsn: Option<u64>,
+    peer_journals: PeerJournals,
     quarantine: Option<String>,
     maps: Arc<MapBudget>,
     groups: RwLock<BTreeMap<RaftGroupId, Arc<RaftLog>>>,
@@ -68,6 +71,21 @@ impl Store {
     /// Returns the disk that contains the store.
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.services.disk
+    }
+
+    /// Returns the last LSN that this process found in the journal, or `None` if the store is read-only.
+    pub fn recovered_lsn(&self) -> Option<u64> {
+        self.recovered_lsn
+    }
+
+    /// Returns the highest durable LSN, or 0 if the store is read-only.
+    pub fn durable_lsn(&self) -> u64 {
+        self.services.journal.get().map_or(0, |journal| journal.progress().durable_lsn)
+    }
+
+    /// Returns how far the journals of the other nodes have come.
+    pub fn peer_journals(&self) -> &PeerJournals {
+        &self.peer_journals
     }
 
     /// Returns how long the store waits for its disk. Never waits itself.

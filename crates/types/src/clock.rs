@@ -30,6 +30,17 @@ impl fmt::Display for TimestampMs {
 pub trait Clock: Send + Sync + 'static {
     /// Returns the current time.
     fn now(&self) -> TimestampMs;
+
+    /// Returns the latest time that it may be. While clocks disagree, this is after [`Clock::now`]. A new record with this
+    /// timestamp does not expire early, whichever clock turns out to be right.
+    fn latest(&self) -> TimestampMs {
+        self.now()
+    }
+
+    /// Returns [`Clock::now`] if it is certain enough to delete data by it.
+    fn trusted(&self) -> Option<TimestampMs> {
+        Some(self.now())
+    }
 }
 
 /// The system's wall clock.

@@ -9,11 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use highwater_consensus::Link;
 use highwater_controller::{NodeRecord, TopicRecord};
 use highwater_types::{ClusterId, ErrorCode, Gather as _, NodeId, PartitionId};
 use tokio::time::timeout;
 
 use super::{Admin, Balancing, ClusterReports};
+use crate::NodeFault;
 use crate::cluster::{CLIENT_LISTENER, KafkaListener, PEER_LISTENER, joining_voters};
 use crate::error::BrokerError;
 use crate::node_report::{NodeReport, ReplicaRole};
@@ -22,6 +24,9 @@ use crate::node_report::{NodeReport, ReplicaRole};
 const REPORT_DEADLINE: Duration = Duration::from_secs(2);
 /// Timeout for fetching the report from a node that seems unreachable.
 const UNREACHABLE_DEADLINE: Duration = Duration::from_millis(500);
+
+/// A running node answers a ping within this time, unless the link is broken.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// Status of the cluster.
 #[derive(Debug, Clone)]
@@ -69,10 +74,13 @@ impl ClusterStatus {
             && self.awaited.is_empty()
             && self.joining.is_empty()
             && problems.iter().all(|problems| problems.is_empty())
-            && self
-                .nodes
-                .iter()
-                .all(|node| node.is_vacated || node.report.as_ref().is_ok_and(NodeReport::takes_records))
+            && self.nodes.iter().all(|node| {
+                node.is_vacated
+                    || node
+                        .report
+                        .as_ref()
+                        .is_ok_and(|report| report.takes_records() && report.faults.is_empty())
+            })
     }
 }
 
@@ -182,11 +190,23 @@ impl Admin {
         };
         let deadline =
             if self.replicas.host().is_reachable(node.id) { REPORT_DEADLINE } else { UNREACHABLE_DEADLINE };
-        timeout(deadline, self.remote.report(node.id, address)).await.unwrap_or_else(|_| {
-            let ms = deadline.as_millis();
-            let message = format!("node {} at {address} did not answer within {ms} ms", node.id);
-            Err(BrokerError::new(ErrorCode::Unavailable, message))
-        })
+        let mut report =
+            timeout(deadline, self.remote.report(node.id, address)).await.unwrap_or_else(|_| {
+                let ms = deadline.as_millis();
+                let message = format!("node {} at {address} did not answer within {ms} ms", node.id);
+                Err(BrokerError::new(ErrorCode::Unavailable, message))
+            })?;
+        // If no ping passes in any direction, only this report shows that the node is running.
+        if self
+            .replicas
+            .host()
+            .last_heard(node.id)
+            .is_some_and(|silence| silence.min(report.uptime) > SILENCE_MAX)
+        {
+            let fault = NodeFault::link(Link { from: self.cluster.node(), to: node.id });
+            report.faults.extend((!report.faults.contains(&fault)).then_some(fault));
+        }
+        Ok(report)
     }
 
     fn node_statuses(&self, reports: &ClusterReports) -> Vec<NodeStatus> {

@@ -4,6 +4,8 @@
 //! The cluster does this automatically whenever possible. An operator can also request the transfer, and the
 //! request returns once the preferred leader has taken over.
 
+use highwater_consensus::Fitness;
+
 use super::Admin;
 use crate::cluster::{find_partition, may_lead};
 use crate::error::BrokerError;
@@ -51,6 +53,12 @@ impl Admin {
         }
         if !self.cluster.is_reachable(preferred) {
             let reason = format!("the preferred leader, node {preferred}, cannot be reached");
+            return Ok(PreferredElection::Unavailable(reason));
+        }
+        if self.cluster.fitness(preferred) != Fitness::Fit {
+            let reason = format!(
+                "the preferred leader, node {preferred}, has or lately had a fault of its disk or links"
+            );
             return Ok(PreferredElection::Unavailable(reason));
         }
         self.transfer_leader(partition, preferred).await?;

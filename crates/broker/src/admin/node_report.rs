@@ -3,9 +3,10 @@
 
 use highwater_consensus::RaftGroup;
 use highwater_controller::PartitionPhase;
-use highwater_types::limits;
+use highwater_types::{Distribution, limits};
 
 use super::Admin;
+use crate::NodeFault;
 use crate::node_report::NodeReport;
 
 impl Admin {
@@ -13,6 +14,24 @@ impl Admin {
     pub async fn disk_used_percent(&self) -> f64 {
         let disk = self.replicas.disk_use().await;
         100.0 * disk.used_bytes as f64 / disk.total_bytes.max(1) as f64
+    }
+
+    /// Returns what only half works on this node.
+    pub fn faults(&self) -> Vec<NodeFault> {
+        let node = self.cluster.node();
+        let mut faults = NodeFault::all(node, self.replicas.host().faults());
+        faults.extend(
+            self.memory_shortage
+                .get()
+                .and_then(|shortage| shortage())
+                .map(|purpose| NodeFault::memory(node, purpose)),
+        );
+        faults
+    }
+
+    /// Returns how long a ready task had to wait for an async worker, in microseconds.
+    pub fn worker_delays(&self) -> Distribution {
+        self.replicas.worker_delay_us.distribution()
     }
 
     /// Creates the status report of this node.
@@ -33,6 +52,7 @@ impl Admin {
             tls: self.tls.get().map(|report| report()),
             quarantined: self.replicas.damaged_replicas(),
             failed: self.replicas.failed(),
+            faults: self.faults(),
             ..NodeReport::default()
         };
         let image = self.cluster.image();

@@ -24,10 +24,10 @@ pub(super) struct ClusterReports {
 }
 
 impl ClusterReports {
-    /// Returns all partitions, sorted by topic name.
+    /// Returns all partitions, sorted by topic name. The users' topics come first, because lists of problems are cut short.
     pub(super) fn partitions(&self) -> impl Iterator<Item = (&Arc<TopicRecord>, PartitionId)> {
         let mut topics: Vec<_> = self.image.topics().collect();
-        topics.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        topics.sort_unstable_by(|a, b| (a.name.is_internal(), &a.name).cmp(&(b.name.is_internal(), &b.name)));
         topics.into_iter().flat_map(|topic| {
             let indexes = (0..topic.partition_count()).map(PartitionIndex);
             indexes.map(move |index| (topic, PartitionId { topic: topic.id, index }))
@@ -103,7 +103,12 @@ silent => format!( "it has no leader: {} of its {} replicas cannot be reached ({
             };
             Some(self.problem(topic, id, if silent.is_empty() { replicas } else { silent }, reason))
         });
-        problems.collect()
+        let mut problems: Vec<_> = problems.collect();
+        // The start of the list should show many topics, not many partitions of one.
+        let is_internal =
+            |id: PartitionId| self.image.topic(id.topic).is_some_and(|topic| topic.name.is_internal());
+        problems.sort_by_cached_key(|problem| (is_internal(problem.id), problem.id.index));
+        problems
     }
 
     /// Returns the partitions that have a leader but too few in-sync replicas.

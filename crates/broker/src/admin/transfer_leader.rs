@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_consensus::Fitness;
 use highwater_controller::{MetadataCommand, MetadataImage, PartitionMove, PartitionRecord};
 use highwater_types::{ErrorCode, NodeId};
 use tokio::time::{sleep, timeout};
@@ -96,6 +97,12 @@ impl Admin {
         }
         if !self.cluster.is_reachable(to) {
             return Err(BrokerError::invalid_request(format!("node {to} cannot be reached")));
+        }
+        if self.cluster.fitness(to) != Fitness::Fit {
+            let message = format!(
+                "node {to} has or lately had a fault of its disk or links: see `highwater cluster status`, and try again later"
+            );
+            return Err(BrokerError::invalid_request(message));
         }
         Ok(())
     }

@@ -39,18 +39,17 @@ pub struct KafkaBroker {
 
 impl Cluster {
     /// Returns the reachable nodes with a Kafka listener, ordered by id. Excludes unreachable nodes, because
-    /// clients would run into a timeout when they connect to one.
+    /// clients would run into a timeout when they connect to one. A node that is out of touch lists them all: the fault may be its own,
+    /// and clients forget every broker that is not listed.
     pub fn kafka_brokers(&self, listener: KafkaListener) -> Vec<KafkaBroker> {
-        self.image().nodes().filter_map(|node| self.as_kafka_broker(node, listener)).collect()
+        let (image, lists_all) = (self.image(), self.is_out_of_touch());
+        let listed = image.nodes().filter(|node| lists_all || self.is_reachable(node.id));
+        listed.filter_map(|node| kafka_broker(node, listener)).collect()
     }
 
     /// Returns a node's Kafka listener, or `None` if the node is unreachable or has no such listener.
     pub fn kafka_broker(&self, node: NodeId, listener: KafkaListener) -> Option<KafkaBroker> {
-        self.as_kafka_broker(self.image().node(node)?, listener)
-    }
-
-    fn as_kafka_broker(&self, node: &NodeRecord, listener: KafkaListener) -> Option<KafkaBroker> {
-        kafka_broker(node, listener).filter(|broker| self.is_reachable(broker.node))
+        kafka_broker(self.image().node(node)?, listener).filter(|broker| self.is_reachable(broker.node))
     }
 }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use highwater_consensus::Fitness;
 use highwater_types::{NodeId, ProcessEpoch};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -109,6 +110,15 @@ impl Cluster {
         };
         let nodes: Vec<NodeId> = self.image().nodes().map(|node| node.id).collect();
         join_all(nodes.into_iter().map(is_lost)).await.contains(&true)
+    }
+
+    pub(crate) fn fitness(&self, node: NodeId) -> Fitness {
+        self.host.fitness(node)
+    }
+
+    /// Returns whether clients should ask another node for the leaders: this one reaches no majority, or has given way.
+    pub fn is_out_of_touch(&self) -> bool {
+        self.host.is_out_of_touch()
     }
 
     /// Returns whether other nodes may have changed the metadata without waiting for this node: because it has

@@ -169,7 +169,11 @@ impl Partitions {
                 if status.quarantined.is_some() {
                     return reported();
                 }
-                let leader = status.leader.filter(|node| !status.is_leader && *node != self.cluster.node());
+                let leader = self
+                    .leaders
+                    .newest(route.partition.id(), &status)
+                    .0
+                    .filter(|node| *node != self.cluster.node());
                 leader.and_then(|node| leader_hint(image, node))
             }
         }
@@ -180,7 +184,10 @@ impl Partitions {
     pub(crate) fn leader_and_epoch(&self, id: PartitionId) -> (Option<NodeId>, u64) {
         let status = self.replicas.group(id).map(|group| group.status());
         match status.filter(|status| status.quarantined.is_none()) {
-            Some(status) => (status.leader, status.term.0),
+            Some(status) => {
+                let (leader, term) = self.leaders.newest(id, &status);
+                (leader, term.0)
+            }
             None => self.leaders.leader_with_term(id).map_or((None, 0), |(term, node)| (Some(node), term.0)),
         }
     }

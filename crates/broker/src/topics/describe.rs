@@ -72,6 +72,8 @@ impl Topics {
             }
         };
         let own = route.partition.status();
+        let (leader, leader_epoch) =
+            if own.is_serving { (own.leader, own.term.0) } else { self.partitions.leader_and_epoch(id) };
         let offsets = match own.quarantined {
             Some(reason) => {
                 let message = format!("the partition is quarantined: {reason}");
@@ -79,8 +81,8 @@ impl Topics {
                 Some(Err(error.with_topic(topic.name.as_str()).with_partition(index)))
             }
             None if !include_offsets => None,
-            None if !own.is_leader => {
-                let not_leader = PartitionError::NotLeader { leader: own.leader };
+            None if !own.is_leader || leader != own.leader => {
+                let not_leader = PartitionError::NotLeader { leader };
                 Some(Err(self.partitions.explain(&not_leader, &route)))
             }
             None => {
@@ -92,6 +94,6 @@ impl Topics {
                 }))
             }
         };
-        described(own.leader, own.term.0, offsets)
+        described(leader, leader_epoch, offsets)
     }
 }

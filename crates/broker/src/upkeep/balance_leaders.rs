@@ -1,6 +1,6 @@
 //! Balances leadership: if another replica leads a partition, transfers leadership back to the partition's
 //! preferred leader. A node that is in maintenance, is being drained or has a full disk hands over all its
-//! partitions, to any replica that can take over.
+//! partitions, to any replica that can take over. A node that is not fit to lead hands over to those that are.
 //!
 //! ```text
 //! check all led partitions ─▶ waiting ─▶ in progress ─▶ transferred
@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use highwater_consensus::{MemberStatus, RaftGroup};
+use highwater_consensus::{Fitness, MemberStatus, RaftGroup};
 use highwater_controller::{MetadataImage, NodeMode};
 use highwater_types::{NodeId, PartitionId};
 use tokio::time::{Instant, sleep_until};
@@ -161,9 +161,15 @@ impl LeaderBalancer {
         // If this node can remain the leader, hand over only to the preferred leader. Otherwise, hand over to
         // any replica.
         let may_stay = serves(own) && record.replicas.contains(&own);
-        let count = if may_stay { 1 } else { record.replicas.len() };
+        let host = self.replicas.host();
+        let fitness = if may_stay { host.fitness(own) } else { Fitness::Unfit };
+        let count = if fitness == Fitness::Fit { 1 } else { record.replicas.len() };
         let others = record.replicas.iter().copied().take(count).filter(|node| *node != own);
-        others.filter(|node| serves(*node) && self.cluster.is_reachable(*node)).collect()
+        others
+            .filter(|node| {
+                serves(*node) && self.cluster.is_reachable(*node) && host.fitness(*node).may_succeed(fitness)
+            })
+            .collect()
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use highwater_partition::{Partition, PartitionError};
 use highwater_types::dynamic_settings::{BACKUP_INTERVAL, DISK_NEARLY_FULL};
-use highwater_types::{Clock, Offset, PartitionId, RestorePointId, limits};
+use highwater_types::{Clock, Offset, PartitionId, RestorePointId, TimestampMs, limits};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::Checkpoints;
@@ -77,8 +77,13 @@ impl Maintenance {
         if !has_failed && self.replicas.awaits_checkpoint() {
             self.checkpoints.take().await;
         }
-        remove_deleted_topics(&self.cluster, &self.replicas, self.clock.now()).await;
+        remove_deleted_topics(&self.cluster, &self.replicas, self.expiry_time()).await;
         self.removal.remove_moved_replicas().await;
+    }
+
+    /// Until the nodes agree on the time, nothing is old (R24). Limits on size still apply.
+    fn expiry_time(&self) -> TimestampMs {
+        self.clock.trusted().unwrap_or(TimestampMs(0))
     }
 
     /// Retention waits for the bucket only while the disk has room. Otherwise, expired records would stop the producers.
@@ -105,7 +110,7 @@ impl Maintenance {
 
     async fn enforce_retention(&self, partition: &Partition, uploaded_end: Option<Offset>) {
         let deadline = Instant::now() + Duration::from_millis(limits::ADMIN_TIMEOUT_MS);
-        match partition.enforce_retention(self.clock.now(), uploaded_end, deadline).await {
+        match partition.enforce_retention(self.expiry_time(), uploaded_end, deadline).await {
             Ok(pass) => {
                 if let Some((log_start, reason)) = pass.moved {
                     tracing::info!(partition = %partition.id(), %log_start, ?reason, "retention moved the log start");

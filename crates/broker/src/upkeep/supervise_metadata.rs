@@ -1,11 +1,11 @@
 //! Performs the duties of the metadata leader: raises the feature level, drains nodes, deletes abandoned
-//! queues, and maintains the voters of the metadata group. If this node is in maintenance, is draining or has a
-//! full disk, hands over the leadership of the group.
+//! queues, and maintains the voters of the metadata group. If this node is in maintenance, is draining, has a
+//! full disk or is not fit to lead, hands over the leadership of the group.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use highwater_consensus::{DesiredMembers, Member, MemberStatus};
+use highwater_consensus::{DesiredMembers, Fitness, Member, MemberStatus};
 use highwater_controller::MetadataImage;
 use highwater_types::{Gather as _, NodeId};
 use tokio::time::sleep;
@@ -88,14 +88,19 @@ impl MetadataSupervisor {
     /// transfer is needed and another voter can take over, whether or not the transfer succeeds.
     async fn hand_over_leadership(&self, image: &MetadataImage) -> bool {
         let own = self.cluster.node();
-        if image.node(own).is_some_and(|node| may_lead(node.mode)) && !self.leaders.has_full_disk(own) {
+        let may_stay =
+            image.node(own).is_some_and(|node| may_lead(node.mode)) && !self.leaders.has_full_disk(own);
+        let fitness = if may_stay { self.cluster.fitness(own) } else { Fitness::Unfit };
+        if fitness == Fitness::Fit {
             return false;
         }
         let group = self.cluster.metadata_group();
         let Some(standing) = group.member_statuses() else { return false };
         let mut successors = self.cluster.metadata_successors(image, own);
         successors.retain(|node| {
-            !self.leaders.has_full_disk(*node) && standing.get(node).is_some_and(MemberStatus::is_in_sync)
+            !self.leaders.has_full_disk(*node)
+                && self.cluster.fitness(*node).may_succeed(fitness)
+                && standing.get(node).is_some_and(MemberStatus::is_in_sync)
         });
         let has_successor = !successors.is_empty();
         for successor in successors {

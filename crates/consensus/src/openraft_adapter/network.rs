@@ -119,6 +119,10 @@ impl Peer {
         request: PeerRequest,
         deadline: Duration,
     ) -> Result<PeerReply, RPCError<Types>> {
+        if self.must_keep_silent() {
+            let reason = format!("this node cannot lead node {} now", self.target.node);
+            return Err(RPCError::Unreachable(Unreachable::new(&AnyError::error(reason))));
+        }
         let called = self.network.transport.call(self.target, self.network.group, request, deadline).await;
         if let Ok(PeerReply::Identity(identity)) = &called {
             self.network.rejoin_requests.add_identity(self.target.node, *identity);
@@ -137,6 +141,22 @@ impl Peer {
             }),
             TransportError::Broken { .. } => RPCError::Network(NetworkError::new(&AnyError::new(&error))),
         })
+    }
+
+    /// Each request that arrives renews a lease or begins a term. From a node that cannot serve the group, it would only keep
+    /// the others from electing one that can (R25).
+    fn must_keep_silent(&self) -> bool {
+        let (network, target) = (&self.network, self.target.node);
+        let judge = network.liveness.judge.read();
+        let (is_unreached, gives_way) =
+            (judge.is_unreached(target), judge.gives_way(|| Some(network.status.get()?.borrow().clone())));
+        drop(judge);
+        // A follower elects nobody else while it supports this leader, so the leader must go on serving it.
+        let is_followed = || {
+            let support = network.log.vote().zip(network.liveness.support_from(target, Duration::ZERO));
+            support.is_some_and(|(vote, run)| network.acks.supports(target, vote, run))
+        };
+        is_unreached || (gives_way && !is_followed())
     }
 
     /// In a busy group, waits for an entry after the follower's last one. openraft's stream would also wake this task

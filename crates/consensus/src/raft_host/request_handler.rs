@@ -3,6 +3,8 @@
 //! Peers are assumed to follow the protocol, but their requests may be corrupt. Requests that would make
 //! openraft or the log fail are rejected here, with a reason.
 
+use std::sync::Arc;
+
 use highwater_storage::{LogId, Payload};
 use highwater_types::{Incarnation, NodeId, ProcessEpoch, RaftGroupId, RaftIndex, Term};
 use tokio::time::Instant;
@@ -123,16 +125,18 @@ fn check_addressee(group: &RaftGroup, to: Incarnation, request: &PeerRequest) ->
 /// request is for any other incarnation, `handle` is not called, and the response contains the replica's
 /// current identity. `handle` runs to completion even if the connection breaks, because the core must finish
 /// one request before the next one starts.
-fn in_turn<F>(
+async fn in_turn<F>(
     group: RaftGroup,
     to: Incarnation,
     handle: impl FnOnce(RaftGroup) -> F + Send + 'static,
-) -> impl Future<Output = Result<PeerReply, RefusedRequest>>
+) -> Result<PeerReply, RefusedRequest>
 where
     F: Future<Output = Result<PeerReply, RefusedRequest>> + Send + 'static,
 {
+    // A request that times out while it waits is dropped. Behind a hung disk, they would otherwise pile up without end.
+    let turn = Arc::clone(&group.shared.inbound).lock_owned().await;
     let work = async move {
-        let _turn = group.shared.inbound.lock().await;
+        let _turn = turn;
         match group.shared.identity.admit_leader(to).await {
             Ok(()) => handle(group.clone()).await,
             Err(RefusedRequest::OtherIncarnation { .. }) => {
@@ -141,7 +145,7 @@ where
             Err(refused) => Err(refused),
         }
     };
-    run_to_end(work)
+    run_to_end(work).await
 }
 
 async fn receive_append(
@@ -158,6 +162,7 @@ async fn receive_append(
     let batches = append.entries.iter().filter(|entry| matches!(entry.payload, Payload::Batch(_)));
     group.log().make_room(batches.map(|entry| entry.payload.size_bytes()).sum()).await;
     check_entries(group, &append)?;
+    check_keeps_committed(group, &append)?;
     group.shared.reservations.reserve(group.log(), &append.entries)?;
     let term = append.vote.term;
     let [first, last] = [append.entries.first(), append.entries.last()].map(|entry| Some(entry?.id));
@@ -179,7 +184,8 @@ async fn receive_transfer(
     message: TransferLeader,
 ) -> Result<PeerReply, RefusedRequest> {
     sent_by(from, message.vote.node)?;
-    if !group.may_stand() {
+    let status = group.status();
+    if !group.may_stand() || group.shared.liveness.judge.read().gives_way(|| Some(status)) {
         return Ok(PeerReply::TransferLeader(false));
     }
     let core = group.informed_core().await?;
@@ -245,6 +251,26 @@ fn check_entries(group: &RaftGroup, append: &AppendEntries) -> Result<(), Refuse
         }
     }
     Ok(())
+}
+
+/// Refuses a leader that would overwrite committed entries. It was elected with the vote of an old copy of a disk, while every
+/// node that knew better was down (R23). This replica may be the last one with these records.
+fn check_keeps_committed(group: &RaftGroup, append: &AppendEntries) -> Result<(), RefusedRequest> {
+    let Some(committed) = group.log().committed() else { return Ok(()) };
+    let ids = append.previous.into_iter().chain(append.entries.iter().map(|entry| entry.id));
+    // Every leader after the committed entry's term has that entry, so nothing before it can be of a later term.
+    let Some(other) = ids.take_while(|id| id.index <= committed.index).find(|id| id.term > committed.term)
+    else {
+        return Ok(());
+    };
+    if group.log().vote().is_some_and(|vote| vote.term > append.vote.term) {
+        return Ok(());
+    }
+    if group.shared.identity.is_warning_due() {
+        tracing::error!(group = %group.id(), leader = %append.vote.node, %committed,
+"the leader lacks committed entries, so a node must have voted with an old copy of its disk; this replica keeps its records and does not follow: copy its data directory, then either empty it, or continue from it with `highwater recover`");
+    }
+    Err(malformed(format!("its entry {other} contradicts {committed}, committed here")))
 }
 
 fn does_not_follow(id: LogId, previous: Option<LogId>) -> RefusedRequest {

@@ -145,7 +145,7 @@ impl RaftHost {
             let (apply_retry, reservations) = (parts.apply_retry.clone(), parts.reservations.clone());
             let applied_term = log.applied().0.map_or(Term::ZERO, |applied| applied.term);
             let (term_sender, applied_term) = watch::channel(applied_term);
-            let clock = self.parts.clock.clone();
+            let clock = self.clock();
             let machine = StateMachine::new(log.clone(), clock, term_sender, apply_retry.clone(), reservations);
             let log_store = LogStore::new(
                 log.clone(),
@@ -253,7 +253,7 @@ impl RaftHost {
             activity: parts.activity,
             driver: self.driver.clone(),
             heard_leader: Mutex::new(None),
-            inbound: tokio::sync::Mutex::new(()),
+            inbound: Arc::default(),
             fast_path: tokio::sync::Mutex::default(),
             history_copy: Arc::default(),
             is_transferring: watch::Sender::new(false),
@@ -322,7 +322,7 @@ fn damage_of_only_replica(node: NodeId, log: &RaftLog) -> Option<String> {
     let is_alone = members.nodes().all(|(member, _)| *member == node.0);
     let DamagedSegment { file, position, damage, .. } = damaged;
     is_alone.then(|| format!(
-        "{} is damaged at position {position}: {damage}; there is no other replica to fetch it from: restore it from a backup",
+        "{} is damaged at position {position}: {damage}; there is no other replica to fetch it from: restore the topic from a backup",
         file.display()
     ))
 }

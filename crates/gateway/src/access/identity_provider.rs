@@ -118,7 +118,7 @@ impl IdentityProvider {
 
     fn check_with(&self, token: &str, keys: Option<Arc<TokenKeys>>) -> Result<TokenUser, TokenError> {
         let keys = keys.ok_or(TokenError::NoKeys)?;
-        self.rules.check(token, &keys, self.clock.now())
+        self.rules.check(token, &keys, self.clock.latest())
     }
 
     /// Refreshes the keys periodically until the node stops. If an attempt fails, the current keys stay in use.

@@ -198,7 +198,7 @@ impl Limited {
     fn is_valid(&self, records: &AccessRecords) -> bool {
         let renewed = self.renewed.read();
         let login = renewed.as_ref().unwrap_or(&self.principal);
-        login.is_valid(records, || self.broker.clock().now())
+        login.is_valid(records, || self.broker.clock().latest())
     }
 }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_broker::{NodeLocation, NodeReport, ReplicaRole, ReplicaState, TlsReport};
+use highwater_broker::{NodeFault, NodeLocation, NodeReport, ReplicaRole, ReplicaState, TlsReport};
 use highwater_proto::internal::v1 as internal;
 use highwater_proto::v1;
 use highwater_types::{Incarnation, NodeId, Offset, PartitionId, PartitionIndex, TopicId};
@@ -90,6 +90,12 @@ pub fn report(report: &NodeReport) -> v1::NodeReport {
         read_only_reason: report.read_only.clone().unwrap_or_default(),
         certificate_valid_for_ms: report.tls.map(|tls| millis(tls.certificate_valid_for)),
         plain_connections: report.tls.map_or(0, |tls| tls.plain_connections),
+        faults: report
+            .faults
+            .iter()
+            .cloned()
+            .map(|NodeFault { kind, message, next }| v1::NodeFault { kind, message, next })
+            .collect(),
     }
 }
 
@@ -176,6 +182,11 @@ pub fn node_report(message: internal::ReportNodeResponse) -> NodeReport {
         data_bytes: told.data_bytes,
         replicas: told.replicas,
         read_only: Some(told.read_only_reason).filter(|reason| !reason.is_empty()),
+        faults: told
+            .faults
+            .into_iter()
+            .map(|v1::NodeFault { kind, message, next }| NodeFault { kind, message, next })
+            .collect(),
         tls: told.certificate_valid_for_ms.map(|valid_for| TlsReport {
             certificate_valid_for: Duration::from_millis(valid_for),
             plain_connections: told.plain_connections,

@@ -12,7 +12,7 @@ impl<R: Replica> Appender<R> {
         match config.message_timestamp_type {
             TimestampType::CreateTime => (batch, None),
             TimestampType::LogAppendTime => {
-                let now = self.partition.clock.now();
+                let now = self.partition.clock.latest();
                 (batch.with_log_append_time(now), Some(now))
             }
         }

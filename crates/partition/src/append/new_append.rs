@@ -75,6 +75,10 @@ impl<R: Replica> NewAppend<R> {
                 Err(passing @ (PartitionError::NotServing | PartitionError::CutOff)) => passing,
                 known => return known.map(drop),
             };
+            // This is no passing gap, and other partitions of the request would wait too.
+            if self.partition.replica.lacks_majority_for(SERVING_WAIT_MAX) {
+                return Err(passing);
+            }
             let until = *until.get_or_insert_with(|| self.deadline.min(Instant::now() + SERVING_WAIT_MAX));
             if timeout_at(until, self.partition.replica.until_settled()).await.is_err() {
                 return Err(passing);

@@ -117,7 +117,7 @@ impl<R: Replica> Appender<R> {
         config: &TopicConfig,
         round: &mut Round<R>,
     ) -> ControlFlow<()> {
-        let now = self.partition.clock.now();
+        let now = self.partition.clock.latest();
         let Some(marker) = marker else {
             self.answer_duplicate(self.partition.watermarks().high_watermark(), now, config);
             return ControlFlow::Continue(());
@@ -141,7 +141,7 @@ impl<R: Replica> Appender<R> {
             Work::Records(records) => records.as_slice(),
             Work::Batch(..) | Work::Marker(_) | Work::AbortOrphan(_) => &[],
         });
-        let built = build_batch(records, self.partition.clock.now())
+        let built = build_batch(records, self.partition.clock.latest())
             .map_err(PartitionError::from)
             .and_then(|batch| check_size(batch.size_in_bytes(), config).map(|()| batch));
         let batch = match built {

@@ -323,6 +323,10 @@ impl Replica for FakeReplica {
         true
     }
 
+    fn lacks_majority_for(&self, _: std::time::Duration) -> bool {
+        false
+    }
+
     async fn make_room(&self, _: usize) {}
 
     async fn read(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<LogSlices, PartitionError> {

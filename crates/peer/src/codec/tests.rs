@@ -189,10 +189,11 @@ fn every_reply_arrives_as_it_was_sent() {
 
 #[test]
 fn a_ping_and_its_pong_arrive_as_they_were_sent() {
-    let ping = Ping { epoch: ProcessEpoch(9), sent_at_us: u64::MAX, is_heard: true };
+    let ping =
+        Ping { epoch: ProcessEpoch(9), sent_at_us: u64::MAX, is_heard: true, is_padded: false, vitals: None };
     let (frame, _) = encode_request(Correlation(1), DEADLINE, Request::Ping(ping), CHUNK).unwrap();
     assert_eq!(decode_ping(&arrived(&frame)).unwrap(), ping);
-    let pong = Pong { epoch: ProcessEpoch(3), sent_at_us: 0, run: Some(12) };
+    let pong = Pong { epoch: ProcessEpoch(3), sent_at_us: 0, run: Some(12), vitals: None };
     let frame = arrived(&pong_frame(Correlation(1), pong).unwrap());
     let Ok(Reply::Pong(found)) = decode_reply(&frame).unwrap() else { panic!("a pong") };
     assert_eq!(found, pong);
@@ -351,9 +352,9 @@ fn a_length_above_the_limit_is_refused_by_the_header_alone() {
 #[test]
 fn frames_have_the_same_bytes_in_every_version() {
     let mut frames = frames();
-    let ping = Ping { epoch: ProcessEpoch(9), sent_at_us: 12, is_heard: true };
+    let ping = Ping { epoch: ProcessEpoch(9), sent_at_us: 12, is_heard: true, is_padded: false, vitals: None };
     frames.push(bytes_of(&encode_request(Correlation(1), DEADLINE, Request::Ping(ping), CHUNK).unwrap().0));
-    let pong = Pong { epoch: ProcessEpoch(3), sent_at_us: 12, run: Some(12) };
+    let pong = Pong { epoch: ProcessEpoch(3), sent_at_us: 12, run: Some(12), vitals: None };
     frames.push(bytes_of(&pong_frame(Correlation(1), pong).unwrap()));
     let checksums: Vec<u32> = frames.iter().map(|frame| crc32c::crc32c(frame)).collect();
     let expected = [

@@ -9,6 +9,7 @@ use crate::admission::AdmitAll;
 
 fn identity_of(node: u64) -> PeerIdentity {
     PeerIdentity {
+        recovered_lsn: None,
         cluster: ClusterId(Uuid::from_u128(1)),
         node: NodeId(node),
         incarnation: Incarnation(5),

@@ -82,7 +82,13 @@ mod tests {
 
     fn process(epoch: u64) -> PeerIdentity {
         let (cluster, node) = (ClusterId(Uuid::nil()), NodeId(2));
-        PeerIdentity { cluster, node, incarnation: Incarnation(1), process: ProcessEpoch(epoch) }
+        PeerIdentity {
+            cluster,
+            node,
+            incarnation: Incarnation(1),
+            process: ProcessEpoch(epoch),
+            recovered_lsn: None,
+        }
     }
 
     #[test]

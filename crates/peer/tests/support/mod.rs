@@ -30,6 +30,7 @@ pub const PATIENCE: Duration = Duration::from_secs(30);
 
 pub fn identity(node: NodeId) -> PeerIdentity {
     PeerIdentity {
+        recovered_lsn: None,
         cluster: ClusterId(Uuid::from_u128(1)),
         node,
         incarnation: Incarnation(node.0 * 100),

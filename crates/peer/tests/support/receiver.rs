@@ -73,6 +73,6 @@ impl RequestHandler for Receiver {
         if ping.epoch != from.process {
             return Err(RefusedRequest::Malformed { reason: "a ping of another process".to_owned() });
         }
-        Ok(Pong { epoch: ProcessEpoch(7), sent_at_us: ping.sent_at_us, run: Some(3) })
+        Ok(Pong { epoch: ProcessEpoch(7), sent_at_us: ping.sent_at_us, run: Some(3), vitals: None })
     }
 }

@@ -10,6 +10,7 @@ use highwater_archive::Bucket;
 use highwater_broker::{Broker, BrokerOptions, ExternalAddresses, KnownNodes, NodeMembership};
 use highwater_consensus::{HostParts, RaftHost};
 use highwater_peer::{Admission, Dialer, PeerIdentity, PeerLimits, PeerOptions, PeerTransport};
+use highwater_storage::Store;
 use highwater_storage::directory::{DataDirectory, Identity};
 use highwater_types::{Clock, ErrorCode, Random};
 use tokio::sync::watch;
@@ -69,9 +70,14 @@ impl NodeStart<'_> {
         let Opened { directory, store } =
             open(self.config, self.data, &channels, &mut self.join, report.clone(), &clock, &random).await?;
         let discard_check = store.quarantine().map(|_| DiscardCheck::new(self.config, &directory));
-        let identity = peer_identity(&directory);
-        let admission: Arc<dyn Admission> =
-            Arc::new(PeerAdmission::new(identity.cluster, directory.recovery(), known.clone(), report.clone()));
+        let identity = peer_identity(&directory, &store);
+        let admission: Arc<dyn Admission> = Arc::new(PeerAdmission::new(
+            identity.cluster,
+            directory.recovery(),
+            known.clone(),
+            Arc::clone(&store),
+            report.clone(),
+        ));
         let transport = PeerTransport::new(
             peer_options(identity, Arc::clone(&admission)),
             self.dialer,
@@ -81,7 +87,7 @@ impl NodeStart<'_> {
             member: identity.member(),
             epoch: identity.process,
             store,
-            clock: Arc::clone(&clock),
+            clock,
             random: Arc::clone(&random),
             transport: transport.clone(),
         });
@@ -91,7 +97,7 @@ impl NodeStart<'_> {
         let peers = PeerServer::start(&host, identity, admission, self.replication, self.own_thread)
             .map_err(StartError::Thread)?;
         let remote = Arc::new(ClusterClient::new(transport, Arc::clone(&channels)));
-        let starting = Broker::start(options, Arc::clone(&host), remote, clock, random, known.clone());
+        let starting = Broker::start(options, Arc::clone(&host), remote, host.clock(), random, known.clone());
         match self.join.showing_obstacles(&known, starting).await {
             Ok(broker) => {
                 if let Some(discard_check) = discard_check {
@@ -129,9 +135,15 @@ async fn stop_when_discardable(
 }
 
 /// Returns the identity that the node presents to its peers.
-fn peer_identity(directory: &DataDirectory) -> PeerIdentity {
+fn peer_identity(directory: &DataDirectory, store: &Store) -> PeerIdentity {
     let Identity { cluster, node, incarnation, .. } = directory.identity();
-    PeerIdentity { cluster, node, incarnation, process: directory.epoch() }
+    PeerIdentity {
+        cluster,
+        node,
+        incarnation,
+        process: directory.epoch(),
+        recovered_lsn: store.recovered_lsn(),
+    }
 }
 
 /// Returns the options for connections to peers.

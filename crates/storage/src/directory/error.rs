@@ -29,7 +29,7 @@ pub enum DirectoryError {
     },
     /// The directory contains data but no identity file.
     #[error(
-        "{} holds data ({found}) but its identity file is missing: restore the file from a backup; \
+        "{} holds data ({found}) but its identity file is missing: if it was moved, move it back; otherwise start the node in an empty directory; \
          a new one is never created over existing data",
         path.display()
     )]
@@ -42,7 +42,7 @@ pub enum DirectoryError {
     /// The identity file exists, but a subdirectory is missing.
     #[error(
         "data directory {} lacks its subdirectory {missing}: part of the data was removed; \
-         restore it, or start this node in an empty directory",
+         if it was moved, move it back; otherwise start this node in an empty directory",
         path.display()
     )]
     Incomplete {
@@ -53,7 +53,7 @@ pub enum DirectoryError {
     },
     /// The identity file is corrupt.
     #[error(
-        "the identity file of data directory {} is damaged ({problem}): restore it from a backup",
+        "the identity file of data directory {} is damaged ({problem}): start the node in an empty directory: it copies its data from the other nodes, or from a backup with `highwater backup restore`",
         path.display()
     )]
     IdentityDamaged {

@@ -29,6 +29,10 @@ pub(crate) const BOOT_FROM_QUARANTINE: [&std::ffi::CStr; 2] = [c"../boot", c"../
 pub const LOCK: &str = "lock";
 /// Empty file whose allocated blocks are kept for the next start.
 pub const RESERVE: &str = "reserve";
+/// File that records how far the journals of the other nodes have come.
+pub const PEERS: &str = "peers";
+/// Empty file that marks the data as an old copy. It is in [`CHECKPOINT`], so that it is set aside with the data.
+pub const OLD_COPY: &str = "checkpoint/old-copy";
 /// Unix socket that accepts administrative requests from this machine.
 pub const ADMIN_SOCKET: &str = "admin.sock";
 

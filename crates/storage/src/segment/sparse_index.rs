@@ -164,7 +164,7 @@ impl SparseIndex {
 
     /// Returns the location of the last indexed batch from which a scan finds what it seeks.
     ///
-    /// `read_block` gets the number of a block and the position of its first batch, and returns the block's bytes in both
+    /// `read_block` gets the number of a block and returns the block's bytes in both
     /// files. If they are missing or corrupt, the scan merely starts earlier in the block.
     pub(crate) fn floor(
         &mut self,
@@ -294,7 +294,7 @@ mod tests {
         }
         let mut reads = 0;
         for ordinal in 0..BATCHES {
-            let found = index.floor(Seek::Ordinal(ordinal), |number, _| {
+            let found = index.floor(Seek::Ordinal(ordinal), |number| {
                 reads += 1;
                 Some([&offsets, &times].map(|file| file[number << 12..][..1 << 12].to_vec()))
             });

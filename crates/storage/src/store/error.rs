@@ -103,7 +103,7 @@ pub enum OpenError {
     Section(String),
 }
 
-const CHECKPOINT_HINT: &str = "if the directory `checkpoint` was moved, move it back; otherwise restore the whole data directory from a backup";
+const CHECKPOINT_HINT: &str = "if the directory `checkpoint` was moved, move it back; otherwise start the node in an empty directory: it copies its data from the other nodes, or from a backup with `highwater backup restore`";
 
 impl OpenError {
     pub(super) fn io(doing: &'static str) -> impl FnOnce(io::Error) -> Self {

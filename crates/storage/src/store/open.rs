@@ -15,6 +15,7 @@ use super::take_checkpoint::{Checkpoints, assemble};
 use super::{OnFailure, OpenError, Store};
 use crate::checkpoint::{self, Checkpoint};
 use crate::directory;
+use crate::directory::old_copy::{self, PeerJournals};
 use crate::disk::{Disk, DiskThreads};
 use crate::journal::{Journal, JournalOptions, RecoveryFile, ResumePoint};
 use crate::layout;
@@ -43,7 +44,7 @@ impl Store {
     /// Opens the store in the root directory of the disk. If that directory is empty, creates the store.
     ///
     /// Blocks during recovery, which reads the journal but no stored records. On a simulated disk, this must
-    /// be called within a tokio runtime. If the journal is corrupt, the store is read-only (see
+    /// be called within a tokio runtime. If the journal is corrupt or an old copy, the store is read-only (see
     /// [`Store::quarantine`]).
     ///
     /// # Errors
@@ -53,7 +54,29 @@ impl Store {
         options: &StoreOptions,
         random: &dyn Random,
     ) -> Result<Arc<Self>, OpenError> {
-        let opened = Self::recover(Arc::clone(&disk), options, random);
+        let is_old_copy = old_copy::is_marked(&*disk).map_err(OpenError::io("reading the data directory"))?;
+        Self::open_as(is_old_copy, disk, options, random)
+    }
+
+    /// Like [`Store::open`], but also accepts an old copy. After the loss of a majority, that may be all that is left.
+    ///
+    /// # Errors
+    /// Same as [`Store::open`].
+    pub fn open_for_recovery(
+        disk: Arc<dyn Disk>,
+        options: &StoreOptions,
+        random: &dyn Random,
+    ) -> Result<Arc<Self>, OpenError> {
+        Self::open_as(false, disk, options, random)
+    }
+
+    fn open_as(
+        is_old_copy: bool,
+        disk: Arc<dyn Disk>,
+        options: &StoreOptions,
+        random: &dyn Random,
+    ) -> Result<Arc<Self>, OpenError> {
+        let opened = Self::recover(is_old_copy, Arc::clone(&disk), options, random);
         if opened.as_ref().is_err_and(OpenError::is_disk_failure) {
             directory::revoke_boot_record(&*disk);
         }
@@ -61,6 +84,7 @@ impl Store {
     }
 
     fn recover(
+        is_old_copy: bool,
         disk: Arc<dyn Disk>,
         options: &StoreOptions,
         random: &dyn Random,
@@ -75,9 +99,9 @@ impl Store {
         };
         let open_max = disk.open_files_max() / limits::OPEN_FILES_PER_SEGMENT;
         let maps = MapBudget::bounded(options.mapped_segments_max, open_max);
-        let recovered = recover(&disk, &base, &journal_directory, &maps, options)?;
+        let recovered = recover(&disk, &base, &journal_directory, &maps, options, is_old_copy)?;
         if let Some(corruption) = recovered.corruption.clone() {
-            tracing::error!(%corruption, "the journal is damaged: the node is quarantined and serves only data that the checkpoint proves whole");
+            tracing::error!(%corruption, "the journal is damaged or outdated: the node is quarantined and serves only data that the checkpoint proves whole");
             return Ok(Self::quarantined(disk, base.journal_id, maps, recovered, corruption));
         }
         Self::start(disk, options, maps, &base, recovered)
@@ -104,6 +128,8 @@ impl Store {
         });
         let groups = groups.gather();
         Arc::new(Self {
+            recovered_lsn: None,
+            peer_journals: PeerJournals::load(&*services.disk),
             services,
             journal_id,
             quarantine: Some(reason),
@@ -179,6 +205,8 @@ impl Store {
         let journal = services.journal.get_or_init(|| journal);
         journal.recycle_before(replay_from).map_err(OpenError::io("recycling the journal"))?;
         Ok(Arc::new(Self {
+            recovered_lsn: Some(start.next_lsn - 1),
+            peer_journals: PeerJournals::load(&*services.disk),
             services,
             journal_id: base.journal_id,
             quarantine: None,

@@ -13,6 +13,7 @@ use highwater_types::{RaftGroupId, mutant};
 use super::raft_log_replay::RaftLogReplay;
 use super::{OpenError, StoreOptions};
 use crate::checkpoint::Checkpoint;
+use crate::directory::old_copy;
 use crate::disk::Disk;
 use crate::journal::file_name;
 use crate::journal::frame::Change;
@@ -42,13 +43,14 @@ pub(super) fn recover(
     journal_directory: &Path,
     maps: &Arc<MapBudget>,
     options: &StoreOptions,
+    is_old_copy: bool,
 ) -> Result<Recovered, OpenError> {
     let mut replay = Replay::new(base)?;
     let files = scan::live_files(&**disk, journal_directory).map_err(OpenError::io("listing the journal"))?;
     let mut recovered = Recovered {
         groups: Vec::new(),
         removed: Vec::new(),
-        corruption: None,
+        corruption: is_old_copy.then(|| old_copy::REASON.to_owned()),
         next_lsn: base.durable_lsn + 1,
         durable_lsn: base.durable_lsn,
         last_generation: files.keys().next_back().copied().unwrap_or(0),

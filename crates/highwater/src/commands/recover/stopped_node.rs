@@ -51,7 +51,7 @@ impl StoppedNode {
             // No callback is needed: whoever waits for the journal receives its errors.
             on_failure: Arc::new(|_| ()),
         };
-        let store = Store::open(Arc::clone(directory.disk()), &store_options, &SystemRandom)
+        let store = Store::open_for_recovery(Arc::clone(directory.disk()), &store_options, &SystemRandom)
             .map_err(|error| CliError::Store(error.into()))?;
         Ok(Self { directory, store })
     }

@@ -1,0 +1,83 @@
+//! Puts into words what only half works on a node. The status, the log and the metrics all use this.
+
+use std::time::Duration;
+
+use highwater_consensus::{ClockFault, ClockReference, DiskFault, Link, MachineFaults};
+use highwater_types::NodeId;
+use highwater_types::wording::span;
+
+const DISK_HUNG: &str = "disk_hung";
+const DISK_SLOW: &str = "disk_slow";
+const CLOCK_WRONG: &str = "clock_wrong";
+const LINK_BROKEN: &str = "link_broken";
+const MEMORY_SHORT: &str = "memory_short";
+
+/// A fault of a node that still runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeFault {
+    /// One of [`NodeFault::KINDS`], unless it comes from a later version.
+    pub kind: String,
+    /// The cause, with the node.
+    pub message: String,
+    /// What the cluster does about it, and what the operator should do.
+    pub next: String,
+}
+
+impl NodeFault {
+    /// The kinds that this version reports.
+    pub const KINDS: [&str; 5] = [DISK_HUNG, DISK_SLOW, CLOCK_WRONG, LINK_BROKEN, MEMORY_SHORT];
+
+    fn new(kind: &str, message: String, next: impl Into<String>) -> Self {
+        Self { kind: kind.to_owned(), message, next: next.into() }
+    }
+
+    pub(crate) fn all(node: NodeId, faults: MachineFaults) -> Vec<Self> {
+        let disk = faults.disk.map(|fault| Self::disk(node, fault));
+        let clock = faults.clock.map(|fault| Self::clock(node, fault));
+        disk.into_iter().chain(clock).chain(faults.links.into_iter().map(Self::link)).collect()
+    }
+
+    fn disk(node: NodeId, fault: DiskFault) -> Self {
+        match fault {
+            DiskFault::Hung(time) => Self::new(
+                DISK_HUNG,
+                format!("the disk of node {node} hangs: it has not answered for {}", span(time)),
+                "other nodes lead its partitions where they can; check the volume and the kernel's log",
+            ),
+            DiskFault::Slow(time) => Self::new(
+                DISK_SLOW,
+                format!("the disk of node {node} is slow: a sync takes {} ms", time.as_millis()),
+                "nodes with much faster disks take over its partitions; check the volume's limits, and what else uses it",
+            ),
+        }
+    }
+
+    fn clock(node: NodeId, ClockFault { ahead_ms, reference }: ClockFault) -> Self {
+        let distance = span(Duration::from_millis(ahead_ms.unsigned_abs()));
+        let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
+        let (other, next) = match reference {
+ClockReference::Majority => ("the cluster's time".to_owned(), "the node uses the cluster's time; correct its clock, and check NTP".to_owned()),
+ClockReference::BeforeJump(left) => ("its time before a jump".to_owned(), format!("data expires by the old time for another {}: correct the clock before that, or restart the node if the new time is right", span(left))),
+ClockReference::Node(other) => (format!("that of node {other}"), "retention by time waits until a majority of the clocks agree: correct the wrong one, and check NTP".to_owned()),
+};
+        Self::new(CLOCK_WRONG, format!("the clock of node {node} is {distance} {side} {other}"), next)
+    }
+
+    pub(crate) fn link(Link { from, to }: Link) -> Self {
+        Self::new(
+            LINK_BROKEN,
+            format!("node {from} cannot reach node {to}, although both are running"),
+            format!(
+                "one of them gives up its leaderships; check firewalls, routes and the MTU on the link from node {from} to the peer port of node {to}"
+            ),
+        )
+    }
+
+    pub(crate) fn memory(node: NodeId, purpose: &str) -> Self {
+        Self::new(
+            MEMORY_SHORT,
+            format!("node {node} is short of memory for {purpose}"),
+            "clients wait, and frozen ones are disconnected: the node's log names them; give the node more memory, or let clients use smaller requests",
+        )
+    }
+}

@@ -1,0 +1,263 @@
+//! The time by which a node expires data: the time that a majority of the nodes agrees on (R24).
+//!
+//! Every clock is kept as its distance from this process's monotonic clock. That distance changes only when a clock jumps.
+//!
+//! | situation | the node's time |
+//! | --- | --- |
+//! | a majority of the machines' clocks agree | theirs |
+//! | no majority, but this node or a peer has had one | continues from that time by the monotonic clock |
+//! | no majority since they started | the earliest of their clocks, and it is not trusted |
+//! | a single node | its machine's clock, but a jump counts only after [`DISTRUST`] |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_types::{Clock, NodeId, TimestampMs};
+use parking_lot::RwLock;
+use tokio::time::Instant;
+
+use crate::Vitals;
+
+/// Clocks agree if they are this close. Even machines without NTP usually are, and a ping takes far less.
+const TOLERANCE_MS: u64 = 5000;
+/// Time for which a single node ignores a jump. An operator needs that long to act on an alert.
+const DISTRUST: Duration = Duration::from_secs(3600);
+/// A silent node's clock may have been corrected since.
+const READING_LASTS: Duration = Duration::from_secs(2);
+
+/// What is wrong with this machine's clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ClockFault {
+    /// Negative if the clock is behind.
+    pub ahead_ms: i64,
+    /// What the clock differs from.
+    pub reference: ClockReference,
+}
+
+/// What a machine's clock is compared with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClockReference {
+    /// The time of a majority, which the node uses.
+    Majority,
+    /// A single node's time before a jump, which it uses for this much longer.
+    BeforeJump(Duration),
+    /// Another node's clock. Nobody knows which is right.
+    Node(NodeId),
+}
+
+pub(crate) struct ClusterClock {
+    machine: Arc<dyn Clock>,
+    origin: Instant,
+    state: RwLock<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The distances for [`Clock::now`] and [`Clock::latest`].
+    now: i64,
+    latest: i64,
+    /// Whether `now` goes back to a majority of several nodes.
+    is_agreed: bool,
+    is_alone: bool,
+    jumped_at: Option<Instant>,
+    fault: Option<ClockFault>,
+    /// `None` for a node of an older version, which has no say.
+    readings: BTreeMap<NodeId, Option<Reading>>,
+}
+
+#[derive(Clone, Copy)]
+struct Reading {
+    machine: i64,
+    agreed: Option<i64>,
+    at: Instant,
+}
+
+fn agree(one: i64, other: i64) -> bool {
+    one.abs_diff(other) <= TOLERANCE_MS
+}
+
+impl ClusterClock {
+    pub(crate) fn new(machine: Arc<dyn Clock>) -> Self {
+        let now = machine.now().0;
+        Self {
+            machine,
+            origin: Instant::now(),
+            state: RwLock::new(State { now, latest: now, ..State::default() }),
+        }
+    }
+
+    /// Notes the clocks in the answer to a ping that was sent at `asked_at`.
+    pub(crate) fn hear(&self, node: NodeId, vitals: Option<&Vitals>, asked_at: Instant) {
+        let reading = vitals.map(|vitals| Reading {
+            machine: self.distance(vitals.machine_time),
+            agreed: vitals.agreed_time.map(|time| self.distance(time)),
+            at: asked_at,
+        });
+        self.state.write().readings.insert(node, reading);
+    }
+
+    /// Decides anew what time it is. `peers` are all other nodes of the cluster, dead or alive.
+    pub(crate) fn compare(&self, peers: &BTreeSet<NodeId>) {
+        let (own, mut state) = (self.distance(self.machine.now()), self.state.write());
+        state.readings.retain(|node, _| peers.contains(node));
+        let nodes = 1 + peers.len() - state.readings.values().filter(|reading| reading.is_none()).count();
+        state.is_alone = nodes == 1;
+        if state.is_alone {
+            state.follow_machine(own)
+        } else {
+            state.follow_majority(own, nodes)
+        }
+        assert!(state.now <= state.latest, "the latest time is not before the current one");
+    }
+
+    pub(crate) fn machine_time(&self) -> TimestampMs {
+        self.machine.now()
+    }
+
+    /// Returns the time if a majority stands behind it.
+    pub(crate) fn agreed(&self) -> Option<TimestampMs> {
+        self.trusted().filter(|_| self.state.read().is_agreed)
+    }
+
+    pub(crate) fn fault(&self) -> Option<ClockFault> {
+        self.state.read().fault
+    }
+
+    fn uptime_ms(&self) -> i64 {
+        self.origin.elapsed().as_millis().try_into().unwrap_or(i64::MAX)
+    }
+
+    fn distance(&self, time: TimestampMs) -> i64 {
+        time.0.saturating_sub(self.uptime_ms())
+    }
+
+    /// Checks the machine's clock at each use, so that a jump cannot act before the next comparison.
+    fn time_at(&self, distance: i64) -> TimestampMs {
+        let (machine, expected) = (self.machine.now(), distance.saturating_add(self.uptime_ms()));
+        if agree(machine.0, expected) { machine } else { TimestampMs(expected) }
+    }
+}
+
+impl State {
+    fn follow_machine(&mut self, own: i64) {
+        let left = DISTRUST.saturating_sub(self.jumped_at.get_or_insert_with(Instant::now).elapsed());
+        if agree(own, self.now) || left.is_zero() {
+            (self.now, self.jumped_at) = (own, None);
+        }
+        (self.latest, self.is_agreed) = (self.now.max(own), false);
+        self.fault = fault(own, self.now, ClockReference::BeforeJump(left));
+    }
+
+    fn follow_majority(&mut self, own: i64, nodes: usize) {
+        let readings = self.readings.iter().filter_map(|(node, reading)| Some((*node, (*reading)?)));
+        let readings: Vec<_> = readings.filter(|(_, reading)| reading.at.elapsed() < READING_LASTS).collect();
+        let clocks = || std::iter::once(own).chain(readings.iter().map(|(_, reading)| reading.machine));
+        let majority =
+            clocks().find(|clock| clocks().filter(|other| agree(*clock, *other)).count() * 2 > nodes);
+        let agreed = majority
+            .or(self.is_agreed.then_some(self.now))
+            .or_else(|| readings.iter().filter_map(|(_, reading)| reading.agreed).min());
+        (self.is_agreed, self.jumped_at) = (agreed.is_some(), None);
+        self.now = agreed.unwrap_or_else(|| clocks().fold(self.now, i64::min));
+        self.latest = agreed.unwrap_or_else(|| clocks().fold(self.now, i64::max));
+        self.fault = match agreed {
+            Some(agreed) => fault(own, agreed, ClockReference::Majority),
+            None => readings
+                .iter()
+                .find_map(|(node, reading)| fault(own, reading.machine, ClockReference::Node(*node))),
+        };
+    }
+}
+
+fn fault(own: i64, other: i64, reference: ClockReference) -> Option<ClockFault> {
+    (!agree(own, other)).then(|| ClockFault { ahead_ms: own.saturating_sub(other), reference })
+}
+
+impl Clock for ClusterClock {
+    fn now(&self) -> TimestampMs {
+        self.time_at(self.state.read().now)
+    }
+
+    fn latest(&self) -> TimestampMs {
+        self.time_at(self.state.read().latest)
+    }
+
+    fn trusted(&self) -> Option<TimestampMs> {
+        let state = self.state.read();
+        (state.is_agreed || state.is_alone).then(|| self.time_at(state.now))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicI64, Ordering};
+
+    use tokio::time::advance;
+
+    use super::*;
+
+    const YEAR: i64 = 365 * 86_400_000;
+    const RIGHT: i64 = 50 * YEAR;
+
+    struct Machine(AtomicI64);
+
+    impl Clock for Machine {
+        fn now(&self) -> TimestampMs {
+            TimestampMs(self.0.load(Ordering::Relaxed))
+        }
+    }
+
+    fn started_at(time: i64) -> (Arc<Machine>, ClusterClock) {
+        let machine = Arc::new(Machine(time.into()));
+        (machine.clone(), ClusterClock::new(machine))
+    }
+
+    fn hear(clock: &ClusterClock, node: u64, machine: i64, agreed: Option<i64>) {
+        let vitals = Vitals {
+            machine_time: TimestampMs(machine),
+            agreed_time: agreed.map(TimestampMs),
+            ..Vitals::of_healthy_node()
+        };
+        clock.hear(NodeId(node), Some(&vitals), Instant::now());
+        clock.compare(&[NodeId(2), NodeId(3)].into());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_jump_counts_only_once_a_majority_has_made_it() {
+        for jump in [YEAR, -YEAR] {
+            let (machine, clock) = started_at(RIGHT);
+            hear(&clock, 2, RIGHT, None);
+            machine.0.fetch_add(jump, Ordering::Relaxed);
+            assert_eq!(clock.now().0, RIGHT, "not even until the next comparison");
+            hear(&clock, 2, RIGHT, None);
+            assert_eq!((clock.trusted(), clock.latest().0), (Some(TimestampMs(RIGHT)), RIGHT));
+            assert_eq!(clock.fault(), Some(ClockFault { ahead_ms: jump, reference: ClockReference::Majority }));
+            hear(&clock, 3, RIGHT + jump, None);
+            assert_eq!((clock.now().0, clock.fault()), (RIGHT + jump, None));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_starts_with_a_wrong_clock_trusts_no_time_until_a_peer_knows_it() {
+        let (_, clock) = started_at(RIGHT + YEAR);
+        assert_eq!(clock.trusted(), None);
+        hear(&clock, 2, RIGHT, None);
+        assert_eq!((clock.trusted(), clock.now().0, clock.latest().0), (None, RIGHT, RIGHT + YEAR));
+        assert_eq!(clock.fault().unwrap().reference, ClockReference::Node(NodeId(2)));
+        hear(&clock, 2, RIGHT, Some(RIGHT));
+        assert_eq!(clock.trusted(), Some(TimestampMs(RIGHT)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_single_node_believes_a_jump_after_an_hour() {
+        let (machine, clock) = started_at(RIGHT);
+        machine.0.fetch_add(YEAR, Ordering::Relaxed);
+        clock.compare(&BTreeSet::new());
+        assert_eq!((clock.trusted(), clock.latest().0), (Some(TimestampMs(RIGHT)), RIGHT + YEAR));
+        assert_eq!(clock.fault().unwrap().reference, ClockReference::BeforeJump(DISTRUST));
+        advance(DISTRUST).await;
+        clock.compare(&BTreeSet::new());
+        assert_eq!((clock.now().0, clock.fault()), (RIGHT + YEAR, None));
+    }
+}

@@ -1,0 +1,325 @@
+//! Decides whether this node is fit to lead, from its disk and its links (R25).
+//!
+//! An unfit node cannot rely on a leadership transfer, which needs the disk and the links. Instead, it **resigns**: for a
+//! moment, its pings ask for no support, so all promises to it expire. It then does not win its followers back in any group
+//! in which its **heirs**, the healthy nodes, are a majority. These elect another leader, as if it had died. It goes on leading
+//! the groups that need it, and it still votes.
+//!
+//! If a link between two live nodes is broken, the end with more broken links is unfit, or else the one with the higher id.
+//! All leaders and their clients are then on nodes that reach each other.
+//!
+//! Invariant: fitness only makes a node do less. A wrong verdict costs an election, never a record.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use highwater_storage::journal::DiskDelay;
+use highwater_types::NodeId;
+use tokio::time::Instant;
+
+use crate::liveness::SUPPORT;
+use crate::{RaftGroupStatus, Vitals};
+
+/// A cloud's disk can pause for a second or two. Waiting this long leaves time for an election and the clients' retries.
+const HUNG_AFTER: Duration = Duration::from_secs(5);
+/// A slow disk gives way only if the others are this many times as fast. Under overload, all disks are slow.
+const SLOWER_BY: u32 = 4;
+/// Twenty pings in a row are lost by then.
+const SILENT_AFTER: Duration = Duration::from_millis(1500);
+/// When a node dies or returns, the others notice at different times, because an attempt to connect can take three seconds.
+const BROKEN_AFTER: Duration = Duration::from_secs(4);
+/// Outlasts a promise, including one for a ping that is still on its way.
+const RESIGNATION: Duration = SUPPORT.saturating_mul(2);
+/// Time without a fault before a node takes leadership back. It doubles if the fault returns within [`PROBATION_MAX`].
+const PROBATION_MIN: Duration = Duration::from_secs(20);
+const PROBATION_MAX: Duration = Duration::from_secs(600);
+
+/// Whether a node should lead. Ordered from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fitness {
+    /// Nothing is known against it.
+    Fit,
+    /// It had a fault a short while ago.
+    OnProbation,
+    /// Its disk is much slower than the others.
+    Slow,
+    /// Its disk hangs, or a link is broken.
+    Unfit,
+}
+
+impl Fitness {
+    /// Returns whether a node with this fitness should take over from `leader`. Pass [`Fitness::Unfit`] for a leader that
+    /// must hand over for another reason.
+    pub fn may_succeed(self, leader: Self) -> bool {
+        self == Self::Fit || self < leader
+    }
+}
+
+/// What is wrong with a disk that reports no error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DiskFault {
+    /// Each commit takes about this long.
+    Slow(Duration),
+    /// An operation has been waiting for this long.
+    Hung(Duration),
+}
+
+impl DiskFault {
+    pub(crate) fn of(delay: DiskDelay) -> Option<Self> {
+        let hung = (delay.stalled >= HUNG_AFTER).then_some(Self::Hung(delay.stalled));
+        hung.or(delay.is_slow.then_some(Self::Slow(delay.commit)))
+    }
+}
+
+/// The connections that one node opens to another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Link {
+    /// The node that calls.
+    pub from: NodeId,
+    /// The node that should answer.
+    pub to: NodeId,
+}
+
+struct Peer {
+    known_since: Instant,
+    answered_at: Option<Instant>,
+    vitals: Option<(Vitals, Instant)>,
+}
+
+impl Peer {
+    fn is_reached(&self) -> bool {
+        self.answered_at.is_some_and(|at| at.elapsed() < SILENT_AFTER)
+    }
+
+    fn is_unreached(&self) -> bool {
+        self.answered_at.unwrap_or(self.known_since).elapsed() >= SILENT_AFTER
+    }
+
+    fn vitals(&self) -> Option<&Vitals> {
+        self.vitals.as_ref().filter(|(_, at)| at.elapsed() < SILENT_AFTER).map(|(vitals, _)| vitals)
+    }
+}
+
+/// This node's fitness, and what it knows of the others'.
+pub(crate) struct FitnessJudge {
+    own: NodeId,
+    peers: BTreeMap<NodeId, Peer>,
+    /// The links between live nodes that fail now, and since when.
+    failing: BTreeMap<Link, Instant>,
+    fitness: Fitness,
+    /// Empty unless this node is unfit.
+    heirs: BTreeSet<NodeId>,
+    resigned_at: Option<Instant>,
+    faulty_at: Option<Instant>,
+    probation: Duration,
+}
+
+impl FitnessJudge {
+    pub(crate) fn new(own: NodeId) -> Self {
+        Self {
+            own,
+            peers: BTreeMap::new(),
+            failing: BTreeMap::new(),
+            fitness: Fitness::Fit,
+            heirs: BTreeSet::new(),
+            resigned_at: None,
+            faulty_at: None,
+            probation: PROBATION_MIN,
+        }
+    }
+
+    pub(crate) fn hear(&mut self, node: NodeId, vitals: Option<Vitals>) {
+        self.peers.entry(node).and_modify(|peer| peer.vitals = vitals.map(|vitals| (vitals, Instant::now())));
+    }
+
+    pub(crate) fn note_answer(&mut self, node: NodeId) {
+        self.peers.entry(node).and_modify(|peer| peer.answered_at = Some(Instant::now()));
+    }
+
+    /// Judges this node anew. `peers` are all other nodes of the cluster.
+    pub(crate) fn decide(&mut self, peers: &BTreeSet<NodeId>, disk: Option<DiskFault>) {
+        let now = Instant::now();
+        self.peers.retain(|node, _| peers.contains(node));
+        for node in peers {
+            self.peers.entry(*node).or_insert(Peer { known_since: now, answered_at: None, vitals: None });
+        }
+        let failing = self.failing_links().map(|link| (link, *self.failing.get(&link).unwrap_or(&now)));
+        self.failing = failing.collect();
+        let verdict = match disk {
+            _ if self.has_worse_links() => Fitness::Unfit,
+            Some(DiskFault::Hung(_)) => Fitness::Unfit,
+            Some(DiskFault::Slow(commit))
+                if self.reports().all(|(_, vitals)| vitals.disk_wait < commit / SLOWER_BY) =>
+            {
+                Fitness::Slow
+            }
+            Some(DiskFault::Slow(_)) | None => Fitness::Fit,
+        };
+        if verdict != Fitness::Fit {
+            if self.fitness == Fitness::Fit {
+                let is_relapse = self.faulty_at.is_some_and(|at| at.elapsed() < self.probation + PROBATION_MAX);
+                self.probation = if is_relapse { PROBATION_MAX.min(self.probation * 2) } else { PROBATION_MIN };
+            }
+            self.faulty_at = Some(now);
+        }
+        let is_on_probation = self.faulty_at.is_some_and(|at| at.elapsed() < self.probation);
+        self.fitness = if is_on_probation { verdict.max(Fitness::OnProbation) } else { verdict };
+        let heirs: BTreeSet<NodeId> =
+            peers.iter().copied().filter(|node| verdict == Fitness::Unfit && self.is_healthy(*node)).collect();
+        // With another heir, more groups can do without this node.
+        if !heirs.is_subset(&self.heirs) {
+            self.resigned_at = Some(now);
+        }
+        self.heirs = heirs;
+    }
+
+    fn reports(&self) -> impl Iterator<Item = (NodeId, &Vitals)> {
+        self.peers.iter().filter_map(|(node, peer)| Some((*node, peer.vitals()?)))
+    }
+
+    fn is_alive(&self, node: NodeId) -> bool {
+        node == self.own || self.reports().any(|(from, vitals)| from == node || vitals.reached.contains(&node))
+    }
+
+    fn is_healthy(&self, node: NodeId) -> bool {
+        // Disks that share a storage system hang together, and no node is then better than another.
+        let is_well = |vitals: &Vitals| vitals.fitness != Fitness::Unfit && vitals.disk_wait < HUNG_AFTER / 2;
+        self.is_alive(node) && self.peers[&node].vitals().is_none_or(is_well)
+    }
+
+    fn failing_links(&self) -> impl Iterator<Item = Link> {
+        let own = self
+            .peers
+            .iter()
+            .filter(|(_, peer)| peer.is_unreached())
+            .map(|(to, _)| Link { from: self.own, to: *to });
+        let reported = self
+            .reports()
+            .flat_map(|(from, vitals)| vitals.unreached.iter().map(move |to| Link { from, to: *to }));
+        own.chain(reported).filter(|link| self.is_alive(link.to))
+    }
+
+    fn has_worse_links(&self) -> bool {
+        let rank = |node: NodeId| {
+            let links = self.failing.keys().filter(|link| link.from == node || link.to == node);
+            (links.flat_map(|link| [link.from, link.to]).collect::<BTreeSet<_>>().len(), node)
+        };
+        self.broken_links().iter().any(|link| rank(link.from).max(rank(link.to)).1 == self.own)
+    }
+
+    /// Returns the links from and to this node that have been failing for a while.
+    pub(crate) fn broken_links(&self) -> Vec<Link> {
+        let broken = self.failing.iter().filter(|(_, since)| since.elapsed() >= BROKEN_AFTER);
+        broken.map(|(link, _)| *link).filter(|link| link.from == self.own || link.to == self.own).collect()
+    }
+
+    /// Returns the nodes that answer this node's pings, and those that do not.
+    pub(crate) fn reach(&self) -> (Vec<NodeId>, Vec<NodeId>) {
+        let nodes = |is: fn(&Peer) -> bool| {
+            self.peers.iter().filter(|(_, peer)| is(peer)).map(|(node, _)| *node).collect()
+        };
+        (nodes(Peer::is_reached), nodes(Peer::is_unreached))
+    }
+
+    pub(crate) fn is_unreached(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(Peer::is_unreached)
+    }
+
+    /// A node of an older version counts as fit.
+    pub(crate) fn fitness_of(&self, node: NodeId) -> Fitness {
+        if node == self.own {
+            return self.fitness;
+        }
+        self.peers.get(&node).and_then(Peer::vitals).map_or(Fitness::Fit, |vitals| vitals.fitness)
+    }
+
+    pub(crate) fn is_resigning(&self) -> bool {
+        self.resigned_at.is_some_and(|at| at.elapsed() < RESIGNATION)
+    }
+
+    /// Returns whether this node leaves a group to its heirs.
+    pub(crate) fn gives_way(&self, status: impl FnOnce() -> Option<RaftGroupStatus>) -> bool {
+        !self.heirs.is_empty()
+            && status().is_some_and(|status| status.has_majority(|voter| self.heirs.contains(&voter)))
+    }
+
+    /// Returns whether this node is unfit, and its heirs are a majority of the cluster.
+    pub(crate) fn is_dispensable(&self) -> bool {
+        self.heirs.len() * 2 > self.peers.len() + 1
+    }
+
+    pub(crate) fn is_out_of_touch(&self) -> bool {
+        self.is_dispensable()
+            || self.peers.values().filter(|peer| peer.is_unreached()).count() * 2 > self.peers.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Fitness::{Fit, OnProbation, Slow, Unfit};
+    use super::*;
+
+    const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+    const HUNG: Option<DiskFault> = Some(DiskFault::Hung(HUNG_AFTER));
+    const SLOW: Option<DiskFault> = Some(DiskFault::Slow(Duration::from_secs(1)));
+
+    /// Lets three nodes ping each other, except over the `cut` links.
+    async fn run(
+        judges: &mut [FitnessJudge; 3],
+        seconds: u32,
+        cut: &[(usize, usize)],
+        disks: [Option<DiskFault>; 3],
+    ) -> [Fitness; 3] {
+        for _ in 0..seconds * 10 {
+            let vitals: [Vitals; 3] = std::array::from_fn(|node| {
+                let judge = &mut judges[node];
+                judge.decide(&NODES.into_iter().filter(|peer| *peer != NODES[node]).collect(), disks[node]);
+                let disk_wait =
+                    disks[node].map_or(Duration::ZERO, |(DiskFault::Hung(wait) | DiskFault::Slow(wait))| wait);
+                let (reached, unreached) = judge.reach();
+                Vitals { fitness: judge.fitness, disk_wait, reached, unreached, ..Vitals::of_healthy_node() }
+            });
+            for (from, to) in
+                (0..9).map(|pair| (pair / 3, pair % 3)).filter(|(from, to)| !cut.contains(&(from + 1, to + 1)))
+            {
+                judges[to].hear(NODES[from], Some(vitals[from].clone()));
+                judges[from].hear(NODES[to], Some(vitals[to].clone()));
+                judges[from].note_answer(NODES[to]);
+            }
+            tokio::time::advance(Duration::from_millis(100)).await;
+        }
+        judges.each_ref().map(|judge| judge.fitness)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_end_of_a_broken_link_gives_way_and_nobody_for_a_dead_node() {
+        for (cut, expected) in [
+            (&[(1, 2), (1, 3)][..], [Unfit, Fit, Fit]),
+            (&[(2, 1), (3, 1)], [Unfit, Fit, Fit]),
+            (&[(1, 2), (3, 1)], [Unfit, Fit, Fit]),
+            (&[(1, 2), (2, 1), (3, 1)], [Unfit, Fit, Fit]),
+            (&[(1, 2)], [Fit, Unfit, Fit]),
+            (&[(1, 2), (2, 1)], [Fit, Unfit, Fit]),
+            (&[(1, 2), (2, 1), (1, 3), (3, 1)], [Fit; 3]),
+        ] {
+            assert_eq!(run(&mut NODES.map(FitnessJudge::new), 7, cut, [None; 3]).await, expected, "{cut:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_whose_fault_returns_stays_away_twice_as_long() {
+        let judges = &mut NODES.map(FitnessJudge::new);
+        for (disk, fitness, probation) in [(HUNG, Unfit, 20), (SLOW, Slow, 40)] {
+            assert_eq!(run(judges, 1, &[], [disk, None, None]).await, [fitness, Fit, Fit]);
+            assert_eq!(run(judges, probation - 1, &[], [None; 3]).await[0], OnProbation);
+            assert_eq!(run(judges, 2, &[], [None; 3]).await[0], Fit);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nobody_gives_way_to_disks_that_hang_too() {
+        let judges = &mut NODES.map(FitnessJudge::new);
+        run(judges, 3, &[], [HUNG; 3]).await;
+        assert!(judges.iter().all(|judge| judge.resigned_at.is_none() && !judge.is_out_of_touch()));
+    }
+}
