@@ -78,7 +78,7 @@ pub use node_fault::NodeFault;
 pub use node_report::{NodeReport, ReplicaRole, ReplicaState, TlsReport};
 pub use options::{BrokerOptions, ExternalAddresses};
 pub use partitions::{
-    ByteBudget, BytesPermit, EndWatch, EndWatcher, Location, Partitions, PendingProduce, RequestMetrics,
+    ByteBudget, BytesPermit, EndWatch, EndWatcher, Location, OutboundBudget, OutboundBytes, Shortage, Partitions, PendingProduce, RequestMetrics,
     StartAt, Submission, Subscribe, Subscription, SubscriptionRead,
 };
 pub use queues::{QueueError, QueueOnTopic, Queues, REPLY_ADDRESS_PREFIX, ReplyMailbox, Routes};

@@ -26,13 +26,13 @@ mod transactions;
 
 use std::sync::Arc;
 
-use highwater_broker::{Broker, ByteBudget};
+use highwater_broker::Broker;
 use highwater_gateway::Session;
 use highwater_gateway::access::LoginStats;
-use highwater_gateway::inbound_budget::InboundBudget;
 use highwater_gateway::quotas::QuotaStats;
 use highwater_grpc_api::CallStats;
 use highwater_kafka_api::RequestStats;
+use highwater_listener::Budgets;
 use highwater_listener::connection_limit::Slots;
 use highwater_queues::OldestMessages;
 use highwater_types::TimestampMs;
@@ -44,10 +44,7 @@ pub(crate) struct ListenerStats {
     pub(crate) kafka: Arc<RequestStats>,
     pub(crate) quotas: Arc<QuotaStats>,
     pub(crate) logins: Arc<LoginStats>,
-    /// Memory for requests being received.
-    pub(crate) inbound: InboundBudget,
-    /// Memory for responses that clients have not received yet.
-    pub(crate) outbound: ByteBudget,
+    pub(crate) budgets: Budgets,
     /// Connection slots by listener.
     pub(crate) connections: Vec<(&'static str, Slots)>,
 }
@@ -68,12 +65,11 @@ pub(crate) async fn of(
 ) -> String {
     let work = broker.request_metrics();
     let in_flight = (work.in_flight_bytes, work.in_flight_bytes_max);
-    let budgets = [("receive", listeners.inbound.bytes()), ("answer", &listeners.outbound)];
     let mut families = process::families(is_ready);
     families.extend(certificate::families(expires_at));
     families.extend(topics::families(broker.admin().topic_metrics()));
     families.extend(requests::families(work));
-    families.extend(memory::families(&budgets, in_flight));
+    families.extend(memory::families(&listeners.budgets, in_flight));
     families.extend(machine::families(&broker.admin().faults(), broker.admin().worker_delays()));
     families.extend(journal::families(broker.admin().store_metrics()));
     families.extend(replication::families(&broker.admin().replication_metrics().await));

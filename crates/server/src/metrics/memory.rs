@@ -9,12 +9,13 @@ pub(super) fn families(budgets: &Budgets, in_flight: (u64, u64)) -> Vec<Family> 
     let held = Family::gauge(
         "highwater_held_bytes",
         "Memory held by requests and responses, in bytes, by purpose: requests being received (receive), \
+         large HTTP bodies (receive_http, parse_http), \
          produce requests in flight (produce) and responses that clients have not read yet (answer).",
     );
     let max = Family::gauge(
         "highwater_held_bytes_max",
         "Maximum value of highwater_held_bytes, by purpose. At the maximum, further requests wait and are \
-         then rejected with THROTTLED.",
+         then rejected with THROTTLED, and frozen clients are disconnected.",
     );
     let produce = ("produce", in_flight.0, in_flight.1);
     let Budgets { inbound, outbound, http_bodies, http_parsed } = budgets;

@@ -25,6 +25,7 @@ use crate::cluster_client::{Channels, ClusterClient};
 use crate::config::NodeConfig;
 use crate::error::{NodeFailure, StartError};
 use crate::listener::peer_port::NodeStream;
+use crate::memory_plan::MemoryPlan;
 
 /// Everything needed to start the node, mostly from [`super::NodeEnvironment`].
 pub(super) struct NodeStart<'a> {
@@ -162,6 +163,7 @@ fn broker_options(
         |listening: SocketAddr| config.advertised_kafka.clone().unwrap_or_else(|| listening.to_string());
     let identity = directory.identity();
     let told = directory.seeds().iter().cloned();
+    let plan = MemoryPlan::of(config);
     BrokerOptions {
         node: config.node,
         incarnation: identity.incarnation,
@@ -186,6 +188,10 @@ fn broker_options(
         maintenance_interval: config.maintenance_interval,
         scrub_bytes_per_second: config.scrub_bytes_per_second,
         catch_up_bytes_per_second: config.catch_up_bytes_per_second,
+        feature_level_max: config.feature_level_max,
+        in_flight_bytes_max: plan.in_flight_bytes,
+        outbound_bytes_max: plan.outbound_bytes,
+        bucket_cache_bytes_max: plan.bucket_cache_bytes,
         bucket,
     }
 }

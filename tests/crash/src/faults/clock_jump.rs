@@ -132,8 +132,8 @@ pub async fn clock_jumps_under_load(directory: &Path, library: &str, seed: u64) 
 
     clock.set("-1y")?;
     producers.wait_for(300).await?;
-    stamp(&client, "stamped", -1).await?;
-    too_new(&node, &client).await?;
+    stamp(&client, "stamped", 0).await?;
+check_status(&node, "behind its time before a jump").await?;
     wait_for_retention(&client, 1).await?;
     check(bounds(&client, "week").await? == (0, SEVERAL_SEGMENTS.into()), || {
         "retention deleted records when the clock went back".to_owned()
@@ -141,7 +141,10 @@ pub async fn clock_jumps_under_load(directory: &Path, library: &str, seed: u64) 
 
     clock.set("+10y")?;
     producers.wait_for(300).await?;
-    stamp(&client, "stamped", 10).await?;
+    check_status(&node, "ahead of its time before a jump").await?;
+stamp(&client, "stamped", 10).await?;
+wait_for_retention(&client, 2).await?;
+check(bounds(&client, "week").await? == (0, SEVERAL_SEGMENTS.into()), || "retention deleted records when the clock jumped ahead".to_owned())?;
     create(&client, "later", 1, &[SMALL_SEGMENTS, APPEND_TIME]).await?;
     write(&client, "later", SEVERAL_SEGMENTS).await?;
 
@@ -152,12 +155,12 @@ pub async fn clock_jumps_under_load(directory: &Path, library: &str, seed: u64) 
     producers.wait_for(300).await?;
     stamp(&client, "stamped", 0).await?;
     write(&client, "week", 1).await?;
-    // `--from -1h` starts at the first record that is not older than an hour. In this topic, that is the record
-    // with a timestamp ten years in the future.
+    // `--from -1h` starts at the first record that is not older than an hour. The record with a timestamp ten
+// years in the future must not hide the others.
     let recent = node.command(&["consume", "stamped", "--from", "-1h", "--until-end"], "")?;
     check_exit(recent.status, 0, &printed(&recent))?;
     let lines = String::from_utf8_lossy(&recent.stdout).lines().count();
-    check(lines == 2, || format!("{lines} records of the last hour or later, 2 were written"))?;
+    check(lines == 3, || format!("{lines} records of the last hour or later, 3 were written"))?;
     wait_for_retention(&client, 2).await?;
     check(bounds(&client, "later").await? == (0, SEVERAL_SEGMENTS.into()), || {
         "retention deleted records that are younger than a week".to_owned()
@@ -167,7 +170,16 @@ pub async fn clock_jumps_under_load(directory: &Path, library: &str, seed: u64) 
     let read = verify(&client, &[KEPT], || ledger.clone(), seed).await?;
     check(read == sent, || format!("{sent} sent, {} acknowledged, {read} read", ledger.acknowledged.len()))?;
     check_exit(node.stop().await?, 0, &node.log_tail())?;
-    node.inspect().map(drop)
+    node.inspect()?;
+
+// A single node has to believe the clock that it starts with.
+clock.set("-1y")?;
+let client = node.start().await?;
+too_new(&node, &client).await
+}
+
+async fn check_status(node: &Node, words: &str) -> Result<(), TestError> {
+wait_until("the status names the clock", || async { Ok(printed(&node.command(&["cluster", "status"], "")?).contains(words)) }).await
 }
 
 /// Checks that the node rejects records from the future with a clear error. The node's clock is a year behind,
