@@ -1,10 +1,18 @@
 //! Writes slices to a client without joining them in memory. Most of them are parts of mapped segments.
 
 use std::io::{self, IoSlice};
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use highwater_storage::disk::blocking_in_place;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+use tokio::time::timeout;
 
+/// The kernel keeps pages that have just been verified for far longer than this. But while a slow client takes its time, it may
+/// drop them. A worker would then wait for the disk, and send bytes that nobody has verified.
+const MAPPED_FOR: Duration = Duration::from_millis(250);
+/// A worker copies this much in about a millisecond.
+const COPIED_IN_PLACE_BYTES_MAX: usize = 2 << 20;
 /// Size of a memory page. Reading one byte at this interval loads all pages of a slice.
 const PAGE_BYTES: usize = 4096;
 /// `EFAULT`: the kernel could not read a page of a mapped segment.
@@ -18,7 +26,13 @@ pub async fn write_slices(io: &mut (impl AsyncWrite + Unpin), slices: Vec<Bytes>
     let written = match &slices.slices[..] {
         // Most responses have no records and consist of a single slice, for which a vectored write costs more.
         [only] => io.write_all(only).await,
-        _ => io.write_all_buf(&mut slices).await,
+        _ => match timeout(MAPPED_FOR, io.write_all_buf(&mut slices)).await {
+            Ok(written) => written,
+            Err(_) => {
+                slices.copy_unwritten();
+                io.write_all_buf(&mut slices).await
+            }
+        },
     };
     if written.as_ref().is_err_and(|error| matches!(error.raw_os_error(), Some(EFAULT | EIO))) {
         slices.load_pages();
@@ -39,6 +53,12 @@ struct Slices {
 impl Slices {
     fn unwritten(&self) -> &[Bytes] {
         &self.slices[self.first..]
+    }
+
+    fn copy_unwritten(&mut self) {
+        let is_long = self.remaining() > COPIED_IN_PLACE_BYTES_MAX;
+        let mut copy = || self.slices.iter_mut().for_each(|slice| *slice = Bytes::copy_from_slice(slice));
+        if is_long { blocking_in_place(copy) } else { copy() }
     }
 
     /// Reads every page that has not been written to the connection yet. Call this if a write fails because the kernel
@@ -77,5 +97,24 @@ impl Buf for Slices {
             }
             self.first += 1;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, duplex};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_client_gets_a_copy_instead_of_the_mapped_pages() {
+        let ((mut near, mut client), mapped) = (duplex(16), Bytes::from_iter(0..=255));
+        let slices = vec![mapped.slice(..8), mapped.slice(8..)];
+        tokio::spawn(async move { write_slices(&mut near, slices).await });
+        tokio::time::sleep(2 * MAPPED_FOR).await;
+        assert!(mapped.is_unique());
+        let mut received = Vec::new();
+        client.read_to_end(&mut received).await.unwrap();
+        assert_eq!(received, mapped);
     }
 }

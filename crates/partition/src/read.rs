@@ -102,10 +102,11 @@ impl<R: Replica> Partition<R> {
     /// - [`PartitionError::NotLeader`] if this node does not lead the partition.
     /// - [`PartitionError::ReadFailed`] or [`PartitionError::Damaged`] if the segments could not be read.
     pub async fn fetch(&self, offset: Offset, max_bytes: usize) -> Result<Fetched, PartitionError> {
-        self.fetch_from(ReadFrom::Leader, Isolation::Filtered, offset, max_bytes).await
+        self.fetch_from(ReadFrom::Leader, Isolation::Filtered, offset, Some(max_bytes)).await
     }
 
     /// Like [`Partition::fetch`], but may also read from a follower, and with another isolation than `Filtered`.
+    /// Without `max_bytes`, it only checks the offset and returns the watermarks.
     ///
     /// # Errors
     /// Returns the same errors as [`Partition::fetch`].
@@ -114,7 +115,7 @@ impl<R: Replica> Partition<R> {
         source: ReadFrom,
         isolation: Isolation,
         offset: Offset,
-        max_bytes: usize,
+        max_bytes: Option<usize>,
     ) -> Result<Fetched, PartitionError> {
         let leader_epoch = self.term().into();
         let dropped_below = self
@@ -140,9 +141,7 @@ impl<R: Replica> Partition<R> {
             log_start: watermarks.log_start(),
             leader_epoch,
         };
-        if offset >= below {
-            return Ok(fetched);
-        }
+        let Some(max_bytes) = max_bytes.filter(|_| offset < below) else { return Ok(fetched) };
         let read = async {
             let Ok((slices, has_gaps)) =
                 self.try_read_batches(offset, below, max_bytes.min(FETCH_BYTES_MAX)).await?

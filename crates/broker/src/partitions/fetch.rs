@@ -129,7 +129,7 @@ impl Partitions {
         let asked = request.partitions.iter().fold(0, |sum: usize, p| sum.saturating_add(p.max_bytes));
         let asked = asked.min(request.max_bytes);
         let memory = self.outbound.admit(asked).await;
-        let max_bytes = if memory.bytes() < asked { memory.bytes() } else { request.max_bytes };
+        let mut max_bytes = if memory.bytes() < asked { memory.bytes() } else { request.max_bytes };
         let mut pass = Pass { outcomes: Vec::with_capacity(routes.len()), bytes: 0, is_final: false };
         for (wanted, route) in request.partitions.iter().zip(routes) {
             let outcome = match route {
@@ -169,7 +169,16 @@ impl Partitions {
                     } else {
                         fetched.last_stable_offset
                     };
-                    pass.is_final |= fetched.next_offset < end && !fetched.is_downloading;
+                    let has_more = fetched.next_offset < end && !fetched.is_downloading;
+                    pass.is_final |= has_more;
+                    // A batch did not fit into the response. Each further partition would read and verify one in vain.
+                    if has_more
+                        && fetched.batches.is_empty()
+                        && pass.bytes > max_bytes / 2
+                        && wanted.max_bytes > max_bytes.saturating_sub(pass.bytes)
+                    {
+                        max_bytes = 0;
+                    }
                     // The reader may be waiting to learn that it has reached the end.
                     pass.is_final |= request.isolation == Isolation::Filtered
                         && fetched.batches.is_empty()
@@ -196,7 +205,10 @@ impl Partitions {
         self.check_leader_epoch(route, wanted.leader_epoch)?;
         let max_bytes = wanted.max_bytes.min(bytes_left);
         let began = Instant::now();
-        let read = route.partition.fetch_from(source, isolation, wanted.offset, max_bytes).await;
+        let read = route
+            .partition
+            .fetch_from(source, isolation, wanted.offset, (is_first || max_bytes > 0).then_some(max_bytes))
+            .await;
         let mut fetched = read.map_err(|error| {
             if matches!(error, PartitionError::Damaged { .. }) {
                 self.replicas.damage().notify_found();

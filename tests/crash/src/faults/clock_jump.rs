@@ -133,7 +133,7 @@ pub async fn clock_jumps_under_load(directory: &Path, library: &str, seed: u64) 
     clock.set("-1y")?;
     producers.wait_for(300).await?;
     stamp(&client, "stamped", 0).await?;
-check_status(&node, "behind its time before a jump").await?;
+    check_status(&node, "behind its time before a jump").await?;
     wait_for_retention(&client, 1).await?;
     check(bounds(&client, "week").await? == (0, SEVERAL_SEGMENTS.into()), || {
         "retention deleted records when the clock went back".to_owned()
@@ -142,9 +142,11 @@ check_status(&node, "behind its time before a jump").await?;
     clock.set("+10y")?;
     producers.wait_for(300).await?;
     check_status(&node, "ahead of its time before a jump").await?;
-stamp(&client, "stamped", 10).await?;
-wait_for_retention(&client, 2).await?;
-check(bounds(&client, "week").await? == (0, SEVERAL_SEGMENTS.into()), || "retention deleted records when the clock jumped ahead".to_owned())?;
+    stamp(&client, "stamped", 10).await?;
+    wait_for_retention(&client, 2).await?;
+    check(bounds(&client, "week").await? == (0, SEVERAL_SEGMENTS.into()), || {
+        "retention deleted records when the clock jumped ahead".to_owned()
+    })?;
     create(&client, "later", 1, &[SMALL_SEGMENTS, APPEND_TIME]).await?;
     write(&client, "later", SEVERAL_SEGMENTS).await?;
 
@@ -156,7 +158,7 @@ check(bounds(&client, "week").await? == (0, SEVERAL_SEGMENTS.into()), || "retent
     stamp(&client, "stamped", 0).await?;
     write(&client, "week", 1).await?;
     // `--from -1h` starts at the first record that is not older than an hour. The record with a timestamp ten
-// years in the future must not hide the others.
+    // years in the future must not hide the others.
     let recent = node.command(&["consume", "stamped", "--from", "-1h", "--until-end"], "")?;
     check_exit(recent.status, 0, &printed(&recent))?;
     let lines = String::from_utf8_lossy(&recent.stdout).lines().count();
@@ -172,14 +174,17 @@ check(bounds(&client, "week").await? == (0, SEVERAL_SEGMENTS.into()), || "retent
     check_exit(node.stop().await?, 0, &node.log_tail())?;
     node.inspect()?;
 
-// A single node has to believe the clock that it starts with.
-clock.set("-1y")?;
-let client = node.start().await?;
-too_new(&node, &client).await
+    // A single node has to believe the clock that it starts with.
+    clock.set("-1y")?;
+    let client = node.start().await?;
+    too_new(&node, &client).await
 }
 
 async fn check_status(node: &Node, words: &str) -> Result<(), TestError> {
-wait_until("the status names the clock", || async { Ok(printed(&node.command(&["cluster", "status"], "")?).contains(words)) }).await
+    wait_until("the status names the clock", || async {
+        Ok(printed(&node.command(&["cluster", "status"], "")?).contains(words))
+    })
+    .await
 }
 
 /// Checks that the node rejects records from the future with a clear error. The node's clock is a year behind,
