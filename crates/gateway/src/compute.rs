@@ -2,7 +2,7 @@
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::{JoinError, block_in_place, spawn_blocking};
 
 /// Threads for one kind of computation. Each kind has its own, so that a slow one does not delay the others.
 #[derive(Debug)]
@@ -36,4 +36,11 @@ impl ComputeThreads {
             Err(Err(_)) => std::future::pending().await,
         }
     }
+}
+
+/// Runs `work` on this thread, after its other tasks have moved to another one. The caller must bound how many run at a time.
+pub(crate) fn in_place<T>(work: impl FnOnce() -> T) -> T {
+    let has_threads =
+        Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
+    if has_threads { block_in_place(work) } else { work() }
 }

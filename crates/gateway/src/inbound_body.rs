@@ -11,7 +11,11 @@
 //! A streaming call releases the memory of a message when its handler polls for the next message. By then, the
 //! broker has admitted or rejected the message. A unary call releases the memory when its handler has
 //! responded.
+//!
+//! The last frame of a request with long lists also waits for the memory of their decoded form. That comes from a second
+//! budget, so that requests which hold the first one cannot deadlock.
 
+mod decoded_size;
 mod message_lengths;
 
 use std::pin::Pin;
@@ -33,6 +37,9 @@ use tonic::body::Body;
 
 use self::message_lengths::MessageLengths;
 use crate::inbound_budget::{InboundBudget, NoRoom, PendingMessage};
+
+/// About 32,000 records, which are decoded within a few milliseconds.
+const SHORT_LISTS_BYTES_MAX: usize = 4 << 20;
 
 /// Memory reserved for the message of a unary call, held while the handler runs.
 pub type UnaryPermit = Mutex<Option<BytesPermit>>;
@@ -56,6 +63,23 @@ impl RequestAborted {
     }
 }
 
+/// Memory for the decoded form of a call's current message, if that has long lists. Found in the request's extensions.
+#[derive(Clone, Default)]
+pub struct LongLists(Arc<Mutex<Option<BytesPermit>>>);
+
+impl LongLists {
+    fn set(&self, permit: Option<BytesPermit>) {
+        *self.0.lock() = permit;
+    }
+
+    /// Runs a poll that may decode the message. If that takes long, the worker's other tasks move to another thread.
+    pub fn run<T>(&self, poll: impl FnOnce() -> T) -> T {
+        let is_long = self.0.lock().is_some();
+        if is_long { crate::compute::in_place(poll) } else { poll() }
+    }
+}
+
+type FrameFuture = Pin<Box<dyn Future<Output = Result<Frame<Bytes>, NoRoom>> + Send>>;
 type PermitFuture = Pin<Box<dyn Future<Output = Result<BytesPermit, NoRoom>> + Send>>;
 
 /// A body that reserves memory for its messages.
@@ -83,6 +107,9 @@ pub struct InboundBody {
     aborted: RequestAborted,
     /// Ends the request on shutdown.
     stopped: Option<StopFuture>,
+    decoded: Option<(InboundBudget, LongLists)>,
+    /// The last frame of a message that waits for room in `decoded`.
+    undecoded: Option<FrameFuture>,
 }
 
 impl InboundBody {
@@ -101,6 +128,8 @@ impl InboundBody {
             unary_permit: Weak::new(),
             aborted: RequestAborted::default(),
             stopped: None,
+            decoded: None,
+            undecoded: None,
         }
     }
 
@@ -115,10 +144,21 @@ impl InboundBody {
         Self { unary_permit, aborted, stopped, ..self }
     }
 
+    /// Also reserves the decoded size of the requests to `method`, in `budget`.
+    pub fn decoded_within(mut self, budget: InboundBudget, method: http::Uri, lists: LongLists) -> Self {
+        self.lengths.method = Some(method);
+        Self { decoded: Some((budget, lists)), ..self }
+    }
+
     /// Releases the memory of messages that the decoder has processed. Call this only when the decoder polls
     /// for more data. By then, it has processed all complete messages.
     fn release_decoded(&mut self) {
         self.earlier = None;
+        if let Some((_, lists)) = &self.decoded
+            && self.unary_permit.strong_count() == 0
+        {
+            lists.set(None);
+        }
         if !self.lengths.is_within_message()
             && let Some(permit) = self.current.take()
             && let Some(unary_permit) = self.unary_permit.upgrade()
@@ -149,22 +189,8 @@ impl InboundBody {
         evicted.as_mut().poll(context)
     }
 
-    fn throttled(&self, what: &str) -> Status {
-        let capacity = self.budget.capacity_bytes();
-        let message =
-            format!("{what} the {capacity} bytes that the node receives at one time; try again later");
-        v1::ErrorDetail::new(ErrorCode::Throttled, message).into_status()
-    }
-}
-
-impl HttpBody for InboundBody {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+    /// Returns the next frame, once the wire size of its messages is reserved.
+    fn poll_received(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         if self.held.is_none() {
             self.release_decoded();
             let frame = match Pin::new(&mut self.inner).poll_frame(context) {
@@ -212,8 +238,57 @@ impl HttpBody for InboundBody {
         }
     }
 
+    fn throttled(&self, what: &str) -> Status {
+        let capacity = self.budget.capacity_bytes();
+        let message =
+            format!("{what} the {capacity} bytes that the node receives at one time; try again later");
+        v1::ErrorDetail::new(ErrorCode::Throttled, message).into_status()
+    }
+}
+
+impl HttpBody for InboundBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if self.undecoded.is_none() {
+            let Some(frame) = ready!(self.poll_received(context)).transpose()? else {
+                return Poll::Ready(None);
+            };
+            let bytes = std::mem::take(&mut self.lengths.decoded_bytes);
+            let Some((budget, lists)) =
+                self.decoded.as_ref().filter(|_| bytes > SHORT_LISTS_BYTES_MAX).cloned()
+            else {
+                return Poll::Ready(Some(Ok(frame)));
+            };
+            if bytes > limits::GRPC_DECODED_BYTES_MAX {
+                let message =
+                    "the request has too many records, headers or other elements: split it, or send batches";
+                return Poll::Ready(Some(Err(v1::ErrorDetail::new(
+                    ErrorCode::MessageTooLarge,
+                    message.to_owned(),
+                )
+                .into_status())));
+            }
+            lists.set(None);
+            self.undecoded = Some(Box::pin(async move {
+                lists.set(Some(budget.acquire(bytes).await?));
+                // The next poll comes through `LongLists::run`.
+                tokio::task::yield_now().await;
+                Ok::<_, NoRoom>(frame)
+            }));
+        }
+        let Some(undecoded) = &mut self.undecoded else { return Poll::Pending };
+        let frame = ready!(undecoded.as_mut().poll(context));
+        self.undecoded = None;
+        Poll::Ready(Some(frame.map_err(|_| self.throttled("the decoded message found no room beside"))))
+    }
+
     fn is_end_stream(&self) -> bool {
-        self.held.is_none() && self.inner.is_end_stream()
+        self.held.is_none() && self.undecoded.is_none() && self.inner.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {

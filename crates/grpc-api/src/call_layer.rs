@@ -18,7 +18,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use highwater_gateway::inbound_body::{InboundBody, RequestAborted, StopFuture, UnaryPermit};
+use highwater_gateway::inbound_body::{InboundBody, LongLists, RequestAborted, StopFuture, UnaryPermit};
 use highwater_gateway::inbound_budget::InboundBudget;
 use highwater_gateway::request_id::REQUEST_ID;
 use http::HeaderName;
@@ -46,13 +46,15 @@ const LIBRARY_SERVICES: &str = "/grpc.";
 pub(crate) struct CallLayer {
     stats: Arc<CallStats>,
     inbound: InboundBudget,
+    decoded: InboundBudget,
     stopped: CancellationToken,
 }
 
 impl CallLayer {
     /// Creates the layer. Cancelling `stopped` ends the streams of the health and reflection services.
     pub(crate) fn new(stats: Arc<CallStats>, inbound: InboundBudget, stopped: CancellationToken) -> Self {
-        Self { stats, inbound, stopped }
+        let decoded = InboundBudget::new(inbound.capacity_bytes() / 2);
+        Self { stats, inbound, decoded, stopped }
     }
 }
 
@@ -85,7 +87,7 @@ where
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
-        let CallLayer { stats, inbound, stopped } = &self.layer;
+        let CallLayer { stats, inbound, decoded, stopped } = &self.layer;
         let mut call = TrackedCall::begin(stats, &request);
         let is_library_service = request.uri().path().starts_with(LIBRARY_SERVICES);
         let stop = || is_library_service.then(|| Box::pin(stopped.clone().cancelled_owned()));
@@ -93,14 +95,18 @@ where
         let unary_permit: Arc<UnaryPermit> = Arc::new(Mutex::new(None));
         let aborted = RequestAborted::default();
         request.extensions_mut().insert(aborted.clone());
+        let (method, lists) = (request.uri().clone(), LongLists::default());
+        request.extensions_mut().insert(lists.clone());
         let request = request.map(|inner| {
-            let body = InboundBody::new(inner, inbound.clone());
+            let body =
+                InboundBody::new(inner, inbound.clone()).decoded_within(decoded.clone(), method, lists.clone());
             Body::new(body.of_request(Arc::downgrade(&unary_permit), aborted.clone(), request_stop))
         });
         let response = call.within(|| self.inner.call(request));
         Box::pin(async move {
             let mut response = pin!(response);
-            let response = poll_fn(|context| call.within(|| response.as_mut().poll(context))).await;
+            let response =
+                poll_fn(|context| lists.run(|| call.within(|| response.as_mut().poll(context)))).await;
             // The handler of a unary call has finished, so release the memory of its message. The handler of a
             // streaming call has only started to read, so let the request body release the memory of each
             // message.

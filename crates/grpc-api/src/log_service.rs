@@ -1,6 +1,11 @@
 //! The `LogService`: the API for producing and fetching records.
 
+use std::pin::Pin;
+
+use futures_util::Stream as _;
+use futures_util::stream::poll_fn;
 use highwater_gateway::convert::broker_error::status;
+use highwater_gateway::inbound_body::LongLists;
 use highwater_listener::connection::ConnectionInfo;
 use highwater_listener::slow_readers::OutboundPermit;
 use highwater_proto::v1;
@@ -36,8 +41,9 @@ impl LogService for Api {
         let (session, connection) = (self.session(&request), ConnectionInfo::of(&request));
         // A request that cannot be read ends the stream, but only after the responses to the earlier ones.
         let (broken, last) = mpsc::channel(1);
-        let requests = request
-            .into_inner()
+        let lists = request.extensions().get::<LongLists>().cloned().unwrap_or_default();
+        let mut requests = request.into_inner();
+        let requests = poll_fn(move |context| lists.run(|| Pin::new(&mut requests).poll_next(context)))
             .map_while(move |next| next.map_err(|end| drop(broken.try_send(Err(end)))).ok());
         let disconnect =
             move |deadline| connection.iter().for_each(|slow| slow.disconnect_slow_client(deadline, None));

@@ -9,6 +9,8 @@ use bytes::{Buf as _, Bytes};
 const ARRAY_BYTES_PER_BYTE: usize = 32;
 /// Memory that decoded arrays may use in addition, in bytes, whatever the size of the frame.
 const ARRAY_BYTES_MIN: usize = 4096;
+/// A request that names each of a cluster's 200,000 partitions needs less than half of this.
+const ARRAY_BYTES_MAX: usize = 64 << 20;
 /// Maximum length of an encoded 32-bit varint.
 const VARINT_BYTES_MAX: usize = 5;
 
@@ -71,7 +73,8 @@ pub struct Reader {
 impl Reader {
     /// Creates a reader for a frame. `frame` must not include the length prefix.
     pub fn new(frame: Bytes) -> Self {
-        let array_bytes = ARRAY_BYTES_MIN + frame.len().saturating_mul(ARRAY_BYTES_PER_BYTE);
+        let array_bytes =
+            ARRAY_BYTES_MIN + frame.len().saturating_mul(ARRAY_BYTES_PER_BYTE).min(ARRAY_BYTES_MAX);
         Self { bytes: frame, array_bytes }
     }
 
@@ -145,5 +148,18 @@ impl Reader {
             self.array_bytes = field.array_bytes;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn millions_of_empty_names_are_refused_before_they_take_memory() {
+        let count = 4 << 20;
+        let mut reader = Reader::new(vec![1_u8; count].into());
+        assert_eq!(reader.vec_for::<String>(count), Err(DecodeError::ArrayTooLarge { count }));
+        assert!(reader.vec_for::<String>(200_000).is_ok());
     }
 }

@@ -2,6 +2,7 @@
 //! other clients need it. Each test measures the memory of its process, so it runs in a process of its own.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use highwater_proto::v1;
 use highwater_server::NodeConfig;
 use highwater_types::limits;
 use http::{Method, Request};
@@ -108,4 +109,25 @@ async fn an_http_body_with_many_records_takes_a_small_multiple_of_its_size() {
     assert!(answer.contains(r#",{"partition":0,"offset":"159999"}]}"#), "{answer:.500}");
     let grown = memory("VmHWM").saturating_sub(before);
     assert!(grown < 100 << 20, "{} MiB", grown >> 20);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn millions_of_empty_records_are_refused_undecoded_and_a_long_list_is_appended() {
+    if passed_in_own_process(millions_of_empty_records_are_refused_undecoded_and_a_long_list_is_appended) {
+        return;
+    }
+    let node = TestNode::start().await;
+    node.create("orders", 1, &[("max.message.bytes", "16777216")]).await;
+    // The tag of the field `records`, and a length of 2^23.
+    let list = [&[0x32, 0x80, 0x80, 0x80, 4][..], &[0x0a_u8, 0].repeat(1 << 22)[..]].concat();
+    let message = [&[0][..], &(list.len() as u32).to_be_bytes()[..], &list[..]].concat();
+    let before = memory("VmRSS");
+    assert_ne!(soon("a refusal", stall(node.node.grpc_address(), message.into())).await, "0");
+    let grown = memory("VmHWM").saturating_sub(before);
+    assert!(grown < 100 << 20, "{} MiB", grown >> 20);
+
+    let records = vec![v1::Record::default(); 100_000];
+    let data = Some(v1::produce_request::Data::Records(v1::RecordList { records }));
+    let request = v1::ProduceRequest { data, ..produce("orders", 0, Bytes::new()) };
+    node.log().await.produce(request).await.expect("appended");
 }

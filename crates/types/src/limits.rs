@@ -123,6 +123,8 @@ pub const STREAMS_PER_CONNECTION_MAX: u32 = 256;
 pub const GRPC_MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// Maximum size of a gRPC message that a node accepts: the largest batch, plus room for the other fields.
 pub const GRPC_REQUEST_BYTES_MAX: usize = BATCH_BYTES_MAX + (4 << 20);
+/// Maximum memory for the lists in a decoded gRPC request: enough for twice [`BATCH_RECORDS_MAX`] records and headers.
+pub const GRPC_DECODED_BYTES_MAX: usize = 256 << 20;
 /// Maximum memory for partially received gRPC messages on a node, across all connections.
 pub const NODE_INBOUND_BYTES_MAX: usize = 256 << 20;
 /// Maximum time that a message waits for memory (limited by [`NODE_INBOUND_BYTES_MAX`]) before it is

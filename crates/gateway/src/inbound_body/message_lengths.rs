@@ -7,6 +7,12 @@
 //! └────────────┴───────────────────┴───────────────┘
 //! ```
 
+use http::Uri;
+
+use super::decoded_size::DecodedSize;
+
+/// A message of this size decodes to at most 4 MiB, which needs no reservation.
+const UNESTIMATED_BYTES_MAX: usize = 64 << 10;
 /// Size of the prefix of each message, in bytes.
 const PREFIX_BYTES: usize = 5;
 
@@ -21,21 +27,40 @@ pub(super) struct MessageLengths {
     /// Whether a message has exceeded the size limit. The decoder fails at that message, so everything after it
     /// is ignored.
     is_refused: bool,
+    /// `None` for a response.
+    pub(super) method: Option<Uri>,
+    estimate: Option<Box<DecodedSize>>,
+    /// The largest decoded size among the messages that the last call of `advance` has completed.
+    pub(super) decoded_bytes: usize,
 }
 
 impl MessageLengths {
     pub(super) fn new(message_bytes_max: usize) -> Self {
-        Self { message_bytes_max, prefix: [0; PREFIX_BYTES], prefix_filled: 0, missing: 0, is_refused: false }
+        Self {
+            message_bytes_max,
+            prefix: [0; PREFIX_BYTES],
+            prefix_filled: 0,
+            missing: 0,
+            is_refused: false,
+            method: None,
+            estimate: None,
+            decoded_bytes: 0,
+        }
     }
 
     /// Processes the next bytes of the body. Returns the total size, including prefixes, of all messages whose
     /// length prefix ends within these bytes.
     pub(super) fn advance(&mut self, mut data: &[u8]) -> usize {
         let mut begun = 0;
+        self.decoded_bytes = 0;
         while !data.is_empty() && !self.is_refused {
             if self.missing > 0 {
                 let taken = self.missing.min(data.len());
                 self.missing -= taken;
+                let decoded = self.estimate.as_mut().map_or(0, |estimate| estimate.advance(&data[..taken]));
+                if self.missing == 0 {
+                    self.decoded_bytes = self.decoded_bytes.max(decoded);
+                }
                 data = &data[taken..];
                 continue;
             }
@@ -59,6 +84,8 @@ impl MessageLengths {
             return 0;
         }
         self.missing = length;
+        let method = self.method.as_ref().filter(|_| length > UNESTIMATED_BYTES_MAX);
+        self.estimate = method.and_then(|method| DecodedSize::of_request(method.path())).map(Box::new);
         PREFIX_BYTES + length
     }
 
