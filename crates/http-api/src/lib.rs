@@ -55,6 +55,7 @@ pub struct HttpApi {
     /// Names by which clients may reach a node without logins.
     hosts: Vec<String>,
     held: queues::HeldMessages,
+    held_bytes_max: usize,
     searches: Arc<Semaphore>,
     stopping: CancellationToken,
 }
@@ -65,6 +66,7 @@ impl HttpApi {
         gateway: Gateway,
         services: Services,
         budgets: Budgets,
+        held_bytes_max: usize,
         hosts: Vec<String>,
         stopping: CancellationToken,
     ) -> Arc<Self> {
@@ -75,6 +77,7 @@ impl HttpApi {
             budgets,
             hosts,
             held: queues::HeldMessages::default(),
+            held_bytes_max,
             searches,
             stopping,
         })

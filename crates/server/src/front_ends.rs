@@ -96,7 +96,14 @@ impl FrontEnds {
 
     pub(crate) fn http_api(&self, config: &NodeConfig, grpc: &Grpc) -> Arc<HttpApi> {
         let (services, hosts) = (Box::new(grpc.in_process()), config.http_hosts.clone());
-        HttpApi::new(self.gateway.clone(), services, self.budgets.clone(), hosts, self.stopping.clone())
+        HttpApi::new(
+            self.gateway.clone(),
+            services,
+            self.budgets.clone(),
+            self.plan.http_taken_bytes,
+            hosts,
+            self.stopping.clone(),
+        )
     }
 
     /// Serves Kafka's clients on one listener. `listening` is the address of the usual listener.

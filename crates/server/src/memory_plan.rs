@@ -1,6 +1,6 @@
 //! Divides the node's memory among its pools.
 //!
-//! From 512 MiB on, the pools together get less than half of it. The rest is for the partitions, the journal, the
+//! From 512 MiB on, the pools together get at most half of it. The rest is for the partitions, the journal, the
 //! connections and the allocator.
 
 use std::path::Path;
@@ -20,12 +20,14 @@ static DETECTED_BYTES: LazyLock<u64> =
 /// The capacity of each pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MemoryPlan {
+    /// The gRPC server adds half as much for decoded requests.
     pub(crate) inbound_bytes: usize,
     pub(crate) in_flight_bytes: usize,
     pub(crate) outbound_bytes: usize,
     pub(crate) forwarded_bytes: usize,
     /// Applies twice: to bodies that are being received, and to parsed ones.
     pub(crate) http_bytes: usize,
+    pub(crate) http_taken_bytes: usize,
     pub(crate) amqp_transactions_bytes: usize,
     pub(crate) bucket_cache_bytes: usize,
 }
@@ -44,6 +46,7 @@ impl MemoryPlan {
             outbound_bytes: part(8, limits::NODE_OUTBOUND_BYTES_MAX),
             forwarded_bytes: part(32, limits::NODE_FORWARDED_BYTES_MAX),
             http_bytes: part(32, limits::NODE_HTTP_BYTES_MAX),
+            http_taken_bytes: part(32, limits::NODE_HTTP_TAKEN_BYTES_MAX),
             amqp_transactions_bytes: part(64, limits::NODE_TRANSACTIONS_BYTES_MAX),
             bucket_cache_bytes: part(16, limits::NODE_BUCKET_CACHE_BYTES_MAX),
         }
@@ -97,13 +100,16 @@ mod tests {
     }
 
     #[test]
-    fn the_pools_leave_more_than_half_of_the_memory() {
+    fn the_pools_leave_half_of_the_memory() {
         for memory_bytes in [512 << 20, 1 << 30, 64 << 30] {
             let plan = MemoryPlan::within(memory_bytes);
-            let requests =
-                plan.inbound_bytes + plan.in_flight_bytes + 2 * plan.http_bytes + plan.amqp_transactions_bytes;
-            let responses = plan.outbound_bytes + plan.forwarded_bytes + plan.bucket_cache_bytes;
-            assert!(memory_bytes / 2 > (requests + responses) as u64);
+            let requests = plan.inbound_bytes * 3 / 2
+                + plan.in_flight_bytes
+                + 2 * plan.http_bytes
+                + plan.amqp_transactions_bytes;
+            let responses =
+                plan.outbound_bytes + plan.forwarded_bytes + plan.bucket_cache_bytes + plan.http_taken_bytes;
+            assert!(memory_bytes / 2 >= (requests + responses) as u64);
         }
     }
 }

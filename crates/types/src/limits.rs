@@ -150,6 +150,8 @@ pub const SEND_BYTES_PER_SECOND_MIN: usize = 256 << 10;
 pub const NODE_OUTBOUND_BYTES_MAX: usize = 512 << 20;
 /// Maximum memory for large HTTP bodies that a node is receiving, and again for those that it has parsed.
 pub const NODE_HTTP_BYTES_MAX: usize = 256 << 20;
+/// Maximum memory for messages that were taken over HTTP. No connection limits their number.
+pub const NODE_HTTP_TAKEN_BYTES_MAX: usize = 512 << 20;
 /// Maximum memory for the parts of objects that a node has downloaded for its readers.
 pub const NODE_BUCKET_CACHE_BYTES_MAX: usize = 224 << 20;
 /// Maximum size of the records that a node decodes for one response. An async worker encodes them in one go.

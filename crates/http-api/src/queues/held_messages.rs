@@ -21,8 +21,6 @@ use tonic::Streaming;
 use crate::caller::Caller;
 use crate::failure::Failure;
 
-/// No connection limits these streams, so their memory does.
-const HELD_BYTES_MAX: usize = 512 << 20;
 /// The buffers of a stream, apart from its message.
 const STREAM_BYTES: usize = 48 << 10;
 /// As long as a produce request waits for a majority.
@@ -62,7 +60,7 @@ impl HeldMessages {
         wait: Duration,
         hold: Duration,
     ) -> Result<Option<(String, v1::TakenMessage)>, Failure> {
-        if self.0.lock().bytes >= HELD_BYTES_MAX {
+        if self.0.lock().bytes >= caller.api.held_bytes_max {
             return Err(Failure::new(
                 ErrorCode::Throttled,
                 "the HTTP clients of this node hold too many messages: acknowledge some first",

@@ -2,18 +2,25 @@
 
 use std::sync::Arc;
 
+use highwater_gateway::compute::ComputeThreads;
 use highwater_proto::v1;
 use regex::bytes::{Regex, RegexBuilder};
-use serde_json::Value;
+use serde::de::IgnoredAny;
+use serde_json::{Deserializer, Value};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use crate::binding::{count_values, punctuation};
 use crate::failure::Failure;
 
 /// Searches take turns on this many threads, so that they leave the cores to producers and consumers.
 pub(crate) const SEARCH_THREADS_MAX: usize = 2;
 /// Size of a compiled pattern. Each `\w` takes about 50 KiB, because it covers Unicode.
 const PATTERN_BYTES_MAX: usize = 2 << 20;
+/// The tree of a JSON text can take a hundred times its size.
+const PARSED_BYTES_MAX: usize = 64 << 10;
+
+static COMPILERS: ComputeThreads = ComputeThreads::new(SEARCH_THREADS_MAX);
 
 /// Conditions that must all hold.
 pub(super) struct Filter {
@@ -24,7 +31,13 @@ pub(super) struct Filter {
 
 impl Filter {
     /// Returns `None` if the request has no condition.
-    pub(super) fn of(request: &v1::ReadRecordsRequest) -> Result<Option<Arc<Self>>, Failure> {
+    pub(super) async fn of(request: &v1::ReadRecordsRequest) -> Result<Option<Arc<Self>>, Failure> {
+        let is_long = !request.regex.is_empty() || !request.contains.is_empty();
+        let request = request.clone();
+        COMPILERS.run(is_long, move || Self::compile(&request)).await
+    }
+
+    fn compile(request: &v1::ReadRecordsRequest) -> Result<Option<Arc<Self>>, Failure> {
         let mut patterns = Vec::new();
         for pattern in [&regex::escape(&request.contains), &request.regex]
             .into_iter()
@@ -68,16 +81,71 @@ impl Filter {
         let headers =
             record.headers.iter().flat_map(|header| [Some(header.key.as_bytes()), header.value.as_deref()]);
         let texts = [record.key.as_deref(), record.value.as_deref()].into_iter().chain(headers).flatten();
-        let has_field = |(pointer, wanted): &(String, String)| {
-            let json: Option<Value> =
-                record.value.as_ref().and_then(|value| serde_json::from_slice(value).ok());
-            match json.as_ref().and_then(|json| json.pointer(pointer)) {
-                Some(Value::String(text)) => text == wanted,
-                Some(other) => wanted.parse::<Value>().is_ok_and(|wanted| wanted == *other),
-                None => false,
-            }
+        let has_field = |(pointer, wanted): &(String, String)| match record
+            .value
+            .as_ref()
+            .and_then(|json| value_at(json, pointer, wanted))
+            .as_ref()
+        {
+            Some(Value::String(text)) => text == wanted,
+            Some(other) => wanted.parse::<Value>().is_ok_and(|wanted| wanted == *other),
+            None => false,
         };
         self.patterns.iter().all(|pattern| texts.clone().any(|text| pattern.is_match(text)))
             && self.field.as_ref().is_none_or(has_field)
+    }
+}
+
+/// Returns the value at a JSON pointer, unless it is too large to equal `wanted`. Builds no tree of a large text.
+fn value_at(mut json: &[u8], pointer: &str, wanted: &str) -> Option<Value> {
+    if json.len() <= PARSED_BYTES_MAX {
+        return serde_json::from_slice::<Value>(json).ok()?.pointer_mut(pointer).map(Value::take);
+    }
+    serde_json::from_slice::<IgnoredAny>(json).ok()?;
+    // The parser of small texts has the same limit. Each step is a pass over the text.
+    const DEPTH_MAX: usize = 128;
+    if pointer.matches('/').count() > DEPTH_MAX {
+        return None;
+    }
+    for name in pointer.split('/').skip(1) {
+        json = child(json.trim_ascii(), &name.replace("~1", "/").replace("~0", "~"))?;
+    }
+    if count_values(json) > count_values(wanted.as_bytes()) { None } else { serde_json::from_slice(json).ok() }
+}
+
+/// Returns a member of a valid object or array. Of equal names, the last one counts.
+fn child<'a>(json: &'a [u8], name: &str) -> Option<&'a [u8]> {
+    let (mut depth, mut start) = (0_usize, 1);
+    let mut members = punctuation(json).filter_map(|(position, byte)| {
+        let ends_member = depth == 1 && matches!(byte, b',' | b']' | b'}');
+        depth = (depth + usize::from(matches!(byte, b'[' | b'{')))
+            .saturating_sub(matches!(byte, b']' | b'}').into());
+        ends_member.then(|| &json[std::mem::replace(&mut start, position + 1)..position])
+    });
+    if json.starts_with(b"[") {
+        return members.nth(name.parse().ok()?);
+    }
+    let mut found = None;
+    for member in members {
+        let mut names = Deserializer::from_slice(member).into_iter::<String>();
+        if names.next()?.ok()? == name {
+            found = member[names.byte_offset()..].trim_ascii().strip_prefix(b":");
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_field_is_found_beside_a_huge_list_that_is_never_parsed() {
+        let json =
+            format!(r#" {{"list": [{}0], "a" : [{{}}, {{"id": "],"}}]}}"#, "0,".repeat(PARSED_BYTES_MAX));
+        assert_eq!(value_at(json.as_bytes(), "/a/1/id", "x"), Some(Value::from("],")));
+        for pointer in ["/list", "/a/0/id", "/a/2", "/a/1/id/x"] {
+            assert_eq!(value_at(json.as_bytes(), pointer, "x"), None, "{pointer}");
+        }
     }
 }

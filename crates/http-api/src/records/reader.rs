@@ -46,7 +46,7 @@ struct Draft {
 
 impl Reader {
     pub(super) async fn open(caller: Caller, request: v1::ReadRecordsRequest) -> Result<Self, Failure> {
-        let filter = Filter::of(&request)?;
+        let filter = Filter::of(&request).await?;
         let v1::ReadRecordsRequest { topic, partitions, from, cursor, limit, .. } = request;
         let limit = if limit == 0 { PAGE_RECORDS_DEFAULT } else { at_most("limit", limit, PAGE_RECORDS_MAX)? };
         let cursor = match cursor.as_str() {
