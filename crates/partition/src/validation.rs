@@ -5,12 +5,25 @@
 //! Every record in a batch is checked, so that no unreadable record enters the log. Compressed batches are
 //! decompressed on the fly.
 
-use highwater_records::{Batch, RecordsError};
-use highwater_types::limits::BATCH_RECORDS_MAX;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use highwater_records::{Batch, Compression, RecordsError};
+use highwater_storage::disk::blocking_in_place;
+use highwater_types::limits::{BATCH_DECOMPRESSED_BYTES_MAX, BATCH_RECORDS_MAX};
 use highwater_types::{TimestampMs, TimestampType, TopicConfig};
 
 use crate::error::PartitionError;
 use crate::new_record::NewRecord;
+
+/// Records of this size are checked within a few milliseconds. Clients send at most 1 MiB by default.
+const SHORT_CHECK_BYTES_MAX: usize = 4 << 20;
+/// Typical of text. It only saves a first attempt that would probably fail.
+const COMPRESSION_RATIO: usize = 4;
+
+/// Long checks take turns, because each can hold a whole decompressed batch.
+static TURNS: [Mutex<()>; 4] = [const { Mutex::new(()) }; 4];
+static NEXT_TURN: AtomicUsize = AtomicUsize::new(0);
 
 /// Checks a batch built by a producer, and returns it. The cheap checks come first.
 ///
@@ -22,9 +35,30 @@ pub(crate) fn check_batch(
     now: TimestampMs,
 ) -> Result<Batch, PartitionError> {
     check_size(batch.size_in_bytes(), config)?;
-    batch.verify_from_producer()?;
+    let ratio = if batch.compression() == Compression::None { 1 } else { COMPRESSION_RATIO };
+    if batch.size_in_bytes() * ratio <= SHORT_CHECK_BYTES_MAX {
+        batch.verify_from_producer()?;
+        match batch.verify_records_within(SHORT_CHECK_BYTES_MAX) {
+            Err(RecordsError::DecompressedTooLarge { .. }) => {}
+            verified => return check_contents(batch, verified, config, now),
+        }
+    }
+    blocking_in_place(|| {
+        let _turn = TURNS[NEXT_TURN.fetch_add(1, Ordering::Relaxed) % TURNS.len()].lock();
+        batch.verify_from_producer()?;
+        let verified = batch.verify_records_within(BATCH_DECOMPRESSED_BYTES_MAX);
+        check_contents(batch, verified, config, now)
+    })
+}
 
-    let batch = match batch.verify_records() {
+/// Checks the timestamps and keys. `verified` is the result of verifying the batch's records.
+fn check_contents(
+    batch: Batch,
+    verified: Result<(), RecordsError>,
+    config: &TopicConfig,
+    now: TimestampMs,
+) -> Result<Batch, PartitionError> {
+    let batch = match verified {
         Err(RecordsError::MaxTimestampMismatch { actual, .. }) => batch.with_max_timestamp(TimestampMs(actual)),
         verified => verified.map(|()| batch)?,
     };

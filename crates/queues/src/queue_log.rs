@@ -17,6 +17,7 @@ use highwater_gateway::calls::fetch::fetch_from;
 use highwater_gateway::calls::list_offsets::list_offsets;
 use highwater_gateway::calls::produce::produce;
 use highwater_gateway::convert::broker_error::from_detail;
+use highwater_gateway::convert::record_format::copy_batches;
 use highwater_gateway::convert::{read_epoch, write_epoch};
 use highwater_gateway::forward::{Forwarding, Origin, missing_result};
 use highwater_proto::v1;
@@ -343,10 +344,11 @@ impl Source {
 
 /// Decodes the records from an offset on. Returns `None` if the leader has to decode them, because a batch is damaged, or
 /// because the records would take too much memory: those of a compressed batch, and those of large batches.
-fn decode(batches: Vec<Bytes>, from: Offset) -> Option<Vec<Record>> {
+fn decode(mut batches: Vec<Bytes>, from: Offset) -> Option<Vec<Record>> {
     if batches.iter().map(Bytes::len).sum::<usize>() > DECODED_BYTES_MAX {
         return None;
     }
+    copy_batches(&mut batches);
     let mut records = Vec::new();
     for batch in batches.into_iter().flat_map(split_batches) {
         let batch = batch.ok()?;

@@ -1,17 +1,18 @@
 //! Tests the memory of large requests. The node limits the total memory for unfinished messages, and frees it when
-//! other clients need it. Each test measures the memory of its process, so it runs in a process of its own.
+//! other clients need it. A test that measures the memory of its process runs in a process of its own.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use highwater_proto::v1;
+use highwater_records::{BatchBuilder, Compression};
 use highwater_server::NodeConfig;
-use highwater_types::limits;
+use highwater_types::{TimestampMs, limits};
 use http::{Method, Request};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use crate::support::own_process::passed_in_own_process;
-use crate::support::{TestNode, batch, produce, soon};
+use crate::support::{TestNode, batch, data, fetch, produce, soon};
 
 const MESSAGE_BYTES: u32 = 16 << 20;
 const SENT_BYTES: usize = 15 << 20;
@@ -130,4 +131,21 @@ async fn millions_of_empty_records_are_refused_undecoded_and_a_long_list_is_appe
     let data = Some(v1::produce_request::Data::Records(v1::RecordList { records }));
     let request = v1::ProduceRequest { data, ..produce("orders", 0, Bytes::new()) };
     node.log().await.produce(request).await.expect("appended");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_tiny_batch_that_expands_to_many_megabytes_is_appended_and_decoded() {
+    let node = TestNode::start().await;
+    node.create("orders", 1, &[]).await;
+    let (mut builder, value) = (BatchBuilder::new().compression(Compression::Zstd), vec![0; 1 << 20]);
+    for _ in 0..8 {
+        builder.append(None, Some(&value), &[], TimestampMs::NONE).expect("fits");
+    }
+    let mut log = node.log().await;
+    log.produce(produce("orders", 0, builder.build().expect("not empty").into_bytes()))
+        .await
+        .expect("appended");
+    let request = v1::FetchRequest { format: v1::RecordFormat::Records.into(), ..fetch("orders", 0, 7) };
+    let result = log.fetch(request).await.expect("answered").into_inner().results.remove(0);
+    assert_eq!(data(result).expect("records").records[0].offset, Some(7));
 }

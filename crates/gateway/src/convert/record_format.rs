@@ -5,14 +5,19 @@ use highwater_broker::{BrokerError, Fetched, OutboundBudget};
 use highwater_proto::v1;
 use highwater_records::{Batch, Compression, Record, RecordsError, split_compacted_batches};
 use highwater_types::{ErrorCode, Offset, TimestampMs, limits};
+use parking_lot::Mutex;
 use prost::Message as _;
 
-use crate::compute::ComputeThreads;
+use crate::compute::{ComputeThreads, in_place};
 
 /// Also bounds the number of large batches that are being decompressed.
 static CONVERTERS: ComputeThreads = ComputeThreads::new(4);
 /// Fewer stored bytes are not worth the switch to another thread.
 const CONVERTED_IN_PLACE_BYTES_MAX: usize = 32 << 10;
+/// A small batch that decompresses to more than this takes too long for an async worker.
+const EXPANDED_IN_PLACE_BYTES_MAX: usize = 2 << 20;
+/// Such batches take turns, because each can need 64 MiB.
+static EXPANDING: Mutex<()> = Mutex::new(());
 /// A decoded record exists decompressed, as a struct in a growing list, and in the encoded response.
 const MEMORY_PER_DECODED_BYTE: usize = 4;
 
@@ -67,7 +72,8 @@ impl RecordFormat {
         let (converted, stored) = (budget.share(max_bytes * factor), budget.count(stored_bytes));
         // The result carries the reservations until the caller continues.
         let work = move || (render(converted.bytes() / factor), converted, stored);
-        CONVERTERS.run(stored_bytes > CONVERTED_IN_PLACE_BYTES_MAX, work).await.0
+        // Splitting a batch decompresses and compresses it, whatever its stored size.
+        CONVERTERS.run(self == Self::Batches || stored_bytes > CONVERTED_IN_PLACE_BYTES_MAX, work).await.0
     }
 
     /// Converts the records, starting at offset `from`, and returns them with their total size. In the
@@ -145,11 +151,8 @@ fn decode(
     let mut next_offset = fetched.next_offset;
     'all: for run in std::mem::take(&mut fetched.batches) {
         for batch in split_compacted_batches(run) {
-            for record in batch.map_err(damaged)?.records() {
+            for record in batch.and_then(|batch| records_from(batch, from)).map_err(damaged)? {
                 let record = record.map_err(damaged)?;
-                if record.offset < from {
-                    continue;
-                }
                 let record = structured(record);
                 let size = record.encoded_len() + FIELD_OVERHEAD_BYTES;
                 if !records.is_empty() && bytes + size > max_bytes {
@@ -171,6 +174,40 @@ fn decode(
         leader_epoch: super::write_epoch(fetched.leader_epoch),
     };
     Ok((data, bytes))
+}
+
+/// Returns the records from an offset on. They never point into a mapped file; see [`copy_batches`].
+fn records_from(
+    mut batch: Batch,
+    from: Offset,
+) -> Result<impl Iterator<Item = Result<Record, RecordsError>>, RecordsError> {
+    if batch.compression() == Compression::None
+        && let Some(copy) = split_compacted_batches(Bytes::copy_from_slice(batch.bytes())).next()
+    {
+        batch = copy?;
+    }
+    let start = |bytes_max| {
+        let mut rest = batch.records_within(bytes_max);
+        (rest.find(|record| !matches!(record, Ok(record) if record.offset < from)), rest)
+    };
+    let is_small = batch.size_in_bytes() <= CONVERTED_IN_PLACE_BYTES_MAX;
+    let (first, rest) = match is_small.then(|| start(EXPANDED_IN_PLACE_BYTES_MAX)) {
+        Some((Some(Err(RecordsError::DecompressedTooLarge { .. })), _)) => in_place(|| {
+            let _turn = EXPANDING.lock();
+            start(limits::BATCH_DECOMPRESSED_BYTES_MAX)
+        }),
+        Some(started) => started,
+        None => start(limits::BATCH_DECOMPRESSED_BYTES_MAX),
+    };
+    Ok(first.into_iter().chain(rest))
+}
+
+/// Replaces fetched batches with copies that can be kept. The originals are slices of mapped files, and nothing verifies
+/// a page that is evicted and read back.
+pub fn copy_batches(batches: &mut [Bytes]) {
+    for batch in batches {
+        *batch = Bytes::copy_from_slice(batch);
+    }
 }
 
 /// Converts a decoded record to the format of the API.
@@ -256,5 +293,13 @@ mod tests {
         damaged.batches = vec![damaged.batches[0].slice(..80)];
         let error = RecordFormat::Records.render(damaged, Offset(0), 1 << 20).expect_err("cut short");
         assert_eq!(error.code, ErrorCode::CorruptMessage);
+    }
+
+    #[test]
+    fn decoded_records_do_not_point_into_the_stored_batch() {
+        let fetched = fetched(0, 1);
+        let stored = fetched.batches[0].clone();
+        let (data, _) = RecordFormat::Records.render(fetched, Offset(0), 1 << 20).expect("whole");
+        assert!(!stored.as_ptr_range().contains(&data.records[0].value.as_ref().expect("a value").as_ptr()));
     }
 }
