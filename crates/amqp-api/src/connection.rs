@@ -89,7 +89,7 @@ pub(crate) async fn serve<IO: ClientStream>(
         let _ = writer.write_all(&PROTOCOL_HEADER).await;
         return;
     }
-    let outbox = Outbox::new();
+    let outbox = Outbox::new(services.gateway.outbound().clone(), Some(info.clone()));
     let written = {
         let outbox = outbox.clone();
         async move { outbox.write_to(writer).await }

@@ -5,6 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_amqp::{ChannelNumber, Content, FrameWriter, Method};
+use highwater_gateway::{OutboundBudget, OutboundBytes};
+use highwater_listener::connection::ConnectionInfo;
+use highwater_listener::slow_readers::disconnect_when_slow;
 use highwater_listener::vectored_write::write_slices;
 use parking_lot::Mutex;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
@@ -13,6 +16,8 @@ use tokio::time::timeout;
 
 /// Size of the unwritten frames, in bytes, at which the outbox is full. Messages then have to wait.
 const BYTES_MAX: usize = 1 << 20;
+/// Frames count toward the outbound budget in steps of this size, so that small writes touch no shared counter.
+const COUNTED_STEP_BYTES: usize = 64 << 10;
 /// Smallest frame size limit that a client can negotiate, in bytes.
 const FRAME_BYTES_MIN: u32 = 4096;
 /// Heartbeat interval before the client has chosen one, and for clients that have disabled heartbeats.
@@ -30,20 +35,24 @@ struct Shared {
     added: Notify,
     /// Notified when frames have been written.
     written: Notify,
+    budget: OutboundBudget,
+    connection: Option<ConnectionInfo>,
 }
 
 struct Frames {
     writer: FrameWriter,
+    counted: Option<OutboundBytes>,
     /// Maximum time without a frame to the client.
     heartbeat: Duration,
     is_closed: bool,
 }
 
 impl Outbox {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(budget: OutboundBudget, connection: Option<ConnectionInfo>) -> Self {
         let writer = FrameWriter::new(FRAME_BYTES_MIN);
-        let frames = Mutex::new(Frames { writer, heartbeat: HEARTBEAT_DEFAULT, is_closed: false });
-        Self(Arc::new(Shared { frames, added: Notify::new(), written: Notify::new() }))
+        let frames =
+            Mutex::new(Frames { writer, counted: None, heartbeat: HEARTBEAT_DEFAULT, is_closed: false });
+        Self(Arc::new(Shared { frames, added: Notify::new(), written: Notify::new(), budget, connection }))
     }
 
     /// Sets the maximum size of a frame. Must be called before the first message is added.
@@ -61,13 +70,24 @@ impl Outbox {
 
     /// Adds a method without a message.
     pub(crate) fn method(&self, channel: ChannelNumber, method: impl Into<Method>) {
-        self.0.frames.lock().writer.method(channel, method);
-        self.0.added.notify_one();
+        self.add(|writer| writer.method(channel, method));
     }
 
     /// Adds a method with a message.
     pub(crate) fn message(&self, channel: ChannelNumber, method: impl Into<Method>, content: &Content) {
-        self.0.frames.lock().writer.method_with_content(channel, method, content);
+        self.add(|writer| writer.method_with_content(channel, method, content));
+    }
+
+    fn add(&self, write: impl FnOnce(&mut FrameWriter)) {
+        let mut frames = self.0.frames.lock();
+        write(&mut frames.writer);
+        let bytes = frames.writer.size();
+        if !frames.is_closed
+            && bytes >= frames.counted.as_ref().map_or(0, OutboundBytes::bytes) + COUNTED_STEP_BYTES
+        {
+            frames.counted = Some(self.0.budget.count(bytes));
+        }
+        drop(frames);
         self.0.added.notify_one();
     }
 
@@ -85,6 +105,14 @@ impl Outbox {
         }
     }
 
+    /// Completes if the client is frozen while others need the memory. Otherwise, [`WRITE_TIMEOUT`] applies.
+    async fn evicted(&self, bytes: usize) {
+        self.0.budget.wanted_back().await;
+        if let Some(connection) = &self.0.connection {
+            disconnect_when_slow(&self.0.budget, bytes, connection).await;
+        }
+    }
+
     /// Ends [`Outbox::write_to`] once all frames are written.
     pub(crate) fn close(&self) {
         self.0.frames.lock().is_closed = true;
@@ -95,13 +123,28 @@ impl Outbox {
     /// heartbeat interval.
     pub(crate) async fn write_to(&self, mut io: impl AsyncWrite + Unpin) -> io::Result<()> {
         loop {
-            let (chunks, heartbeat, is_closed) = {
+            let (bytes, chunks, _counted, heartbeat, is_closed) = {
                 let mut frames = self.0.frames.lock();
-                (frames.writer.take(), frames.heartbeat, frames.is_closed)
+                (
+                    frames.writer.size(),
+                    frames.writer.take(),
+                    frames.counted.take(),
+                    frames.heartbeat,
+                    frames.is_closed,
+                )
             };
             if !chunks.is_empty() {
-                let written = timeout(WRITE_TIMEOUT, write_slices(&mut io, chunks)).await;
-                written.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+                let written = tokio::select! {
+                    biased;
+                    written = timeout(WRITE_TIMEOUT, write_slices(&mut io, chunks)) => written.ok(),
+                    () = self.evicted(bytes) => None,
+                };
+                if let Err(error) = written.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into())) {
+                    // The channels may take a while to end, and other readers must not wait for that.
+                    self.close();
+                    self.0.frames.lock().counted = None;
+                    return Err(error);
+                }
                 self.0.written.notify_waiters();
                 continue;
             }
@@ -126,7 +169,7 @@ mod tests {
     async fn an_idle_client_gets_heartbeats_even_if_their_interval_is_set_while_the_writer_waits() {
         const INTERVAL: Duration = Duration::from_secs(5);
         const HEARTBEAT: [u8; 8] = [8, 0, 0, 0, 0, 0, 0, 0xce];
-        let outbox = Outbox::new();
+        let outbox = Outbox::new(OutboundBudget::new(BYTES_MAX), None);
         let (mut client, node) = duplex(64);
         let writer = outbox.clone();
         let writer = tokio::spawn(async move { writer.write_to(node).await });
@@ -140,5 +183,17 @@ mod tests {
         }
         outbox.close();
         writer.await.expect("no panic").expect("the client is there");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_frozen_client_gives_up_an_exhausted_budget_before_its_write_times_out() {
+        let budget = OutboundBudget::new(COUNTED_STEP_BYTES);
+        let (outbox, (_client, node)) = (Outbox::new(budget.clone(), None), duplex(64));
+        for _ in 0..COUNTED_STEP_BYTES {
+            outbox.add(|writer| writer.heartbeat());
+        }
+        assert!(budget.is_exhausted());
+        timeout(WRITE_TIMEOUT / 2, outbox.write_to(node)).await.expect("in time").expect_err("evicted");
+        assert_eq!(budget.held_bytes(), 0);
     }
 }

@@ -50,6 +50,11 @@ impl Gateway {
         ClusterView(&self.0.broker)
     }
 
+    /// Returns the node's memory for responses.
+    pub fn outbound(&self) -> &crate::OutboundBudget {
+        self.0.broker.partitions().outbound()
+    }
+
     /// Returns the node's clock, which a simulation can replace.
     pub fn clock(&self) -> &Arc<dyn Clock> {
         self.0.broker.clock()

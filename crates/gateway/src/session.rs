@@ -28,6 +28,11 @@ pub struct Session {
 }
 
 impl Session {
+    /// Returns the node's memory for responses.
+    pub fn outbound(&self) -> &crate::OutboundBudget {
+        self.broker.partitions().outbound()
+    }
+
     /// Returns the sender's rights.
     pub fn rights(&self) -> &Rights {
         &self.rights

@@ -2,17 +2,22 @@
 //! budget.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use highwater_gateway::convert::broker_error::status;
+use highwater_gateway::convert::record_format::copy_batches;
 use highwater_gateway::{BrokerError, OutboundBudget};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_listener::slow_readers::OutboundPermit;
+use highwater_proto::v1;
 use highwater_types::limits;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::{Response, Status};
 
 use crate::call_layer::OutboundPermits;
@@ -20,8 +25,23 @@ use crate::call_layer::OutboundPermits;
 /// Maximum number of pushes (messages with records) waiting to be sent.
 pub(crate) const PUSHES_WAITING_MAX: usize = 1;
 
+/// Batches that wait this long are copied out of their mapped file. The kernel does not evict a page so soon after its use.
+pub(crate) const COPY_AFTER: Duration = Duration::from_millis(100);
+/// Copying this much costs less than a timer.
+const COPIED_AT_ONCE_BYTES_MAX: usize = 16 << 10;
+
+/// A message that the encoder has not taken yet.
+enum Waiting<M> {
+    Owned(M),
+    /// Shared with the task that copies its batches after [`COPY_AFTER`].
+    Mapped {
+        message: Arc<Mutex<Option<M>>>,
+        _copier: AbortOnDropHandle<()>,
+    },
+}
+
 /// A message, and its memory reservation if it contains records.
-type Sent<M> = Result<(M, Option<OutboundPermit>), Status>;
+type Sent<M> = Result<(Waiting<M>, Option<OutboundPermit>), Status>;
 
 /// Type of the response streams returned by handlers.
 pub(crate) type ResponseStream<M> = Pin<Box<dyn Stream<Item = Result<M, Status>> + Send>>;
@@ -66,7 +86,10 @@ impl<M: Send + 'static> ResponseSender<M> {
             if let Some(permit) = permit {
                 encoded.add(permit);
             }
-            Ok(message)
+            Ok(match message {
+                Waiting::Owned(message) => message,
+                Waiting::Mapped { message, .. } => message.lock().take().expect("only the encoder takes it"),
+            })
         });
         let mut response = Response::new(Box::pin(stream) as ResponseStream<M>);
         response.extensions_mut().insert(outbound);
@@ -76,6 +99,35 @@ impl<M: Send + 'static> ResponseSender<M> {
     /// Sends a message that contains `bytes` bytes of records. Disconnects the client if it does not receive
     /// the message in time.
     pub(crate) async fn send(&self, message: M, bytes: usize) -> Result<(), StreamEnd> {
+        self.enqueue(Waiting::Owned(message), bytes).await
+    }
+
+    /// Like [`Self::send`], for a message in which `data_of` may find fetched batches.
+    pub(crate) async fn send_fetched(
+        &self,
+        mut message: M,
+        bytes: usize,
+        data_of: fn(&mut M) -> Option<&mut v1::RecordData>,
+    ) -> Result<(), StreamEnd> {
+        let copy = move |message: &mut M| {
+            if let Some(data) = data_of(message) {
+                copy_batches(&mut data.batches);
+            }
+        };
+        if bytes <= COPIED_AT_ONCE_BYTES_MAX {
+            copy(&mut message);
+            return self.send(message, bytes).await;
+        }
+        let message = Arc::new(Mutex::new(Some(message)));
+        let waiting = Arc::clone(&message);
+        let _copier = AbortOnDropHandle::new(tokio::spawn(async move {
+            sleep(COPY_AFTER).await;
+            waiting.lock().iter_mut().for_each(copy);
+        }));
+        self.enqueue(Waiting::Mapped { message, _copier }, bytes).await
+    }
+
+    async fn enqueue(&self, message: Waiting<M>, bytes: usize) -> Result<(), StreamEnd> {
         let permit = (bytes > 0).then(|| OutboundPermit::new(&self.budget, bytes, self.connection.as_ref()));
         let deadline = Duration::from_millis(limits::SEND_DEADLINE_MS);
         let Ok(sent) = timeout(deadline, self.messages.send(Ok((message, permit)))).await else {
@@ -109,5 +161,24 @@ impl StreamEnd {
 impl From<BrokerError> for StreamEnd {
     fn from(error: BrokerError) -> Self {
         Self::Failed(status(error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn batches_are_copied_only_for_a_client_that_makes_them_wait() {
+        let stored = bytes::Bytes::from(vec![7; 1 << 20]);
+        for (wait, is_copied) in [(COPY_AFTER / 2, false), (COPY_AFTER * 2, true)] {
+            let (sender, response) =
+                ResponseSender::<v1::RecordData>::open(1, OutboundBudget::new(1 << 30), None);
+            let data = v1::RecordData { batches: vec![stored.clone()], ..Default::default() };
+            assert!(sender.send_fetched(data, stored.len(), |data| Some(data)).await.is_ok());
+            sleep(wait).await;
+            let sent = response.into_inner().next().await.expect("open").expect("a message");
+            assert_eq!(sent.batches[0].as_ptr() != stored.as_ptr(), is_copied);
+        }
     }
 }

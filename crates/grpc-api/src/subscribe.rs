@@ -64,7 +64,7 @@ where
                 next = subscription.next(has_credit), if has_credit || subscription.has_notice() => {
                     let Some((message, bytes)) = next? else { return Ok(()) };
                     credit_left -= i128::try_from(bytes).unwrap_or(i128::MAX);
-                    self.responses.send(message, bytes).await?;
+                    self.responses.send_fetched(message, bytes, data_of).await?;
                 }
             }
         }
@@ -76,5 +76,12 @@ fn credit(request: Result<v1::SubscribeRequest, Status>) -> Result<u64, StreamEn
     match request.map_err(StreamEnd::Failed)?.message {
         Some(v1::subscribe_request::Message::Credit(credit)) => Ok(credit.bytes),
         _ => Err(StreamEnd::invalid_request("every message after the first must be 'credit'")),
+    }
+}
+
+fn data_of(response: &mut v1::SubscribeResponse) -> Option<&mut v1::RecordData> {
+    match &mut response.message {
+        Some(v1::subscribe_response::Message::Push(push)) => push.data.as_mut(),
+        _ => None,
     }
 }

@@ -8,6 +8,8 @@ use highwater_types::Offset;
 
 /// Maximum number of chunks.
 const CHUNKS_MAX: usize = 8;
+/// Large messages leave fewer chunks, but at least two: the one in use, and the one that was read ahead.
+const BYTES_MAX: usize = 8 << 20;
 /// Size up to which a chunk gets further records, in bytes.
 const CHUNK_BYTES: usize = 256 << 10;
 /// Approximate memory that a record needs in addition to its key and value, in bytes.
@@ -57,6 +59,9 @@ impl RecentRecords {
         }
         self.chunks.truncate(CHUNKS_MAX - 1);
         self.chunks.push_front(Chunk { records, bytes, is_used: false });
+        while self.chunks.len() > 2 && self.chunks.iter().map(|chunk| chunk.bytes).sum::<usize>() > BYTES_MAX {
+            self.chunks.pop_back();
+        }
     }
 
     /// Returns whether the record is here.
@@ -122,5 +127,14 @@ mod tests {
         recent.add(records(2010..4000));
         assert_eq!(recent.find(Offset(2000)).expect("it was read").1, None, "they are here already");
         assert!(recent.find(Offset(10)).is_none());
+    }
+
+    #[test]
+    fn only_two_huge_messages_are_kept() {
+        let (mut recent, value) = (RecentRecords::default(), Bytes::from(vec![0; BYTES_MAX]));
+        for record in records(0..3) {
+            recent.add(vec![Record { value: Some(value.clone()), ..record }]);
+        }
+        assert_eq!([0, 1, 2].map(|offset| recent.contains(Offset(offset))), [false, true, true]);
     }
 }

@@ -2,7 +2,7 @@
 //! fetches records from the partition leaders, and follows leader changes.
 //!
 //! Invariant: records are read only while the client has credit. The reader keeps the records until they are
-//! sent, and drops them if their partition is revoked.
+//! sent, and drops them if their partition is revoked or the node needs the memory.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
@@ -12,19 +12,20 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use highwater_consumer_groups::PartitionSet;
 use highwater_gateway::convert::broker_error::from_detail;
-use highwater_gateway::convert::record_format::size_bytes;
+use highwater_gateway::convert::record_format::{copy_batches, size_bytes};
 use highwater_gateway::forward::missing_result;
-use highwater_gateway::{BrokerError, LeaderHint, Session};
+use highwater_gateway::{BrokerError, LeaderHint, OutboundBytes, Session};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset, PartitionId, PartitionIndex, TopicId};
 use tokio::time::{Instant, sleep_until};
 
 use super::leader_fetches::{Address, Fetched, LeaderFetches, Wanted, address_of};
 use super::options::ReadOptions;
-use super::partition_cursor::{CursorPosition, PartitionCursor};
+use super::partition_cursor::{CursorPosition, Key, PartitionCursor};
 use super::partition_cursors::PartitionCursors;
 use super::start_offset::{Found, StartOffset, StartQuery, find_committed, find_start};
 use super::topic_names::TopicNames;
+use crate::response_stream::COPY_AFTER;
 
 /// Interval at which the reader checks for new leaders while a fetch from another node is in progress. The
 /// reader cannot rely on the response to learn about a new leader, because the other node might never respond.
@@ -47,6 +48,11 @@ pub(super) struct Push {
     /// Number of records missing immediately before this push. Retention deleted them before they were read.
     pub(super) lost_records: u64,
     address: Address,
+    key: Key,
+    /// The offset at which the records were fetched.
+    from: Offset,
+    /// Set once the push has waited, and holds copies.
+    counted: Option<OutboundBytes>,
 }
 
 /// Everything needed to read records from this node and from others.
@@ -64,6 +70,7 @@ pub(super) struct Reader {
     position_requests: FuturesUnordered<Pin<Box<dyn Future<Output = Found> + Send>>>,
     pushes: VecDeque<Push>,
     leader_check_at: Instant,
+    review_at: Instant,
 }
 
 impl Reader {
@@ -76,6 +83,7 @@ impl Reader {
             position_requests: FuturesUnordered::new(),
             pushes: VecDeque::new(),
             leader_check_at: Instant::now(),
+            review_at: Instant::now(),
         }
     }
 
@@ -131,7 +139,30 @@ impl Reader {
                     }
                 }
                 () = sleep_until(timer.unwrap_or(self.leader_check_at)), if timer.is_some() => self.check_leaders_when_due(),
+                () = sleep_until(self.review_at), if !self.pushes.is_empty() => self.review_pushes(),
             }
+        }
+    }
+
+    /// Copies and counts the records that wait for the client. In an exhausted budget, drops them to read them again later.
+    fn review_pushes(&mut self) {
+        self.review_at = Instant::now() + COPY_AFTER;
+        let budget = self.sources.caller.outbound();
+        // The newest push goes first, so that a cursor only moves back.
+        while budget.is_exhausted()
+            && let Some(push) = self.pushes.back()
+            && let Some(cursor) = self.partitions.current(push.key)
+            && matches!(cursor.place, CursorPosition::At(at) if at.0 == push.data.next_offset)
+        {
+            cursor.place = CursorPosition::At(push.from);
+            cursor.lost_records += push.lost_records;
+            self.fetches.leader(&push.address).waiting -= 1;
+            self.fetches.change(cursor.leader.as_ref());
+            self.pushes.pop_back();
+        }
+        for push in self.pushes.iter_mut().filter(|push| push.counted.is_none()) {
+            copy_batches(&mut push.data.batches);
+            push.counted = Some(budget.count(push.bytes + size_of_val(push.data.records.as_slice())));
         }
     }
 
@@ -282,11 +313,16 @@ impl Reader {
     ) {
         let Some(cursor) = self.partitions.current(wanted.key) else { return };
         match outcome {
+            // The records before these were dropped while a new leader was being asked.
+            _ if matches!(cursor.place, CursorPosition::At(at) if at < wanted.offset) => {}
             Ok(data) if data.next_offset > wanted.offset.0 => {
                 (cursor.place, cursor.failures) = (CursorPosition::At(Offset(data.next_offset)), 0);
                 let leader_fetch = self.fetches.leader(address);
                 leader_fetch.waiting += 1;
                 leader_fetch.after = Some(wanted.key.partition);
+                if self.pushes.is_empty() {
+                    self.review_at = Instant::now() + COPY_AFTER;
+                }
                 self.pushes.push_back(Push {
                     topic: wanted.topic.clone(),
                     bytes: size_bytes(&data),
@@ -294,6 +330,9 @@ impl Reader {
                     partition: wanted.key.partition,
                     lost_records: std::mem::take(&mut cursor.lost_records),
                     address: address.clone(),
+                    key: wanted.key,
+                    from: wanted.offset,
+                    counted: None,
                 });
             }
             Ok(_) => cursor.failures = 0,

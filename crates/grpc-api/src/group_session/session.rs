@@ -93,7 +93,7 @@ impl SessionState {
             },
         };
         let responses = self.responses.clone();
-        self.sending = Some(Box::pin(async move { responses.send(message, bytes).await }));
+        self.sending = Some(Box::pin(async move { responses.send_fetched(message, bytes, data_of).await }));
     }
 
     fn queue_message(&mut self, message: Message) {
@@ -277,4 +277,11 @@ fn message_of(push: Push) -> v1::GroupSessionResponse {
         lost_records,
     };
     v1::GroupSessionResponse { message: Some(Message::Push(push)) }
+}
+
+fn data_of(response: &mut v1::GroupSessionResponse) -> Option<&mut v1::RecordData> {
+    match &mut response.message {
+        Some(Message::Push(push)) => push.data.as_mut(),
+        _ => None,
+    }
 }

@@ -45,6 +45,8 @@ const PLACE_WAIT_MAX: Duration = Duration::from_millis(100);
 const BATCH_MESSAGES_MAX: usize = 64;
 /// Size at which a batch gets no further message, in bytes. Also limits the memory that waits for a slow client.
 const BATCH_BYTES_MAX: usize = 64 << 10;
+/// No message is read behind one of this size until the client takes it, so a frozen client holds only one.
+const LARGE_MESSAGE_BYTES: usize = 512 << 10;
 /// Maximum number of responses to reported outcomes that the consumer has not looked at. With a fast client, it looks at them
 /// every few milliseconds.
 const RESPONSES_WAITING_MAX: usize = 8;
@@ -65,6 +67,7 @@ pub(super) struct Session {
     /// The capacity last sent to the coordinator.
     known_capacity: Arc<AtomicU32>,
     has_joined: bool,
+    has_sent_large: bool,
     /// Time of the next heartbeat if the consumer requests no messages before.
     heartbeat_at: Instant,
     /// A request for deliveries that waits at the coordinator while there are none.
@@ -106,6 +109,7 @@ impl Session {
             received: Arc::default(),
             known_capacity: Arc::default(),
             has_joined: false,
+            has_sent_large: false,
             heartbeat_at: Instant::now() + HEARTBEAT_INTERVAL,
             request: None,
             taken: received_taken,
@@ -225,6 +229,11 @@ impl Session {
 
     /// Passes the next messages to the client, which must have a place: those that are in memory, but at least one.
     async fn deliver(&mut self) -> Result<(), BrokerError> {
+        if std::mem::take(&mut self.has_sent_large) {
+            let batches = self.batches.clone();
+            drop(self.while_alive(batches.reserve_many(batches.max_capacity())).await?);
+            return Ok(());
+        }
         let Some((first, _)) = self.waiting.front().copied() else { return Ok(()) };
         let mut next = self.log.find(&first);
         if next.is_none() {
@@ -277,6 +286,7 @@ impl Session {
             let has_room = batch.len() < messages_max && bytes < BATCH_BYTES_MAX;
             next = self.waiting.front().filter(|_| has_room).and_then(|(next, _)| self.log.find(next));
         }
+        self.has_sent_large = bytes >= LARGE_MESSAGE_BYTES;
         if !batch.is_empty() {
             places.leave_line();
         }
