@@ -86,6 +86,23 @@ class Servers:
             run(binary, "cluster", "set", "topic.undelete.ms=0", access)
         return cluster
 
+    def highwater_services(self, nodes: int, first_launcher: Sequence[object]) -> Cluster:
+        """Starts each node by itself, so that the command of node 1 can have a prefix."""
+        binary, listeners, pids = self.programs / "highwater", [*PORT_OFFSETS, "peer"], []
+        free = free_ports(nodes * len(listeners))
+        ports = {name: free[place::len(listeners)] for place, name in enumerate(listeners)}
+        voters = joined(f"{node}@127.0.0.1:{port}" for node, port in enumerate(ports["grpc"], 1))
+        for node in range(1, nodes + 1):
+            data = self._new_folder(f"highwater-node-{node}")
+            pids.append(self._start(data, [
+                *(first_launcher if node == 1 else []), binary, "serve", "--node-id", node, "--data-dir", data, "--http-api",
+                "--cluster-first-voters", voters, *(f"--listen-{name}=127.0.0.1:{ports[name][node - 1]}" for name in listeners),
+            ]).pid)
+        self._wait("the nodes to be ready", lambda: all(map(is_ready, ports["http"])))
+        cluster = Cluster(pids, ports)
+        run(binary, "cluster", "status", "--wait=healthy", f"--server={cluster.addresses('grpc')}")
+        return cluster
+
     def kafka(self, nodes: int) -> Cluster:
         ports, pids = free_ports(2 * nodes), []
         clients, controllers = ports[:nodes], ports[nodes:]
@@ -214,6 +231,14 @@ def joined(parts: Iterable[object]) -> str:
 def write_settings(path: Path, settings: Mapping[str, object]) -> Path:
     path.write_text("".join(f"{name} = {value}\n" for name, value in settings.items()))
     return path
+
+
+def is_ready(http_port: int) -> bool:
+    try:
+        with urlopen(f"http://127.0.0.1:{http_port}/readyz", timeout=10):
+            return True
+    except OSError:
+        return False
 
 
 def is_open(port: int) -> bool:

@@ -10,6 +10,7 @@ from .bucket import bucket
 from .busy_partitions import bursts, busy_partitions, fanout, long_overload, overload
 from .compaction import compaction
 from .measurement import SIZES, Comparison, Turns, cluster_options, heading, latency, queue_load, rounded, row, warmed_up
+from .memory_limit import memory_limit
 from .servers import Cluster, Servers
 from .tools import kafka_tools, load_generator
 from .transactions import transactions
@@ -96,5 +97,6 @@ TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
     "busy-partitions": busy_partitions,
     "bursts": bursts, "overload": overload, "long-overload": long_overload, "fanout": fanout,
     "kafka": kafka, "nats": nats, "queues": queues, "idle-queues": idle_queues, "tls": tls, "compaction": compaction,
-    "transactions": transactions, "bucket": bucket,
+    "transactions": transactions, "bucket": bucket, "memory-limit": memory_limit,
 }
+NEED_COMPARE = {"kafka", "nats", "tls"}
