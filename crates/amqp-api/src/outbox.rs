@@ -57,9 +57,7 @@ impl Outbox {
 
     /// Sets the maximum size of a frame. Must be called before the first message is added.
     pub(crate) fn set_frame_bytes_max(&self, frame_bytes_max: u32) {
-        let mut frames = self.0.frames.lock();
-        let unwritten = std::mem::replace(&mut frames.writer, FrameWriter::new(frame_bytes_max)).take();
-        debug_assert!(unwritten.is_empty(), "the client has everything that it answered");
+        self.0.frames.lock().writer.set_frame_bytes_max(frame_bytes_max);
     }
 
     /// Sets the maximum time without a frame to the client.

@@ -29,8 +29,15 @@ pub struct FrameWriter {
 impl FrameWriter {
     /// Creates a writer. `frame_bytes_max` is the negotiated maximum size of a frame, at least 4096.
     pub fn new(frame_bytes_max: u32) -> Self {
-        let body_frame_bytes_max = (frame_bytes_max as usize).saturating_sub(EMPTY_FRAME_BYTES).max(1);
-        Self { body_frame_bytes_max, chunks: Vec::new(), chunks_bytes: 0, tail: BytesMut::new() }
+        let mut writer =
+            Self { body_frame_bytes_max: 0, chunks: Vec::new(), chunks_bytes: 0, tail: BytesMut::new() };
+        writer.set_frame_bytes_max(frame_bytes_max);
+        writer
+    }
+
+    /// Sets the maximum size of the frames that are added from now on.
+    pub fn set_frame_bytes_max(&mut self, frame_bytes_max: u32) {
+        self.body_frame_bytes_max = (frame_bytes_max as usize).saturating_sub(EMPTY_FRAME_BYTES).max(1);
     }
 
     /// Adds a method without a message.
