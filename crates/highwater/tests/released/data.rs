@@ -42,8 +42,9 @@ fn archives() -> Vec<PathBuf> {
     archives
 }
 
+#[allow(clippy::print_stdout, reason = "a failed test shows which release wrote the data")]
 fn unpack(archive: &Path) -> tempfile::TempDir {
-    eprintln!("{}", archive.display());
+    println!("{}", archive.display());
     let folder = tempfile::tempdir().expect("a temporary folder");
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
     assert!(unpacked.expect("tar runs").success());

@@ -1532,7 +1532,7 @@ pub struct PartitionProblem {
     pub is_lost: bool,
 }
 /// Mode and state of a node.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeStatus {
     /// Id of the node.
     #[prost(uint64, tag = "1")]
@@ -1591,7 +1591,7 @@ pub struct NodeStatus {
     pub only_replicas: u32,
 }
 /// Report of a node about itself.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeReport {
     /// Software version of the node.
     #[prost(string, tag = "1")]
@@ -1629,6 +1629,22 @@ pub struct NodeReport {
     /// Number of clients and nodes connected without TLS. Always 0 for a node without a certificate.
     #[prost(uint32, tag = "12")]
     pub plain_connections: u32,
+    /// What only half works on the node. Any fault makes the cluster unhealthy.
+    #[prost(message, repeated, tag = "13")]
+    pub faults: ::prost::alloc::vec::Vec<NodeFault>,
+}
+/// A fault of a node that still runs.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeFault {
+    /// `disk_hung`, `disk_slow`, `clock_wrong`, `link_broken` or `memory_short`. Later versions may add kinds.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// The cause, with the node.
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    /// What the cluster does about it, and what the operator should do.
+    #[prost(string, tag = "3")]
+    pub next: ::prost::alloc::string::String,
 }
 /// The node to describe.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
