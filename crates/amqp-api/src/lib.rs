@@ -13,6 +13,7 @@ mod connection;
 mod exception;
 mod frame_reader;
 mod handshake;
+mod out_of_touch;
 mod outbox;
 
 use std::sync::Arc;
@@ -45,7 +46,9 @@ pub fn serve(
 ) -> BoxFuture<'static, ()> {
     let transactions = ByteBudget::new(transactions_bytes_max);
     let services = Arc::new(Services { gateway, engine, inbound, transactions });
+    let out_of_touch = out_of_touch::watch(services.gateway.clone(), stopping.clone());
     Box::pin(serve_each(incoming, stopping.clone(), move |connection| {
+        tokio::spawn(out_of_touch::disconnect_when(out_of_touch.clone(), connection.info()));
         connection::serve(connection, Arc::clone(&services), stopping.clone())
     }))
 }
