@@ -9,6 +9,7 @@
 //! ├── boot            shutdown state of the last process, with its boot id and mount
 //! ├── lock            locked by the running process; contains its pid
 //! ├── peers           how far the other nodes' journals have come
+//! ├── time            a recent time that the nodes agreed on
 //! ├── reserve         disk space that is kept for the next start
 //! ├── journal/        write-ahead journal shared by all Raft groups
 //! ├── checkpoint/     state of all Raft groups as of the last checkpoint
@@ -30,6 +31,7 @@ mod detect_power_loss;
 mod error;
 mod identity;
 mod is_data_directory;
+pub mod last_time;
 pub mod layout;
 mod lock;
 pub mod old_copy;

@@ -130,6 +130,11 @@ impl Journal {
         self.space.live_bytes()
     }
 
+    pub(crate) fn delay(&self) -> DiskDelay {
+        let delay = self.metrics.timing.delay();
+        DiskDelay { stalled: delay.stalled.max(self.space.busy_for()), ..delay }
+    }
+
     pub(crate) fn metrics(&self) -> &JournalMetrics {
         &self.metrics
     }

@@ -16,7 +16,7 @@ mod take_checkpoint;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use highwater_types::{Histogram, RaftGroupId};
+use highwater_types::{Histogram, RaftGroupId, TimestampMs};
 use parking_lot::{Mutex, RwLock};
 
 pub use error::{OpenError, StoreError};
@@ -39,6 +39,7 @@ pub struct Store {
     journal_id: u64,
     recovered_lsn: Option<u64>,
     peer_journals: PeerJournals,
+    last_time: Option<TimestampMs>,
     quarantine: Option<String>,
     maps: Arc<MapBudget>,
     groups: RwLock<BTreeMap<RaftGroupId, Arc<RaftLog>>>,
@@ -83,6 +84,11 @@ impl Store {
         self.services.journal.get().map_or(0, |journal| journal.progress().durable_lsn)
     }
 
+    /// Returns the time that an earlier process has [saved](crate::directory::last_time).
+    pub fn last_time(&self) -> Option<TimestampMs> {
+        self.last_time
+    }
+
     /// Returns how far the journals of the other nodes have come.
     pub fn peer_journals(&self) -> &PeerJournals {
         &self.peer_journals
@@ -90,8 +96,7 @@ impl Store {
 
     /// Returns how long the store waits for its disk. Never waits itself.
     pub fn disk_delay(&self) -> DiskDelay {
-        let delay =
-            self.services.journal.get().map(|journal| journal.metrics().timing.delay()).unwrap_or_default();
+        let delay = self.services.journal.get().map(Journal::delay).unwrap_or_default();
         DiskDelay { stalled: delay.stalled.max(self.services.threads.stalled_for()), ..delay }
     }
 

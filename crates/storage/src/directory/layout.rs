@@ -31,6 +31,8 @@ pub const LOCK: &str = "lock";
 pub const RESERVE: &str = "reserve";
 /// File that records how far the journals of the other nodes have come.
 pub const PEERS: &str = "peers";
+/// File with a recent time that the nodes agreed on.
+pub const TIME: &str = "time";
 /// Empty file that marks the data as an old copy. It is in [`CHECKPOINT`], so that it is set aside with the data.
 pub const OLD_COPY: &str = "checkpoint/old-copy";
 /// Unix socket that accepts administrative requests from this machine.

@@ -20,6 +20,9 @@ const THREADS_PER_QUEUE_MAX: usize = 32;
 /// waits for the disk, and the other partitions get another one.
 const APPEND_PATIENCE: Duration = Duration::from_millis(5);
 
+/// A healthy disk may need this long for a read: one of many during a replay, or one that has to rebuild an index.
+const READ_TIME_MAX: Duration = Duration::from_secs(15);
+
 pub(crate) struct DiskThreads {
     pub(crate) appends: DiskQueue,
     /// Creates segments and allocates their space.
@@ -37,10 +40,13 @@ impl DiskThreads {
         }
     }
 
-    /// Returns the longest time for which a queue has had work without finishing any.
+    /// Returns for how long the oldest job has been running. A single file can hang while the others work.
     pub(crate) fn stalled_for(&self) -> Duration {
-        let queues = [&self.appends, &self.allocations, &self.reads];
-        queues.iter().map(|queue| queue.state.lock().stalled_for()).max().unwrap_or_default()
+        let oldest =
+            |queue: &DiskQueue| queue.state.lock().running.first().map_or(Duration::ZERO, Instant::elapsed);
+        oldest(&self.appends)
+            .max(oldest(&self.allocations))
+            .max(oldest(&self.reads).saturating_sub(READ_TIME_MAX))
     }
 }
 
@@ -56,14 +62,8 @@ pub(crate) struct DiskQueue {
 struct State {
     jobs: VecDeque<Box<dyn FnOnce() + Send>>,
     threads: usize,
-    /// When a thread last finished a job, or the first one was started. `None` without threads.
-    progressed_at: Option<Instant>,
-}
-
-impl State {
-    fn stalled_for(&self) -> Duration {
-        self.progressed_at.map_or(Duration::ZERO, |at| at.elapsed())
-    }
+    /// When each running job began, oldest first.
+    running: Vec<Instant>,
 }
 
 impl DiskQueue {
@@ -81,10 +81,10 @@ impl DiskQueue {
     fn push(&self, job: Box<dyn FnOnce() + Send>) {
         let mut state = self.state.lock();
         state.jobs.push_back(job);
-        if state.threads == 0 || (state.threads < THREADS_PER_QUEUE_MAX && state.stalled_for() >= self.patience)
-        {
+        let are_all_waiting = state.running.len() == state.threads
+            && state.running.last().is_none_or(|newest| newest.elapsed() >= self.patience);
+        if state.threads < THREADS_PER_QUEUE_MAX && (self.patience.is_zero() || are_all_waiting) {
             state.threads += 1;
-            state.progressed_at.get_or_insert_with(Instant::now);
             drop(state);
             let state = Arc::clone(&self.state);
             tokio::task::spawn_blocking(move || allowed_to_block(|| drain(&state)));
@@ -95,15 +95,15 @@ impl DiskQueue {
 fn drain(shared: &Mutex<State>) {
     let mut state = shared.lock();
     while let Some(job) = state.jobs.pop_front() {
+        let began = Instant::now();
+        state.running.push(began);
         drop(state);
         job();
         state = shared.lock();
-        state.progressed_at = Some(Instant::now());
+        let place = state.running.partition_point(|other| *other < began);
+        state.running.remove(place);
     }
     state.threads -= 1;
-    if state.threads == 0 {
-        state.progressed_at = None;
-    }
 }
 
 #[cfg(test)]
@@ -112,14 +112,14 @@ mod tests {
     use crate::disk::RealDisk;
 
     #[tokio::test]
-    async fn a_thousand_hung_reads_delay_no_append_and_are_reported() {
+    async fn a_thousand_hung_allocations_delay_no_append_and_are_reported() {
         let threads = Arc::new(DiskThreads::new(&RealDisk::new("unused".into())));
         let gate = Arc::new(tokio::sync::RwLock::new(()));
         let closed = gate.write().await;
-        let mut reads = tokio::task::JoinSet::new();
+        let mut hung = tokio::task::JoinSet::new();
         for _ in 0..1000 {
             let (threads, gate) = (Arc::clone(&threads), Arc::clone(&gate));
-            reads.spawn(async move { threads.reads.run(move || drop(gate.blocking_read())).await });
+            hung.spawn(async move { threads.allocations.run(move || drop(gate.blocking_read())).await });
         }
         let scenario = async {
             while threads.stalled_for() < Duration::from_millis(200) {
@@ -127,7 +127,7 @@ mod tests {
             }
             threads.appends.run(|| ()).await;
             drop(closed);
-            reads.join_all().await
+            hung.join_all().await
         };
         assert_eq!(tokio::time::timeout(Duration::from_secs(30), scenario).await.unwrap().len(), 1000);
     }

@@ -4,10 +4,12 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use highwater_types::limits;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::checkpoint_trigger::CheckpointTrigger;
 use super::options::JournalOptions;
@@ -60,6 +62,22 @@ struct Room {
     is_full: bool,
     is_file_requested: bool,
     is_closing: bool,
+    /// The first and the latest of the reservations that have had to wait since one last succeeded.
+    busy: Option<(Instant, Instant)>,
+}
+
+impl Room {
+    /// Appenders and leaders try again much sooner than this, so a longer pause means that nobody waits.
+    const RETRY_GAP_MAX: Duration = Duration::from_secs(3);
+
+    fn busy_since(&self) -> Option<Instant> {
+        self.busy.filter(|(_, latest)| latest.elapsed() < Self::RETRY_GAP_MAX).map(|(first, _)| first)
+    }
+
+    fn note_busy(&mut self) {
+        let now = Instant::now();
+        self.busy = Some((self.busy_since().unwrap_or(now), now));
+    }
 }
 
 impl JournalSpace {
@@ -84,6 +102,11 @@ impl JournalSpace {
         }
     }
 
+    /// Returns for how long all writers have been waiting for a checkpoint or for the next file.
+    pub(super) fn busy_for(&self) -> Duration {
+        self.room.lock().busy_since().map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
     pub(super) fn options(&self) -> &JournalOptions {
         &self.options
     }
@@ -92,6 +115,7 @@ impl JournalSpace {
         let options = &self.options;
         let mut room = self.room.lock();
         if room.live >= options.bytes_max {
+            room.note_busy();
             drop(room);
             // Request another checkpoint, because the last one may have failed for lack of disk space.
             self.checkpoint.request();
@@ -100,10 +124,14 @@ impl JournalSpace {
         let over_files = room.in_file.saturating_sub(options.waste_max()) + room.spare;
         if room.reserved + bytes + options.reserve_bytes <= room.in_file.max(over_files) {
             room.reserved += bytes;
+            room.busy = None;
             return Capacity::Reserved;
         }
         room.is_file_requested = true;
         let is_full = room.is_full;
+        if !is_full {
+            room.note_busy();
+        }
         drop(room);
         self.file_requested.notify_one();
         self.wake_task.notify_one();

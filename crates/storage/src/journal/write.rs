@@ -117,11 +117,6 @@ impl Writer {
         self.capacity().saturating_sub(self.position + COMMIT_BATCH_HEADER_LEN as u64)
     }
 
-    /// Returns whether a commit batch with `len` bytes of frames fits in the current file.
-    pub(super) fn has_room_for(&self, len: usize) -> bool {
-        commit_batch_len(len) <= self.room_in_file()
-    }
-
     /// Writes frames as one commit batch, which is durable after [`Writer::sync`]. If the current file has no
     /// room for it, continues in the next one.
     pub(super) fn write<'a>(

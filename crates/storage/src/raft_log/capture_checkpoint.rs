@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use highwater_types::RaftIndex;
+
 use super::apply::AppliedState;
 use super::checkpoint_section::{EntryMessage, RaftLogSection};
 use super::purge::KEPT_ENTRIES_MAX;
 use super::retained_snapshots::{CapturedSnapshots, UnwrittenSnapshots};
 use super::{LogState, RaftLog};
 use crate::disk::Disk;
-use crate::entry::Entry;
+use crate::entry::{Entry, LogId};
 use crate::history::CapturedHistory;
 use crate::journal::frame::{Change, Frame};
 use crate::journal::{Position, Progress};
@@ -131,13 +133,20 @@ impl RaftLog {
     /// being recycled. The next checkpoint can then recycle these files. A crash before that checkpoint is
     /// harmless, because replaying both copies results in the same log. Returns the number of bytes written.
     pub(crate) fn carry_forward(self: &Arc<Self>, generation: u64) -> u64 {
-        let mut state = self.state.lock();
-        if state.tail.first_written().is_none_or(|at| at.generation >= generation) {
+        if self.state.lock().tail.first_written().is_none_or(|at| at.generation >= generation) {
             return 0;
         }
+        // Workers need `state`, so the disk is read before it is locked.
+        let after = |id: Option<LogId>| id.map_or(RaftIndex::ZERO, |id| id.index.next());
+        let read = self.entries(after(self.applied_id()), after(self.bounds().1), usize::MAX);
+        let mut read = read.into_iter().flatten();
+        let mut state = self.state.lock();
         // Load the entries into memory, because the old files might be recycled from now on.
         let (disk, directory) = (&self.services.disk, &self.services.journal_directory);
-        if let Err(reason) = state.tail.load(|entry| entry.read(disk, directory)) {
+        let loaded = state.tail.load(|entry| {
+            read.find(|read| read.id == entry.id()).map_or_else(|| entry.read(disk, directory), Ok)
+        });
+        if let Err(reason) = loaded {
             tracing::error!(group = %self.id, reason, "the uncommitted tail cannot be read, so old journal files cannot be recycled");
             return 0;
         }

@@ -11,7 +11,7 @@ use super::{LogError, RaftLog};
 use crate::entry::{Entry, LogId, Payload};
 use crate::segment::{IndexedBatch, LogSlices, SegmentError, Wait};
 
-/// Size of one read from the disk. A reader then gets its first records soon, and a read that takes seconds means a sick disk.
+/// Size of one read from the disk. A reader then gets its first records soon.
 const DISK_READ_BYTES_MAX: usize = 8 << 20;
 
 impl RaftLog {

@@ -211,7 +211,7 @@ impl Tail {
     /// Returns the first error from `read`. The entries before the one that could not be read stay loaded.
     pub(crate) fn load(
         &mut self,
-        read: impl Fn(&JournaledEntry) -> Result<Entry, String>,
+        mut read: impl FnMut(&JournaledEntry) -> Result<Entry, String>,
     ) -> Result<(), String> {
         for slot in &mut self.slots {
             if let TailEntry::InJournal(entry) = &slot.entry {

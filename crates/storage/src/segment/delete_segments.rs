@@ -72,6 +72,7 @@ impl SegmentedLog {
         let count = due.len();
         let mut due = due.into_iter();
         while let Some(detached) = due.next() {
+            detached.segment.segment.close();
             let removed = detached.segment.segment.remove_files();
             let mut published = self.published.write();
             if let Err(error) = removed {

@@ -31,7 +31,7 @@ use super::log_slices::IndexedBatch;
 use super::segment_file::{Durable, LOG, Segment, file_name, remove_file};
 use super::segment_view::SegmentView;
 use super::segmented_log::SegmentedLog;
-use crate::disk::{DiskFile, is_no_space};
+use crate::disk::{DiskFile, blocking_in_place, is_no_space};
 
 /// Extension of the new file while it is incomplete.
 const REPAIR: &str = "repair";
@@ -307,7 +307,7 @@ impl Drop for SegmentRepair {
         if self.is_installed {
             return;
         }
-        if let Err(error) = remove_file(&*self.log.disk, &self.fresh_path) {
+        if let Err(error) = blocking_in_place(|| remove_file(&*self.log.disk, &self.fresh_path)) {
             tracing::debug!(%error, "cannot remove the file of an interrupted repair; the next start removes it");
         }
     }

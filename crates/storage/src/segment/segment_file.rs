@@ -276,16 +276,19 @@ impl Segment {
 
     /// Closes the file and drops the index and the mapping. Readers' slices keep their mappings.
     pub(crate) fn close(&self) {
-        *self.index.lock() = None;
-        let mut resident = self.resident.lock();
-        resident.file = None;
-        resident.mapping = None;
+        // Callers hold the lock that readers need. What a thread uses for I/O right now is closed when the files are deleted.
+        if let Some(mut index) = self.index.try_lock() {
+            *index = None;
+        }
+        if let Some(mut resident) = self.resident.try_lock() {
+            (resident.file, resident.mapping) = (None, None);
+        }
     }
 
     /// Returns whether readers' slices still reference the segment's mappings. As long as they do, deleting the
     /// segment's files does not free their disk space.
     pub(crate) fn is_pinned(&self) -> bool {
-        self.resident.lock().made.iter().any(|made| made.strong_count() > 0)
+        self.resident.try_lock().is_none_or(|resident| resident.made.iter().any(|made| made.strong_count() > 0))
     }
 
     /// Removes the segment's files, if they exist.

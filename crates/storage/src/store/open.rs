@@ -130,6 +130,7 @@ impl Store {
         Arc::new(Self {
             recovered_lsn: None,
             peer_journals: PeerJournals::load(&*services.disk),
+            last_time: directory::last_time::load(&*services.disk),
             services,
             journal_id,
             quarantine: Some(reason),
@@ -207,6 +208,7 @@ impl Store {
         Ok(Arc::new(Self {
             recovered_lsn: Some(start.next_lsn - 1),
             peer_journals: PeerJournals::load(&*services.disk),
+            last_time: directory::last_time::load(&*services.disk),
             services,
             journal_id: base.journal_id,
             quarantine: None,
