@@ -135,6 +135,7 @@ impl Broker {
             ));
             let disk_failure = Arc::new(DiskFailure::new());
             let upkeep = Upkeep {
+                cleaner_bytes_max: options.outbound_bytes_max / 2,
                 cluster: Arc::clone(&cluster),
                 leaders,
                 replicas: Arc::clone(&replicas),

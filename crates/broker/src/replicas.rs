@@ -195,11 +195,14 @@ impl LocalReplicas {
         let topics = self.topics.read();
         let Some(local) = topics.get(&topic.id) else { return };
         local.config.send_replace(Arc::new(topic.config.clone()));
-        for slot in local.partitions.values() {
-            if let Slot::Running(Running::Records(_, group)) = slot {
-                group.log().set_options(partition_log_options(&topic.config));
-            }
-        }
+        let log_of = |slot: &Slot| match slot {
+            Slot::Running(Running::Records(_, group)) => Some(Arc::clone(group.log())),
+            _ => None,
+        };
+        let logs: Vec<_> = local.partitions.values().filter_map(log_of).collect();
+        // A log may be waiting for the disk, and every request needs this lock.
+        drop(topics);
+        logs.iter().for_each(|log| log.set_options(partition_log_options(&topic.config)));
     }
 
     /// Stops all replicas of a topic but keeps their data.

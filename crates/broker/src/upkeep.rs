@@ -85,6 +85,8 @@ pub(crate) struct Upkeep {
     pub(crate) random: Arc<dyn Random>,
     pub(crate) disk_failure: Arc<DiskFailure>,
     pub(crate) stopping: CancellationToken,
+    /// The cleaner's part of the node's memory.
+    pub(crate) cleaner_bytes_max: usize,
 }
 
 impl Upkeep {
@@ -109,9 +111,10 @@ impl Upkeep {
             let throttle = throttle_replication::throttle_replication(cluster, host, catch_up_bytes_per_second);
             tasks.push(tokio::spawn(self.until_stopped(throttle)));
             tasks.push(tokio::spawn(self.connect_to_nodes()));
-            tasks.push(tokio::spawn(
-                self.until_stopped(watch_machine::watch_machine(Arc::clone(&self.replicas))),
-            ));
+            tasks.push(tokio::spawn(watch_machine::watch_machine(
+                Arc::clone(&self.replicas),
+                self.stopping.clone(),
+            )));
             tasks.push(tokio::spawn(self.until_stopped(find_nodes::find_nodes(Arc::clone(&self.cluster)))));
             tasks.push(tokio::spawn(self.supervise_metadata()));
             if let Err(error) = self.cluster.join().await {
@@ -140,6 +143,7 @@ impl Upkeep {
                 Arc::clone(replicas),
                 Arc::clone(&self.random),
                 checkpoints.clone(),
+                self.cleaner_bytes_max,
             );
             tasks.push(tokio::spawn(self.until_stopped(cleaner.run(maintenance_interval))));
             let schedule = schedule_compaction::schedule_compaction(

@@ -6,7 +6,7 @@
 //! | --- | --- |
 //! | a majority of the machines' clocks agree | theirs |
 //! | no majority, but this node or a peer has had one | continues from that time by the monotonic clock |
-//! | no majority since they started | the earliest of their clocks, and it is not trusted |
+//! | no majority since they started | the earliest clock that is not before the last agreed time. It is not trusted |
 //! | a single node | its machine's clock, but a jump counts only after [`DISTRUST`] |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,6 +57,8 @@ struct State {
     /// The distances for [`Clock::now`] and [`Clock::latest`].
     now: i64,
     latest: i64,
+    /// The last agreed time before this process started, if it is known. A clock with a lower distance is wrong.
+    floor: Option<i64>,
     /// Whether `now` goes back to a majority of several nodes.
     is_agreed: bool,
     is_alone: bool,
@@ -78,12 +80,17 @@ fn agree(one: i64, other: i64) -> bool {
 }
 
 impl ClusterClock {
-    pub(crate) fn new(machine: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(machine: Arc<dyn Clock>, last_agreed: Option<TimestampMs>) -> Self {
         let now = machine.now().0;
         Self {
             machine,
             origin: Instant::now(),
-            state: RwLock::new(State { now, latest: now, ..State::default() }),
+            state: RwLock::new(State {
+                now,
+                latest: now,
+                floor: last_agreed.map(|time| time.0.saturating_sub_unsigned(TOLERANCE_MS)),
+                ..State::default()
+            }),
         }
     }
 
@@ -159,7 +166,9 @@ impl State {
             .or(self.is_agreed.then_some(self.now))
             .or_else(|| readings.iter().filter_map(|(_, reading)| reading.agreed).min());
         (self.is_agreed, self.jumped_at) = (agreed.is_some(), None);
-        self.now = agreed.unwrap_or_else(|| clocks().fold(self.now, i64::min));
+        // Offsets that are stamped by a clock far behind would expire once the nodes agree.
+        let earliest = clocks().chain([self.now]).filter(|clock| Some(*clock) >= self.floor).min();
+        self.now = agreed.or(earliest).unwrap_or(self.now);
         self.latest = agreed.unwrap_or_else(|| clocks().fold(self.now, i64::max));
         self.fault = match agreed {
             Some(agreed) => fault(own, agreed, ClockReference::Majority),
@@ -210,7 +219,7 @@ mod tests {
 
     fn started_at(time: i64) -> (Arc<Machine>, ClusterClock) {
         let machine = Arc::new(Machine(time.into()));
-        (machine.clone(), ClusterClock::new(machine))
+        (machine.clone(), ClusterClock::new(machine, Some(TimestampMs(RIGHT - 60_000))))
     }
 
     fn hear(clock: &ClusterClock, node: u64, machine: i64, agreed: Option<i64>) {
@@ -247,6 +256,15 @@ mod tests {
         assert_eq!(clock.fault().unwrap().reference, ClockReference::Node(NodeId(2)));
         hear(&clock, 2, RIGHT, Some(RIGHT));
         assert_eq!(clock.trusted(), Some(TimestampMs(RIGHT)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_clock_that_is_behind_the_last_agreed_time_loses_a_tie() {
+        for (own, other) in [(RIGHT, RIGHT - YEAR), (RIGHT - YEAR, RIGHT)] {
+            let (_, clock) = started_at(own);
+            hear(&clock, 2, other, None);
+            assert_eq!((clock.trusted(), clock.now().0), (None, RIGHT));
+        }
     }
 
     #[tokio::test(start_paused = true)]

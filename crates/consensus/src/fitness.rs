@@ -30,6 +30,9 @@ const SILENT_AFTER: Duration = Duration::from_millis(1500);
 const BROKEN_AFTER: Duration = Duration::from_secs(4);
 /// Outlasts a promise, including one for a ping that is still on its way.
 const RESIGNATION: Duration = SUPPORT.saturating_mul(2);
+/// A follower that handles a late request after the resignation believes in its leader again, so the resignation is repeated.
+/// The pauses grow, because each one interrupts the groups that still need this node.
+const RESIGN_AGAIN_AFTER: Duration = Duration::from_secs(3);
 /// Time without a fault before a node takes leadership back. It doubles if the fault returns within [`PROBATION_MAX`].
 const PROBATION_MIN: Duration = Duration::from_secs(20);
 const PROBATION_MAX: Duration = Duration::from_secs(600);
@@ -110,6 +113,7 @@ pub(crate) struct FitnessJudge {
     /// Empty unless this node is unfit.
     heirs: BTreeSet<NodeId>,
     resigned_at: Option<Instant>,
+    resigns_again_after: Duration,
     faulty_at: Option<Instant>,
     probation: Duration,
 }
@@ -123,6 +127,7 @@ impl FitnessJudge {
             fitness: Fitness::Fit,
             heirs: BTreeSet::new(),
             resigned_at: None,
+            resigns_again_after: RESIGN_AGAIN_AFTER,
             faulty_at: None,
             probation: PROBATION_MIN,
         }
@@ -168,7 +173,11 @@ impl FitnessJudge {
             peers.iter().copied().filter(|node| verdict == Fitness::Unfit && self.is_healthy(*node)).collect();
         // With another heir, more groups can do without this node.
         if !heirs.is_subset(&self.heirs) {
-            self.resigned_at = Some(now);
+            (self.resigned_at, self.resigns_again_after) = (Some(now), RESIGN_AGAIN_AFTER);
+        } else if !heirs.is_empty()
+            && self.resigned_at.is_some_and(|at| at.elapsed() >= self.resigns_again_after)
+        {
+            (self.resigned_at, self.resigns_again_after) = (Some(now), self.resigns_again_after * 4);
         }
         self.heirs = heirs;
     }

@@ -68,7 +68,7 @@ impl RaftHost {
     pub fn new(parts: HostParts) -> Arc<Self> {
         let host = Arc::new(Self {
             liveness: Arc::new(Liveness::new(parts.member.node, parts.epoch)),
-            clock: Arc::new(ClusterClock::new(Arc::clone(&parts.clock))),
+            clock: Arc::new(ClusterClock::new(Arc::clone(&parts.clock), parts.store.last_time())),
             driver: Arc::default(),
             peers: Mutex::default(),
             incarnations: Arc::new(IncarnationGenerator::new(parts.epoch)),

@@ -55,6 +55,11 @@ impl RaftHost {
         }
     }
 
+    /// Returns the time, if a majority of several nodes stands behind it.
+    pub fn agreed_time(&self) -> Option<TimestampMs> {
+        self.clock.agreed()
+    }
+
     /// Returns whether a node should lead, as far as this one can tell.
     pub fn fitness(&self, node: NodeId) -> Fitness {
         // A node that answers pings but sends none could start an election, and never win it.

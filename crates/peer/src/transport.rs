@@ -21,6 +21,9 @@ use crate::request::{Reply, Request};
 use link::{Context, Link};
 use log_reachability::Reachability;
 
+/// Longer than an attempt to connect, which may have begun just before the peer came back.
+const LANE_DOWN_MAX: Duration = Duration::from_secs(4);
+
 /// Sends requests to peers. Connections are opened on first use. Dropping the transport closes them.
 pub struct PeerTransport {
     context: Arc<Context>,
@@ -70,6 +73,19 @@ impl PeerTransport {
         self.peers.read().get(&node)?.links.iter().find_map(|link| link.peer())
     }
 
+    /// A firewall may let the old connection for pings live, and block new ones. Pings must then not vouch for the node.
+    fn check_lanes(&self, node: NodeId) -> Result<(), TransportError> {
+        let Some(links) = self.peers.read().get(&node).map(|peer| peer.links.clone()) else { return Ok(()) };
+        let down_for = links.iter().map(Link::redial).max().unwrap_or_default();
+        if down_for.min(links[Lane::Liveness.index()].up_for()) < LANE_DOWN_MAX {
+            return Ok(());
+        }
+        Err(TransportError::Unreachable {
+            node,
+            reason: "it answers pings, but accepts no other connection".to_owned(),
+        })
+    }
+
     async fn ask(&self, node: NodeId, request: Request, deadline: Duration) -> Result<Reply, TransportError> {
         let lane = Lane::of(&request);
         let link = self.peers.read().get(&node).map(|peer| Arc::clone(&peer.links[lane.index()]));
@@ -98,7 +114,7 @@ impl Transport for PeerTransport {
 
     async fn ping(&self, to: NodeId, ping: Ping, deadline: Duration) -> Result<Pong, TransportError> {
         match self.ask(to, Request::Ping(ping), deadline).await? {
-            Reply::Pong(pong) => Ok(pong),
+            Reply::Pong(pong) => self.check_lanes(to).map(|()| pong),
             Reply::Replica(_) => Err(mismatch(to)),
         }
     }

@@ -145,7 +145,7 @@ async fn a_ping_is_answered_on_a_connection_of_its_own() {
         is_padded: false,
         vitals: None,
     };
-    let pong = pair.transport.ping(SERVER, ping, PATIENCE).await.unwrap();
+    let pong = pair.transport.ping(SERVER, ping.clone(), PATIENCE).await.unwrap();
     assert_eq!((pong.sent_at_us, pong.run), (12, Some(3)));
     let stranger = Ping { epoch: ProcessEpoch(999), ..ping };
     let error = pair.transport.ping(SERVER, stranger, PATIENCE).await.unwrap_err();

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use highwater_proto::v1;
-use highwater_server::{NodeConfig, NodeFailure};
+use highwater_server::{Node, NodeConfig, NodeFailure, StartError};
 use highwater_types::NodeId;
 use tempfile::TempDir;
 use tokio::time::sleep;
@@ -186,4 +186,44 @@ async fn a_damaged_node_keeps_the_only_replica_of_a_partition_until_its_topic_is
     for node in nodes.into_iter().chain([node]) {
         soon("it stops", node.stop()).await;
     }
+}
+
+#[tokio::test]
+async fn an_old_copy_is_refused_by_a_restarted_peer_and_rejoins_only_as_a_new_member() {
+    let (mut nodes, _) = with_segments(RECORDS).await;
+    let places: Vec<Place> = nodes.iter().map(place).collect();
+    let (old, third) = (tempfile::tempdir().expect("a directory"), nodes.pop().expect("three").stop().await);
+    support::copy_directory(third.path(), old.path());
+    let third = again(third, places[2], &nodes[0]).await;
+    support::until_healthy(&nodes[0], 3).await;
+    // Only the first and the third node get the next record.
+    let second = nodes.pop().expect("two").stop().await;
+    takes_records(&[&nodes[0], &third]).await;
+    let first = nodes.pop().expect("one");
+    third.stop().await;
+    let Place { node, grpc, peer } = places[0];
+    let first =
+        TestNode::start_in(first.stop().await, |config| NodeConfig { node, grpc, peer, ..config }).await;
+
+    let (Place { node, grpc, peer }, before) = (places[2], identity(&old, "incarnation"));
+    let config = NodeConfig { node, grpc, peer, ..NodeConfig::local(old.path().join("data")).on_free_ports() };
+    // A runtime of its own ends all tasks of the node, as the exit of its process would.
+    let run = move || {
+        tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
+            match Node::start(config).await {
+                Ok(node) => soon("it is refused", node.failed()).await,
+                Err(StartError::Failed(failure)) => failure,
+                Err(error) => panic!("{error}"),
+            }
+        })
+    };
+    let failure = tokio::task::spawn_blocking(run).await.expect("no panic");
+    assert!(matches!(failure, NodeFailure::OldCopy { .. }), "{failure}");
+
+    let second = again(second, places[1], &first).await;
+    takes_records(&[&first, &second]).await;
+    let third = again(old, places[2], &first).await;
+    assert_ne!(identity(&third.directory, "incarnation"), before);
+    support::until_healthy(&first, 3).await;
+    assert!(bounds(&mut third.log().await, "orders", 0).await.expect("led").1 >= RECORDS + 2);
 }

@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use highwater_kafka::Api;
+use highwater_kafka::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_server::NodeConfig;
@@ -13,7 +15,9 @@ use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::support;
+use crate::support::amqp_client::{AmqpClient, with_amqp};
 use crate::support::clusters::leader;
+use crate::support::kafka_client::KafkaClient;
 use crate::support::peer_link::PeerLink;
 use crate::support::{TestNode, append, data, fetch, once_led, produce, soon, values};
 
@@ -28,7 +32,7 @@ async fn three_nodes() -> (Vec<TestNode>, Vec<PeerLink>) {
     let mut nodes: Vec<TestNode> = Vec::new();
     for (id, link) in (1..).zip(&links) {
         let seeds = nodes.first().map(|first| first.node.grpc_address().to_string()).into_iter().collect();
-        let change = |config| NodeConfig { node: NodeId(id), seeds, ..config };
+        let change = |config| NodeConfig { node: NodeId(id), seeds, ..with_amqp(support::with_kafka(config)) };
         nodes.push(TestNode::start_on(change, async |parts| link.clone().carry_all(parts).await).await);
     }
     (nodes, links)
@@ -185,4 +189,39 @@ async fn nodes_without_a_majority_report_that_the_metadata_has_no_leader() {
     for node in nodes {
         soon("it stops", node.stop()).await;
     }
+}
+
+#[tokio::test]
+async fn an_isolated_node_names_all_brokers_and_sends_its_clients_away() {
+    let (nodes, links) = three_nodes().await;
+    support::until_healthy(&nodes[0], 3).await;
+    let publisher = AmqpClient::connect(&nodes[0]).await;
+    links[0].cut();
+    support::until("it notices", || nodes[0].node.broker().cluster().is_out_of_touch()).await;
+
+    let (mut client, request) = (KafkaClient::connect(&nodes[0]).await, MetadataRequest::default());
+    let metadata: MetadataResponse = client.call(Api::Metadata, &request).await;
+    assert_eq!(metadata.brokers.len(), 3);
+    publisher.ended().await;
+    client.send(Api::Metadata, 12, &request).await;
+    assert_eq!(client.receive_encoded().await, None);
+}
+
+#[tokio::test]
+async fn partitions_without_a_majority_refuse_records_without_a_wait() {
+    let (nodes, links) = three_nodes().await;
+    nodes[0].create_replicated("orders", 1, 3, &[]).await;
+    let place = leader(&nodes, "orders", 0).await as usize - 1;
+    let mut log = nodes[place].log().await;
+    links.iter().for_each(PeerLink::cut);
+    support::until("it notices", || nodes[place].node.broker().cluster().is_out_of_touch()).await;
+    // A second for each of them would exceed the deadline.
+    soon("all are refused", async {
+        for _ in 0..200 {
+            log.produce(produce("orders", 0, support::batch(1, 10).into_bytes()))
+                .await
+                .expect_err("no majority");
+        }
+    })
+    .await;
 }

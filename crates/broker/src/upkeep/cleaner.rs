@@ -31,6 +31,8 @@ pub(super) struct Cleaner {
     replicas: Arc<LocalReplicas>,
     random: Arc<dyn Random>,
     checkpoints: Checkpoints,
+    /// On a small node, this lowers the default of `log.cleaner.dedupe.buffer.size`.
+    default_bytes_max: usize,
     throttle: Throttle,
     retry_at: BTreeMap<PartitionId, Instant>,
     unreleased_bytes: u64,
@@ -42,12 +44,14 @@ impl Cleaner {
         replicas: Arc<LocalReplicas>,
         random: Arc<dyn Random>,
         checkpoints: Checkpoints,
+        default_bytes_max: usize,
     ) -> Self {
         Self {
             cluster,
             replicas,
             random,
             checkpoints,
+            default_bytes_max,
             throttle: Throttle::new(0),
             retry_at: BTreeMap::new(),
             unreleased_bytes: 0,
@@ -117,7 +121,9 @@ impl Cleaner {
             clean_below: goals.clean_below,
             drop_tombstones_below: goals.drop_tombstones_below,
             merges_files: !partition.config().cleanup_policy.deletes_segments(),
-            map_bytes_max: usize::try_from(memory).unwrap_or(usize::MAX),
+            map_bytes_max: usize::try_from(memory).unwrap_or(usize::MAX).min(
+                if CLEANER_MEMORY.default.parse() == Ok(memory) { self.default_bytes_max } else { usize::MAX },
+            ),
             hash_key,
         }
     }

@@ -1,11 +1,13 @@
-//! Watches this node's machine: measures how long tasks wait for a worker, logs when a fault begins and ends, and saves how
-//! far the other nodes' journals have come.
+//! Watches this node's machine: measures how long tasks wait for a worker, logs when a fault begins and ends, and saves what
+//! the other nodes have said about their journals and the time.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_storage::directory::last_time;
 use highwater_storage::disk::blocking;
 use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
 
 use crate::NodeFault;
 use crate::replicas::LocalReplicas;
@@ -15,9 +17,15 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 /// If this node is killed, it forgets what it has heard for up to this long.
 const SAVE_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(super) async fn watch_machine(replicas: Arc<LocalReplicas>) {
+/// Nothing expires within this time that would not expire soon anyway.
+const TIME_SAVE_INTERVAL: Duration = Duration::from_secs(60);
+
+pub(super) async fn watch_machine(replicas: Arc<LocalReplicas>, stopping: CancellationToken) {
     // A save may hang with the disk, which must still be logged.
-    tokio::join!(log_faults(&replicas), save_peer_journals(&replicas));
+    tokio::join!(
+        stopping.run_until_cancelled(log_faults(&replicas)),
+        save_what_peers_said(&replicas, &stopping)
+    );
 }
 
 async fn log_faults(replicas: &LocalReplicas) {
@@ -39,17 +47,23 @@ async fn log_faults(replicas: &LocalReplicas) {
     }
 }
 
-async fn save_peer_journals(replicas: &LocalReplicas) {
-    let store = replicas.host().store();
-    loop {
-        sleep(SAVE_INTERVAL).await;
-        if store.peer_journals().is_changed() {
-            let saved = Arc::clone(store);
-            if let Err(error) =
-                blocking(&**store.disk(), move || saved.peer_journals().save(&**saved.disk())).await
-            {
-                tracing::debug!(%error, "the progress of the other nodes was not saved");
-            }
+async fn save_what_peers_said(replicas: &LocalReplicas, stopping: &CancellationToken) {
+    let (store, mut time_due) = (replicas.host().store(), Instant::now());
+    while !stopping.is_cancelled() {
+        stopping.run_until_cancelled(sleep(SAVE_INTERVAL)).await;
+        let time = replicas.host().agreed_time().filter(|_| Instant::now() >= time_due);
+        if time.is_some() {
+            time_due = Instant::now() + TIME_SAVE_INTERVAL;
+        } else if !store.peer_journals().is_changed() {
+            continue;
+        }
+        let saved = Arc::clone(store);
+        let save = move || {
+            saved.peer_journals().save(&**saved.disk())?;
+            time.map_or(Ok(()), |time| last_time::save(&**saved.disk(), time))
+        };
+        if let Err(error) = blocking(&**store.disk(), save).await {
+            tracing::debug!(%error, "what the other nodes have said was not saved");
         }
     }
 }

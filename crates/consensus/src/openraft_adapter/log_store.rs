@@ -180,6 +180,8 @@ impl RaftLogReader<Types> for LogStore {
                 Err(error) if is_damaged_segment(&error) && !self.apply_retry.is_stopped() => {
                     sleep(REPAIR_POLL_INTERVAL).await;
                 }
+                // The entries were purged or truncated while the read waited for a thread.
+                Err(_) if self.bounds(&(start..end)) != (from, below) => {}
                 Err(error) => return Err(convert::io_error(error)),
                 Ok(entries) => {
                     self.read_to = RaftIndex(start + entries.len() as u64);

@@ -258,11 +258,14 @@ fn check_entries(group: &RaftGroup, append: &AppendEntries) -> Result<(), Refuse
 fn check_keeps_committed(group: &RaftGroup, append: &AppendEntries) -> Result<(), RefusedRequest> {
     let Some(committed) = group.log().committed() else { return Ok(()) };
     let ids = append.previous.into_iter().chain(append.entries.iter().map(|entry| entry.id));
-    // Every leader after the committed entry's term has that entry, so nothing before it can be of a later term.
-    let Some(other) = ids.take_while(|id| id.index <= committed.index).find(|id| id.term > committed.term)
-    else {
+    let differs = |id: &LogId| {
+        id.term > committed.term
+            || (*id != committed && group.log().entry_id(id.index).is_some_and(|own| own != *id))
+    };
+    let Some(other) = ids.take_while(|id| id.index <= committed.index).find(differs) else {
         return Ok(());
     };
+    // A deposed leader may have other entries. The core tells it of the later term.
     if group.log().vote().is_some_and(|vote| vote.term > append.vote.term) {
         return Ok(());
     }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use highwater_records::BatchHeader;
 use highwater_types::{Offset, Term, TimestampMs};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::quorum_timeout::QuorumTimeout;
 use super::ready_tasks::run_ready_tasks;
@@ -151,14 +151,9 @@ impl<R: Replica> Appender<R> {
             return;
         }
         let bytes = self.waiting.iter().map(|request| request.bytes + BatchHeader::LEN).sum();
-        // If the disk hangs, another node takes over, and the producers must hear of that.
-        let has_room = timeout(NO_ROOM_RETRY, self.partition.replica.make_room(bytes)).await.is_ok();
-        if let Err(error) = self.enter_term() {
+        let room = self.partition.while_serving(self.partition.replica.make_room(bytes)).await;
+        if let Err(error) = room.and_then(|()| self.enter_term()) {
             self.refuse_waiting(&error);
-            return;
-        }
-        if !has_room {
-            self.waits_for_room = true;
             return;
         }
         let (config, now) = (self.partition.config(), Instant::now());
@@ -212,7 +207,9 @@ impl<R: Replica> Appender<R> {
         self.in_flight.clear();
         let outcome = match self.partition.serving_status() {
             // Boxed, because each write would otherwise allocate and move this future.
-            Ok(_) => Box::pin(self.pass_barrier()).await,
+            Ok(_) => Box::pin(self.partition.while_serving(self.partition.propose(PartitionCommand::Barrier)))
+                .await
+                .flatten(),
             Err(error) => Err(error),
         };
         match outcome {
@@ -223,25 +220,6 @@ impl<R: Replica> Appender<R> {
             Err(error) => {
                 self.refuse_waiting(&error);
                 false
-            }
-        }
-    }
-
-    /// Proposes a barrier and waits until it is applied. Fails once this node has been unable to serve for
-    /// too long.
-    async fn pass_barrier(&mut self) -> Result<(), PartitionError> {
-        self.quorum_timeout = QuorumTimeout::new();
-        let partition = Arc::clone(&self.partition);
-        let mut barrier = pin!(partition.propose(PartitionCommand::Barrier));
-        loop {
-            tokio::select! {
-                biased;
-                outcome = &mut barrier => return outcome,
-                () = self.quorum_timeout.wait_for_check() => {
-                    if let Some(error) = self.quorum_timeout.check(partition.serving_status()) {
-                        return Err(error);
-                    }
-                }
             }
         }
     }

@@ -52,7 +52,7 @@ impl<R: Replica> NewAppend<R> {
         // Held appends may be what exhausts the budget.
         AppendHold::release_all(&self.partition);
         let acquire = Arc::clone(&self.partition.in_flight_bytes).acquire_many_owned(self.share());
-        match timeout_at(self.deadline, acquire).await {
+        match self.partition.while_serving(timeout_at(self.deadline, acquire)).await? {
             Ok(Ok(permit)) => Ok(self.queue(permit)),
             Ok(Err(_)) => Err(PartitionError::Stopped),
             Err(_) => Err(PartitionError::Busy { bytes: self.bytes }),

@@ -5,11 +5,14 @@
 //! The appender therefore gives up earlier and reports "outcome unknown" to its callers, so that they can
 //! continue with the new leader.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::PartitionError;
+use crate::partition::Inner;
+use crate::replica::Replica;
 
 /// How often to check whether this node can still serve. Checks run only while proposals are outstanding.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -45,5 +48,20 @@ impl QuorumTimeout {
         };
         let since = *self.unserved_since.get_or_insert(now);
         (now - since >= UNSERVED_MAX).then_some(error)
+    }
+}
+
+impl<R: Replica> Inner<R> {
+    /// Waits for `work`, unless this node is unable to serve for too long. If its disk hangs, another node takes over, and
+    /// the producers must hear of that.
+    pub(super) async fn while_serving<T>(&self, work: impl Future<Output = T>) -> Result<T, PartitionError> {
+        let (mut work, mut timeout) = (pin!(work), QuorumTimeout::new());
+        loop {
+            tokio::select! {
+                biased;
+                outcome = &mut work => return Ok(outcome),
+                () = timeout.wait_for_check() => timeout.check(self.serving_status()).map_or(Ok(()), Err)?,
+            }
+        }
     }
 }

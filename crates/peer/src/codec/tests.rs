@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use highwater_consensus::{
-    AppendEntries, AppendReply, CleanerStatus, Cleanliness, Entry, FetchBatches, HistoryChunk, LogId,
+    AppendEntries, AppendReply, CleanerStatus, Cleanliness, Entry, FetchBatches, Fitness, HistoryChunk, LogId,
     LogStatus, MemberInfo, Payload, PeerReply, PeerRequest, Ping, Pong, Rejoin, SnapshotTransfer,
-    TransferLeader, Vote, VoteReply, VoteRequest,
+    TransferLeader, Vitals, Vote, VoteReply, VoteRequest,
 };
 use highwater_records::{BatchBuilder, StampedBatch};
 use highwater_types::{
@@ -189,12 +189,27 @@ fn every_reply_arrives_as_it_was_sent() {
 
 #[test]
 fn a_ping_and_its_pong_arrive_as_they_were_sent() {
-    let ping =
-        Ping { epoch: ProcessEpoch(9), sent_at_us: u64::MAX, is_heard: true, is_padded: false, vitals: None };
-    let (frame, _) = encode_request(Correlation(1), DEADLINE, Request::Ping(ping), CHUNK).unwrap();
+    let vitals = Some(Vitals {
+        incarnation: Incarnation(4),
+        durable_lsn: 5,
+        machine_time: TimestampMs(6),
+        agreed_time: Some(TimestampMs(7)),
+        disk_wait: DEADLINE,
+        fitness: Fitness::Slow,
+        reached: vec![NodeId(1)],
+        unreached: vec![NodeId(2)],
+    });
+    let ping = Ping {
+        epoch: ProcessEpoch(9),
+        sent_at_us: u64::MAX,
+        is_heard: true,
+        is_padded: true,
+        vitals: vitals.clone(),
+    };
+    let (frame, _) = encode_request(Correlation(1), DEADLINE, Request::Ping(ping.clone()), CHUNK).unwrap();
     assert_eq!(decode_ping(&arrived(&frame)).unwrap(), ping);
-    let pong = Pong { epoch: ProcessEpoch(3), sent_at_us: 0, run: Some(12), vitals: None };
-    let frame = arrived(&pong_frame(Correlation(1), pong).unwrap());
+    let pong = Pong { epoch: ProcessEpoch(3), sent_at_us: 0, run: Some(12), vitals };
+    let frame = arrived(&pong_frame(Correlation(1), pong.clone()).unwrap());
     let Ok(Reply::Pong(found)) = decode_reply(&frame).unwrap() else { panic!("a pong") };
     assert_eq!(found, pong);
 }

@@ -52,6 +52,8 @@ pub(super) struct Link {
 
 struct State {
     phase: Phase,
+    /// When the link last became connected, or ceased to be.
+    since: Instant,
     backoff: Backoff,
     calls: BTreeMap<Correlation, oneshot::Sender<CallOutcome>>,
 }
@@ -91,7 +93,12 @@ impl Link {
             write_queue: WriteQueue::default(),
             closed: CancellationToken::new(),
             reachability,
-            state: Mutex::new(State { phase: Phase::Idle, backoff, calls: BTreeMap::new() }),
+            state: Mutex::new(State {
+                phase: Phase::Idle,
+                since: Instant::now(),
+                backoff,
+                calls: BTreeMap::new(),
+            }),
             last_correlation: AtomicU64::new(0),
             chunked: Semaphore::new(1),
         })
@@ -115,6 +122,23 @@ impl Link {
             Phase::Connected(peer) => Some(peer),
             _ => None,
         }
+    }
+
+    /// Returns for how long the current connection has been open.
+    pub(super) fn up_for(&self) -> Duration {
+        let state = self.state.lock();
+        if matches!(state.phase, Phase::Connected(_)) { state.since.elapsed() } else { Duration::ZERO }
+    }
+
+    /// If the link was needed but has no connection, tries again to open one, and returns for how long it has had none.
+    pub(super) fn redial(self: &Arc<Self>) -> Duration {
+        let mut state = self.state.lock();
+        if matches!(state.phase, Phase::Idle | Phase::Connected(_)) {
+            return Duration::ZERO;
+        }
+        // A later call gets past the backoff.
+        let _ = self.dial(&mut state);
+        state.since.elapsed()
     }
 
     /// Closes the connection. All pending and future calls fail.
@@ -166,6 +190,26 @@ impl Link {
         let (answer, outcome) = oneshot::channel();
         let (written, is_written) = is_unfinished.then(oneshot::channel).unzip();
         let mut state = self.state.lock();
+        self.dial(&mut state)?;
+        if state.calls.len() >= limits.requests {
+            return Err(format!("{} requests to it already wait for a reply", limits.requests));
+        }
+        let wanted = Some(Arc::downgrade(&interest));
+        let queued = QueuedFrame { frame, correlation, wanted, written, permit: None };
+        let bytes_max = limits.queue_bytes(self.lane);
+        if !self.write_queue.try_push(queued, bytes_max) {
+            return Err(format!("{bytes_max} bytes already wait to be sent to it"));
+        }
+        state.calls.insert(correlation, answer);
+        drop(state);
+        Ok((PendingCall { link: self, correlation, outcome, interest, is_unfinished }, is_written))
+    }
+
+    /// Opens a connection if none is open. Returns the last failure while a backoff is in effect.
+    fn dial(self: &Arc<Self>, state: &mut State) -> Result<(), String> {
+        if matches!(state.phase, Phase::Idle) {
+            state.since = Instant::now();
+        }
         match &state.phase {
             Phase::Connecting | Phase::Connected(_) => {}
             Phase::Closed => return Err("its address was removed or changed".to_owned()),
@@ -179,18 +223,7 @@ impl Link {
                 tokio::spawn(connection::run(Arc::clone(self)));
             }
         }
-        if state.calls.len() >= limits.requests {
-            return Err(format!("{} requests to it already wait for a reply", limits.requests));
-        }
-        let wanted = Some(Arc::downgrade(&interest));
-        let queued = QueuedFrame { frame, correlation, wanted, written, permit: None };
-        let bytes_max = limits.queue_bytes(self.lane);
-        if !self.write_queue.try_push(queued, bytes_max) {
-            return Err(format!("{bytes_max} bytes already wait to be sent to it"));
-        }
-        state.calls.insert(correlation, answer);
-        drop(state);
-        Ok((PendingCall { link: self, correlation, outcome, interest, is_unfinished }, is_written))
+        Ok(())
     }
 
     /// Sends the remaining state of a snapshot in chunks. Each chunk is queued only after the previous one
@@ -236,7 +269,7 @@ impl Link {
     pub(super) fn connected(&self, peer: PeerIdentity) {
         let mut state = self.state.lock();
         if matches!(state.phase, Phase::Connecting) {
-            state.phase = Phase::Connected(peer);
+            (state.phase, state.since) = (Phase::Connected(peer), Instant::now());
             drop(state);
             self.reachability.connected(self.to, &self.address);
         }
@@ -250,12 +283,17 @@ impl Link {
     /// Delivers the outcome of a call, unless the call has been dropped.
     pub(super) fn answered(&self, correlation: Correlation, outcome: CallOutcome) {
         let call = self.state.lock().calls.remove(&correlation);
-        call.map(|call| call.send(outcome));
+        if let Some(call) = call {
+            drop(call.send(outcome));
+        }
     }
 
     /// Handles a closed connection or a failed connection attempt. All pending calls fail.
     pub(super) fn ended(&self, error: &PeerError) {
         let mut state = self.state.lock();
+        if matches!(state.phase, Phase::Connected(_)) {
+            state.since = Instant::now();
+        }
         if !matches!(state.phase, Phase::Closed) {
             let State { backoff, .. } = &mut *state;
             let wait = if error.is_lasting() { backoff.longest_wait() } else { backoff.next_wait() };

@@ -1,4 +1,4 @@
-//! A real disk on which tests can block syncs or directory deletions.
+//! A real disk on which tests can block writes, syncs or directory deletions.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
@@ -81,11 +81,14 @@ pub(crate) struct GatedDisk {
     disk: RealDisk,
     gate: Arc<Gate>,
     removals: Arc<Gate>,
+    /// Blocks writes and allocations, as a frozen file system does.
+    pub(crate) writes: Arc<Gate>,
 }
 
 struct GatedFile {
     file: Arc<dyn DiskFile>,
     gate: Arc<Gate>,
+    writes: Arc<Gate>,
 }
 
 impl GatedDisk {
@@ -94,7 +97,12 @@ impl GatedDisk {
     pub(crate) fn new(root: &Path) -> (Self, Arc<Gate>) {
         let gate = Arc::new(Gate::default());
         (
-            Self { disk: RealDisk::new(root.to_path_buf()), gate: Arc::clone(&gate), removals: Arc::default() },
+            Self {
+                writes: Arc::default(),
+                disk: RealDisk::new(root.to_path_buf()),
+                gate: Arc::clone(&gate),
+                removals: Arc::default(),
+            },
             gate,
         )
     }
@@ -104,13 +112,18 @@ impl GatedDisk {
     pub(crate) fn with_gated_removals(root: &Path) -> (Self, Arc<Gate>) {
         let gate = Arc::new(Gate::default());
         (
-            Self { disk: RealDisk::new(root.to_path_buf()), gate: Arc::default(), removals: Arc::clone(&gate) },
+            Self {
+                writes: Arc::default(),
+                disk: RealDisk::new(root.to_path_buf()),
+                gate: Arc::default(),
+                removals: Arc::clone(&gate),
+            },
             gate,
         )
     }
 
     fn gated(&self, file: io::Result<Arc<dyn DiskFile>>) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(GatedFile { file: file?, gate: Arc::clone(&self.gate) }))
+        Ok(Arc::new(GatedFile { file: file?, gate: Arc::clone(&self.gate), writes: Arc::clone(&self.writes) }))
     }
 }
 
@@ -171,9 +184,11 @@ impl DiskFile for GatedFile {
         self.file.read_exact_at(out, position)
     }
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
+        self.writes.pass();
         self.file.write_all_at(parts, position)
     }
     fn allocate(&self, length: u64) -> io::Result<()> {
+        self.writes.pass();
         self.file.allocate(length)
     }
     fn set_len(&self, length: u64) -> io::Result<()> {
