@@ -75,6 +75,24 @@ async fn entries_that_do_not_fit_a_followers_log_are_refused_before_the_append()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_follower_keeps_committed_entries_that_a_later_leader_lacks() {
+    let (cluster, _, follower) = led(83).await;
+    wait_until(|| cluster.values(follower) == expected(0..1)).await;
+    let (host, log) = (cluster.host(follower), cluster.group(follower).log().clone());
+    let (bounds, mut vote) = (log.bounds(), log.vote().unwrap());
+    vote.term = Term(vote.term.0 + 1);
+    let previous = Some(LogId { term: vote.term, ..bounds.1.unwrap() });
+    let append = AppendEntries { vote, previous, entries: Vec::new(), committed: previous };
+    let from = NodeProcess { node: vote.node, epoch: ProcessEpoch(1) };
+    let here = cluster.member(follower).incarnation;
+    let taken = host.receive(from, here, group_id(), PeerRequest::AppendEntries(append)).await;
+    let Err(RefusedRequest::Malformed { reason }) = taken else { panic!("{taken:?}") };
+    assert!(reason.contains("committed here"), "{reason}");
+    assert_eq!((log.bounds(), cluster.values(follower)), (bounds, expected(0..1)));
+    assert_eq!(host.failed().now_or_never(), None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_follower_with_a_full_disk_refuses_entries_and_catches_up_when_there_is_space() {
     // More batches than fit into a segment's preallocated space.
     const VALUES: u64 = 900;
