@@ -30,12 +30,12 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::Services;
 use crate::channel::{Channel, ChannelContext};
 use crate::exception::Exception;
 use crate::frame_reader::{FrameReader, ReceiveError};
 use crate::handshake::{Agreement, HandshakeError, shake_hands, update_secret};
 use crate::outbox::Outbox;
+use crate::{Services, out_of_touch};
 
 /// Maximum number of commands that can wait for a channel's task.
 const COMMANDS_WAITING_MAX: usize = 64;
@@ -78,6 +78,10 @@ pub(crate) async fn serve<IO: ClientStream>(
     services: Arc<Services>,
     stopping: CancellationToken,
 ) {
+    // Clients try their next address only if the connection fails before it is open.
+    if *services.out_of_touch.borrow() {
+        return;
+    }
     let info = connection.info();
     let (reader, mut writer) = split(connection);
     let mut frames = FrameReader::new(reader);
@@ -179,6 +183,7 @@ impl<R: AsyncRead + Unpin> Session<R> {
         written: &mut JoinHandle<io::Result<()>>,
         stopping: CancellationToken,
     ) -> Result<(), ConnectionError> {
+        let (mut out_of_touch, mut is_sent_away) = (self.services.out_of_touch.clone(), false);
         let mut ended = tokio::select! {
             ended = self.receive() => ended,
             Some(exception) = thrown.recv() => Err(exception.into()),
@@ -186,10 +191,19 @@ impl<R: AsyncRead + Unpin> Session<R> {
             () = stopping.cancelled() => {
                 Err(Exception::new(ReplyCode::ConnectionForced, "the node is shutting down").into())
             }
+            true = async { out_of_touch.wait_for(|is_out| *is_out).await.is_ok() } => {
+                is_sent_away = true;
+                Err(Exception::new(ReplyCode::ConnectionForced, out_of_touch::REASON).into())
+            }
         };
         // End the channels' tasks. They still publish the messages already received.
         self.channels.clear();
         self.tasks.close();
+        if is_sent_away && let Err(ConnectionError::Exception(exception)) = &ended {
+            // The steps below wait for the cluster, and the client must not.
+            close_connection(&mut self.frames, &self.outbox, exception).await;
+            self.outbox.close();
+        }
         if ended.is_ok() {
             // The client takes the confirmation of its close as a sign that all its messages are stored.
             let disconnected = async { while self.frames.next().await.is_ok() {} };
@@ -218,7 +232,7 @@ impl<R: AsyncRead + Unpin> Session<R> {
                 let _ = stopping.run_until_cancelled(timeout(CLOSE_TIMEOUT, discarded)).await;
                 return ended;
             }
-            Err(ConnectionError::Exception(exception)) => exception.clone(),
+            Err(ConnectionError::Exception(exception)) if !is_sent_away => exception.clone(),
             Err(ConnectionError::Receive(ReceiveError::Frame(error))) => error.clone().into(),
             Err(_) => return ended,
         };

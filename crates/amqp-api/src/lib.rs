@@ -23,6 +23,7 @@ use highwater_gateway::inbound_budget::InboundBudget;
 use highwater_gateway::{ByteBudget, Gateway};
 use highwater_listener::{Incoming, serve_each};
 use highwater_queues::QueueEngine;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// Resources shared by all connections.
@@ -33,6 +34,8 @@ pub(crate) struct Services {
     pub(crate) inbound: InboundBudget,
     /// Memory budget for messages in open transactions.
     pub(crate) transactions: ByteBudget,
+    /// Whether clients should go to another node.
+    pub(crate) out_of_touch: watch::Receiver<bool>,
 }
 
 /// Serves connections until the node shuts down.
@@ -45,10 +48,9 @@ pub fn serve(
     stopping: CancellationToken,
 ) -> BoxFuture<'static, ()> {
     let transactions = ByteBudget::new(transactions_bytes_max);
-    let services = Arc::new(Services { gateway, engine, inbound, transactions });
-    let out_of_touch = out_of_touch::watch(services.gateway.clone(), stopping.clone());
+    let out_of_touch = out_of_touch::watch(gateway.clone(), stopping.clone());
+    let services = Arc::new(Services { gateway, engine, inbound, transactions, out_of_touch });
     Box::pin(serve_each(incoming, stopping.clone(), move |connection| {
-        tokio::spawn(out_of_touch::disconnect_when(out_of_touch.clone(), connection.info()));
         connection::serve(connection, Arc::clone(&services), stopping.clone())
     }))
 }

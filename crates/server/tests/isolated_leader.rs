@@ -195,14 +195,14 @@ async fn nodes_without_a_majority_report_that_the_metadata_has_no_leader() {
 async fn an_isolated_node_names_all_brokers_and_sends_its_clients_away() {
     let (nodes, links) = three_nodes().await;
     support::until_healthy(&nodes[0], 3).await;
-    let publisher = AmqpClient::connect(&nodes[0]).await;
+    let mut publisher = AmqpClient::connect(&nodes[0]).await;
     links[0].cut();
     support::until("it notices", || nodes[0].node.broker().cluster().is_out_of_touch()).await;
 
     let (mut client, request) = (KafkaClient::connect(&nodes[0]).await, MetadataRequest::default());
     let metadata: MetadataResponse = client.call(Api::Metadata, &request).await;
     assert_eq!(metadata.brokers.len(), 3);
-    publisher.ended().await;
+    assert_eq!(publisher.closed().await, highwater_amqp::ReplyCode::ConnectionForced.code());
     client.send(Api::Metadata, 12, &request).await;
     assert_eq!(client.receive_encoded().await, None);
 }
