@@ -67,8 +67,8 @@ impl Leaders {
         known.or_else(|| self.leader(id)).filter(|leader| *leader != own)
     }
 
-    /// Returns the leader and term that a local replica knows, unless a node has reported a later term. A replica learns of no
-    /// election while its disk hangs, or while the new leader cannot reach it.
+    /// Returns the leader and term that a local replica knows, unless a node has reported a later term. A replica
+    /// learns of no election while its disk hangs, or while the new leader cannot reach it.
     pub(crate) fn newest(&self, id: PartitionId, status: &RaftGroupStatus) -> (Option<NodeId>, Term) {
         let reported = (!status.is_serving).then(|| self.leader_with_term(id)).flatten();
         reported

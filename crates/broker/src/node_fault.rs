@@ -47,7 +47,8 @@ impl NodeFault {
             DiskFault::Slow(time) => Self::new(
                 DISK_SLOW,
                 format!("the disk of node {node} is slow: a sync takes {} ms", time.as_millis()),
-                "nodes with much faster disks take over its partitions; check the volume's limits, and what else uses it",
+                "nodes with much faster disks take over its partitions; check the volume's limits, and what \
+                 else uses it",
             ),
         }
     }
@@ -56,10 +57,25 @@ impl NodeFault {
         let distance = span(Duration::from_millis(ahead_ms.unsigned_abs()));
         let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
         let (other, next) = match reference {
-ClockReference::Majority => ("the cluster's time".to_owned(), "the node uses the cluster's time; correct its clock, and check NTP".to_owned()),
-ClockReference::BeforeJump(left) => ("its time before a jump".to_owned(), format!("data expires by the old time for another {}: correct the clock before that, or restart the node if the new time is right", span(left))),
-ClockReference::Node(other) => (format!("that of node {other}"), "retention by time waits until a majority of the clocks agree: correct the wrong one, and check NTP".to_owned()),
-};
+            ClockReference::Majority => (
+                "the cluster's time".to_owned(),
+                "the node uses the cluster's time; correct its clock, and check NTP".to_owned(),
+            ),
+            ClockReference::BeforeJump(left) => (
+                "its time before a jump".to_owned(),
+                format!(
+                    "data expires by the old time for another {}: correct the clock before that, or restart \
+                     the node if the new time is right",
+                    span(left)
+                ),
+            ),
+            ClockReference::Node(other) => (
+                format!("that of node {other}"),
+                "retention by time waits until a majority of the clocks agree: correct the wrong one, and \
+                 check NTP"
+                    .to_owned(),
+            ),
+        };
         Self::new(CLOCK_WRONG, format!("the clock of node {node} is {distance} {side} {other}"), next)
     }
 
@@ -68,7 +84,8 @@ ClockReference::Node(other) => (format!("that of node {other}"), "retention by t
             LINK_BROKEN,
             format!("node {from} cannot reach node {to}, although both are running"),
             format!(
-                "one of them gives up its leaderships; check firewalls, routes and the MTU on the link from node {from} to the peer port of node {to}"
+                "one of them gives up its leaderships; check firewalls, routes and the MTU on the link from \
+                 node {from} to the peer port of node {to}"
             ),
         )
     }
@@ -77,7 +94,8 @@ ClockReference::Node(other) => (format!("that of node {other}"), "retention by t
         Self::new(
             MEMORY_SHORT,
             format!("node {node} is short of memory for {purpose}"),
-            "clients wait, and frozen ones are disconnected: the node's log names them; give the node more memory, or let clients use smaller requests",
+            "clients wait, and frozen ones are disconnected: the node's log names them; give the node more \
+             memory, or let clients use smaller requests",
         )
     }
 }

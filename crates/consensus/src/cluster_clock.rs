@@ -1,6 +1,7 @@
 //! The time by which a node expires data: the time that a majority of the nodes agrees on (R24).
 //!
-//! Every clock is kept as its distance from this process's monotonic clock. That distance changes only when a clock jumps.
+//! Every clock is kept as its distance from this process's monotonic clock. That distance changes only when a clock
+//! jumps.
 //!
 //! | situation | the node's time |
 //! | --- | --- |

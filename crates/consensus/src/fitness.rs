@@ -1,12 +1,12 @@
 //! Decides whether this node is fit to lead, from its disk and its links (R25).
 //!
-//! An unfit node cannot rely on a leadership transfer, which needs the disk and the links. Instead, it **resigns**: for a
-//! moment, its pings ask for no support, so all promises to it expire. It then does not win its followers back in any group
-//! in which its **heirs**, the healthy nodes, are a majority. These elect another leader, as if it had died. It goes on leading
-//! the groups that need it, and it still votes.
+//! An unfit node cannot rely on a leadership transfer, which needs the disk and the links. Instead, it **resigns**: for
+//! a moment, its pings ask for no support, so all promises to it expire. It then does not win its followers back in any
+//! group in which its **heirs**, the healthy nodes, are a majority. These elect another leader, as if it had died. It
+//! goes on leading the groups that need it, and it still votes.
 //!
-//! If a link between two live nodes is broken, the end with more broken links is unfit, or else the one with the higher id.
-//! All leaders and their clients are then on nodes that reach each other.
+//! If a link between two live nodes is broken, the end with more broken links is unfit, or else the one with the higher
+//! id. All leaders and their clients are then on nodes that reach each other.
 //!
 //! Invariant: fitness only makes a node do less. A wrong verdict costs an election, never a record.
 
@@ -20,18 +20,20 @@ use tokio::time::Instant;
 use crate::liveness::SUPPORT;
 use crate::{RaftGroupStatus, Vitals};
 
-/// A cloud's disk can pause for a second or two. Waiting this long leaves time for an election and the clients' retries.
+/// A cloud's disk can pause for a second or two. Waiting this long leaves time for an election and the clients'
+/// retries.
 const HUNG_AFTER: Duration = Duration::from_secs(5);
 /// A slow disk gives way only if the others are this many times as fast. Under overload, all disks are slow.
 const SLOWER_BY: u32 = 4;
 /// Twenty pings in a row are lost by then.
 const SILENT_AFTER: Duration = Duration::from_millis(1500);
-/// When a node dies or returns, the others notice at different times, because an attempt to connect can take three seconds.
+/// When a node dies or returns, the others notice at different times, because an attempt to connect can take three
+/// seconds.
 const BROKEN_AFTER: Duration = Duration::from_secs(4);
 /// Outlasts a promise, including one for a ping that is still on its way.
 const RESIGNATION: Duration = SUPPORT.saturating_mul(2);
-/// A follower that handles a late request after the resignation believes in its leader again, so the resignation is repeated.
-/// The pauses grow, because each one interrupts the groups that still need this node.
+/// A follower that handles a late request after the resignation believes in its leader again, so the resignation is
+/// repeated. The pauses grow, because each one interrupts the groups that still need this node.
 const RESIGN_AGAIN_AFTER: Duration = Duration::from_secs(3);
 /// Time without a fault before a node takes leadership back. It doubles if the fault returns within [`PROBATION_MAX`].
 const PROBATION_MIN: Duration = Duration::from_secs(20);
@@ -51,8 +53,8 @@ pub enum Fitness {
 }
 
 impl Fitness {
-    /// Returns whether a node with this fitness should take over from `leader`. Pass [`Fitness::Unfit`] for a leader that
-    /// must hand over for another reason.
+    /// Returns whether a node with this fitness should take over from `leader`. Pass [`Fitness::Unfit`] for a leader
+    /// that must hand over for another reason.
     pub fn may_succeed(self, leader: Self) -> bool {
         self == Self::Fit || self < leader
     }

@@ -230,8 +230,8 @@ impl Liveness {
         (given.until > Instant::now()).then_some(given.epoch)
     }
 
-    /// Returns whether `node` is unfit, and this node's support for it has lapsed after `heard_at`. The node then no longer
-    /// counts what this one acknowledged at that time.
+    /// Returns whether `node` is unfit, and this node's support for it has lapsed after `heard_at`. The node then no
+    /// longer counts what this one acknowledged at that time.
     pub(crate) fn has_resigned(&self, node: NodeId, heard_at: Instant) -> bool {
         let since = self.peers.read().get(&node).and_then(|peer| Some(peer.given.as_ref()?.since));
         since.is_some_and(|since| since > heard_at) && self.judge.read().fitness_of(node) == Fitness::Unfit

@@ -95,7 +95,8 @@ impl RaftHost {
         self.parts.member
     }
 
-    /// Returns the clock that a majority of the nodes agrees with. Everything that expires or becomes due must use it (R24).
+    /// Returns the clock that a majority of the nodes agrees with. Everything that expires or becomes due must use it
+    /// (R24).
     pub fn clock(&self) -> Arc<dyn Clock> {
         self.clock.clone()
     }

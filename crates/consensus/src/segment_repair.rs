@@ -41,7 +41,8 @@ pub struct RepairedSegment {
 pub enum RepairError {
     /// The group has no other members.
     #[error(
-        "the partition has no other replica to fetch it from: restore the topic from a backup, or delete the records before offset {next}"
+        "the partition has no other replica to fetch it from: restore the topic from a backup, or delete the \
+         records before offset {next}"
     )]
     Alone {
         /// First offset after the corrupt segment.

@@ -1,7 +1,7 @@
 //! What nodes tell each other about their disks, clocks and links, with each ping and its answer.
 //!
-//! Vitals are gathered and judged on the thread for pings, and never wait for the disk. A node therefore gives way even if
-//! everything else in it hangs.
+//! Vitals are gathered and judged on the thread for pings, and never wait for the disk. A node therefore gives way even
+//! if everything else in it hangs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -67,7 +67,8 @@ impl RaftHost {
         if is_mute { Fitness::Unfit } else { self.liveness().judge.read().fitness_of(node) }
     }
 
-    /// Returns whether what this node knows of leaders may be outdated for good, so that clients should ask another one.
+    /// Returns whether what this node knows of leaders may be outdated for good, so that clients should ask another
+    /// one.
     pub fn is_out_of_touch(&self) -> bool {
         self.liveness().judge.read().is_out_of_touch()
     }

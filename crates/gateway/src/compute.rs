@@ -38,7 +38,8 @@ impl ComputeThreads {
     }
 }
 
-/// Runs `work` on this thread, after its other tasks have moved to another one. The caller must bound how many run at a time.
+/// Runs `work` on this thread, after its other tasks have moved to another one. The caller must bound how many run at a
+/// time.
 pub(crate) fn in_place<T>(work: impl FnOnce() -> T) -> T {
     let has_threads =
         Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);

@@ -12,8 +12,8 @@
 //! broker has admitted or rejected the message. A unary call releases the memory when its handler has
 //! responded.
 //!
-//! The last frame of a request with long lists also waits for the memory of their decoded form. That comes from a second
-//! budget, so that requests which hold the first one cannot deadlock.
+//! The last frame of a request with long lists also waits for the memory of their decoded form. That comes from a
+//! second budget, so that requests which hold the first one cannot deadlock.
 
 mod decoded_size;
 mod message_lengths;

@@ -25,7 +25,8 @@ use crate::call_layer::OutboundPermits;
 /// Maximum number of pushes (messages with records) waiting to be sent.
 pub(crate) const PUSHES_WAITING_MAX: usize = 1;
 
-/// Batches that wait this long are copied out of their mapped file. The kernel does not evict a page so soon after its use.
+/// Batches that wait this long are copied out of their mapped file. The kernel does not evict a page so soon after its
+/// use.
 pub(crate) const COPY_AFTER: Duration = Duration::from_millis(100);
 /// Copying this much costs less than a timer.
 const COPIED_AT_ONCE_BYTES_MAX: usize = 16 << 10;

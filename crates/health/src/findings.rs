@@ -101,8 +101,8 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
         found.push(cluster_finding(
             Kind::NoMetadataLeader,
             message,
-            "start nodes until a majority of the metadata's voters is up; if their disks are gone for good, stop the other nodes \
-             too, and run `highwater recover` on one of them",
+            "start nodes until a majority of the metadata's voters is up; if their disks are gone for good, \
+             stop the other nodes too, and run `highwater recover` on one of them",
         ));
     }
     let describe = |first: &str| format!("`highwater partition describe {first}`");
@@ -238,8 +238,7 @@ fn awaited_voters(status: &ClusterStatus) -> impl Iterator<Item = Finding> {
     let joining = finding(
         &status.joining_node_ids,
         ["is not a metadata voter yet", "are not metadata voters yet"],
-        "they become voters automatically within seconds; until then, the loss of a voter can stop the \
-             cluster",
+        "they become voters automatically within seconds; until then, the loss of a voter can stop the cluster",
     );
     missing.into_iter().chain(joining)
 }
@@ -309,16 +308,19 @@ fn unreachable(node: &NodeView) -> Finding {
         }
         NodeMode::Draining => {
             format!(
-                "it is being drained: `highwater node drain {id}` shows the progress; to keep it: `highwater node activate {id}`"
+                "it is being drained: `highwater node drain {id}` shows the progress; to keep it: `highwater \
+                 node activate {id}`"
             )
         }
         _ if node.only_replicas > 0 => format!(
-            "start it again with its data, which has the only replica of {}; if that is gone for good: `highwater node replace {id}`",
+            "start it again with its data, which has the only replica of {}; if that is gone for good: \
+             `highwater node replace {id}`",
             counted(node.only_replicas.into(), "partition")
         ),
         _ => format!(
-            "start it again; if it is running, check the network and its cluster.seeds; if its disk is lost, use an empty one; to \
-             remove it instead: `highwater node drain {id}`, then `highwater node remove {id}`"
+            "start it again; if it is running, check the network and its cluster.seeds; if its disk is lost, \
+             use an empty one; to remove it instead: `highwater node drain {id}`, then `highwater node remove \
+             {id}`"
         ),
     };
     node_finding(FindingKind::NodeUnreachable, node, message, next)
@@ -327,8 +329,8 @@ fn unreachable(node: &NodeView) -> Finding {
 fn read_only(node: &NodeView) -> Option<Finding> {
     let reason = node.read_only_reason.as_ref()?;
     let message = format!("node {} does not accept records: {reason}", node.node_id);
-    let next = "keep it running: it recovers by itself once the other nodes are up and have all its data; if there are no other nodes, stop it and \
-         check its data directory with `highwater inspect`";
+    let next = "keep it running: it recovers by itself once the other nodes are up and have all its data; if \
+                there are no other nodes, stop it and check its data directory with `highwater inspect`";
     Some(node_finding(FindingKind::NodeReadOnly, node, message, next.to_owned()))
 }
 
@@ -341,10 +343,9 @@ fn full_disk(node: &NodeView) -> Option<Finding> {
         "the disk of node {id} has only its reserve of {} left: the node rejects records",
         bytes(DISK_RESERVE_BYTES)
     );
-    let next =
-        "other nodes lead its partitions where they can; free some space, or shorten a topic's retention with \
-                `highwater topic alter`, and it continues by itself"
-            .to_owned();
+    let next = "other nodes lead its partitions where they can; free some space, or shorten a topic's \
+                retention with `highwater topic alter`, and it continues by itself"
+        .to_owned();
     Some(node_finding(FindingKind::DiskFull, node, message, next))
 }
 

@@ -1,4 +1,5 @@
-//! Executes a request with a large body: estimates its memory, reserves it, and only then parses the body, on another thread.
+//! Executes a request with a large body: estimates its memory, reserves it, and only then parses the body, on another
+//! thread.
 
 use std::borrow::Cow;
 

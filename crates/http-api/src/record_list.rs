@@ -1,5 +1,5 @@
-//! Finds the records in a bulk write, so that they can be parsed one at a time. Parsed together, they would take hundreds of
-//! bytes each.
+//! Finds the records in a bulk write, so that they can be parsed one at a time. Parsed together, they would take
+//! hundreds of bytes each.
 //!
 //! This file only cuts the body. Every byte except the commas between records still goes through the JSON parser.
 

@@ -37,8 +37,9 @@ pub(crate) fn with_body(content_type: &'static str, body: Body) -> Response {
     response
 }
 
-/// Prints a message whose encoding has `bytes` bytes. The text counts toward the node's outbound budget until it is sent, and
-/// a client that takes too long is disconnected. Never fails, because the message may report a change that has been made.
+/// Prints a message whose encoding has `bytes` bytes. The text counts toward the node's outbound budget until it is
+/// sent, and a client that takes too long is disconnected. Never fails, because the message may report a change that
+/// has been made.
 pub(crate) async fn print(
     caller: &Caller,
     bytes: usize,

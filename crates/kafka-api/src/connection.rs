@@ -54,8 +54,8 @@ use crate::throttle::throttle_time_ms;
 use crate::{Budgets, api_versions, produce, transactions};
 
 /// Clients ask the broker that they are connected to, for as long as it answers. A node that is out of touch therefore
-/// answers a connection's questions about the cluster only for this long. That is enough to learn of the other brokers, and
-/// to use the partitions that only this node has.
+/// answers a connection's questions about the cluster only for this long. That is enough to learn of the other brokers,
+/// and to use the partitions that only this node has.
 const OUT_OF_TOUCH_GRACE: Duration = Duration::from_secs(2);
 
 /// Why a connection was closed.

@@ -141,7 +141,8 @@ impl Handler {
         if !waiting.is_empty() && transaction.is_none() {
             topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(|batch| batch.state.release());
         }
-        // Together, so that the waits do not add up, and a transaction's partitions share an entry of the coordinator's log.
+        // Together, so that the waits do not add up, and a transaction's partitions share an entry of the coordinator's
+        // log.
         for ((topic, partition), state) in join_all(waiting).await {
             topics[topic].partitions[partition].state = state;
         }

@@ -34,16 +34,16 @@ pub struct Budgets {
     pub inbound: InboundBudget,
     /// For responses that clients have not received yet.
     pub outbound: OutboundBudget,
-    /// For large HTTP bodies, until they are parsed. Such a request waits for `http_parsed` next, and then for `inbound`.
-    /// With one pool for all three steps, requests could wait for each other.
+    /// For large HTTP bodies, until they are parsed. Such a request waits for `http_parsed` next, and then for
+    /// `inbound`. With one pool for all three steps, requests could wait for each other.
     pub http_bodies: InboundBudget,
     /// For large HTTP requests, from before they are parsed until they are answered.
     pub http_parsed: InboundBudget,
 }
 
 impl Budgets {
-    /// Returns `requests` or `responses` if, within the last ten seconds, a client has waited for more than a second for
-    /// that memory, or was refused or evicted for it.
+    /// Returns `requests` or `responses` if, within the last ten seconds, a client has waited for more than a second
+    /// for that memory, or was refused or evicted for it.
     pub fn shortage(&self) -> Option<&'static str> {
         let requests = [&self.inbound, &self.http_bodies, &self.http_parsed];
         if requests.iter().any(|budget| budget.shortage().is_recent()) {

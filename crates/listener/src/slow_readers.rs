@@ -46,7 +46,8 @@ impl Drop for OutboundPermit {
     }
 }
 
-/// Disconnects the client once it has held a message of this size for too long. Drop the future when the message is sent.
+/// Disconnects the client once it has held a message of this size for too long. Drop the future when the message is
+/// sent.
 pub async fn disconnect_when_slow(budget: &OutboundBudget, bytes: usize, connection: &ConnectionInfo) {
     let (began, deadline) = (Instant::now(), send_deadline(bytes));
     let (mut sent, mut idle_checks) = (connection.sent_bytes(), 0);

@@ -8,8 +8,8 @@ use highwater_storage::disk::blocking_in_place;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-/// The kernel keeps pages that have just been verified for far longer than this. But while a slow client takes its time, it may
-/// drop them. A worker would then wait for the disk, and send bytes that nobody has verified.
+/// The kernel keeps pages that have just been verified for far longer than this. But while a slow client takes its
+/// time, it may drop them. A worker would then wait for the disk, and send bytes that nobody has verified.
 const MAPPED_FOR: Duration = Duration::from_millis(250);
 /// A worker copies this much in about a millisecond.
 const COPIED_IN_PLACE_BYTES_MAX: usize = 2 << 20;

@@ -34,7 +34,8 @@ pub trait Admission: Send + Sync + 'static {
 pub enum NotAdmitted {
     /// The incarnation of the node's data does not match the cluster metadata.
     #[error(
-        "the data of node {node} has incarnation {found}, but the cluster knows incarnation {known}: another directory replaced this one, and it cannot come back"
+        "the data of node {node} has incarnation {found}, but the cluster knows incarnation {known}: another \
+         directory replaced this one, and it cannot come back"
     )]
     StaleIncarnation {
         /// The rejected node.
@@ -46,7 +47,8 @@ pub enum NotAdmitted {
     },
     /// The node has less than it had made durable.
     #[error(
-        "node {node} runs on an old copy of its data directory, or its disk has lost synced writes: its journal lacks at least {commits} commits"
+        "node {node} runs on an old copy of its data directory, or its disk has lost synced writes: its \
+         journal lacks at least {commits} commits"
     )]
     OldCopy {
         /// The rejected node.
@@ -56,7 +58,8 @@ pub enum NotAdmitted {
     },
     /// The node was removed from the cluster.
     #[error(
-        "node {node} was removed from the cluster, and its data directory cannot come back; start it with an empty directory to join again"
+        "node {node} was removed from the cluster, and its data directory cannot come back; start it with an \
+         empty directory to join again"
     )]
     Removed {
         /// The removed node.
@@ -70,8 +73,9 @@ pub enum NotAdmitted {
     },
     /// The cluster lost its majority and continued under a new id, without the node.
     #[error(
-        "cluster {was} lost its majority and continued as {cluster} without node {node}, whose data is outdated. \
-         Keep a copy if you may need the data. Then empty its data directory and start the node again to join"
+        "cluster {was} lost its majority and continued as {cluster} without node {node}, whose data is \
+         outdated. Keep a copy if you may need the data. Then empty its data directory and start the node \
+         again to join"
     )]
     LeftBehind {
         /// The node that was left behind.

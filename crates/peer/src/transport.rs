@@ -73,7 +73,8 @@ impl PeerTransport {
         self.peers.read().get(&node)?.links.iter().find_map(|link| link.peer())
     }
 
-    /// A firewall may let the old connection for pings live, and block new ones. Pings must then not vouch for the node.
+    /// A firewall may let the old connection for pings live, and block new ones. Pings must then not vouch for the
+    /// node.
     fn check_lanes(&self, node: NodeId) -> Result<(), TransportError> {
         let Some(links) = self.peers.read().get(&node).map(|peer| peer.links.clone()) else { return Ok(()) };
         let down_for = links.iter().map(Link::redial).max().unwrap_or_default();

@@ -36,7 +36,7 @@ pub enum StartError {
     /// Another process is already listening on the port.
     #[error(
         "{listener} cannot listen on {address}: another process uses the port. Stop that process or choose \
-             another port"
+         another port"
     )]
     PortInUse {
         /// Name of the listener.
@@ -46,9 +46,9 @@ pub enum StartError {
     },
     /// The listener has neither TLS nor authentication, but would be reachable from other machines.
     #[error(
-        "{listener} must not listen on {address}: whoever reaches that address could read and write everything. \
-         Give the node certificates (`highwater cluster prepare`), listen on 127.0.0.1, or say that it is meant \
-         with --insecure"
+        "{listener} must not listen on {address}: whoever reaches that address could read and write \
+         everything. Give the node certificates (`highwater cluster prepare`), listen on 127.0.0.1, or say \
+         that it is meant with --insecure"
     )]
     NotLoopback {
         /// Name of the listener.
@@ -90,7 +90,8 @@ pub enum NodeFailure {
     /// Writing or syncing the journal failed, so the page cache might differ from the data on disk. The next
     /// start recovers all durable data.
     #[error(
-        "the disk failed: {reason}. Nothing that was acknowledged is lost; check the disk, then start the node again"
+        "the disk failed: {reason}. Nothing that was acknowledged is lost; check the disk, then start the \
+         node again"
     )]
     Disk {
         /// Description of the failed operation.
@@ -102,11 +103,11 @@ pub enum NodeFailure {
          the data aside and rejoins as a new member"
     )]
     DataNotNeeded,
-    /// Another node knows that this one had stored more than its data directory has now. The next start treats the data as
-    /// damaged.
+    /// Another node knows that this one had stored more than its data directory has now. The next start treats the data
+    /// as damaged.
     #[error(
-        "{reason}. Its vote could erase acknowledged records. Start the node again: it sets the data aside and rejoins as a new \
-         member, once the other nodes have all of it"
+        "{reason}. Its vote could erase acknowledged records. Start the node again: it sets the data aside \
+         and rejoins as a new member, once the other nodes have all of it"
     )]
     OldCopy {
         /// Reason given by the node that rejected the connection.

@@ -86,7 +86,8 @@ pub enum CheckpointError {
     Io(#[from] io::Error),
     /// Both copies are corrupt.
     #[error(
-        "both copies of the checkpoint are damaged ({first}; {second}): start the node in an empty directory: it copies its data from the other nodes, or from a backup with `highwater backup restore`"
+        "both copies of the checkpoint are damaged ({first}; {second}): start the node in an empty directory, \
+         so that it copies its data from the other nodes; without any, use `highwater backup restore`"
     )]
     Damaged {
         /// Problem with copy `a`.
@@ -96,7 +97,8 @@ pub enum CheckpointError {
     },
     /// The checkpoint was written by a newer version.
     #[error(
-        "the checkpoint has format version {found}, but this program supports only up to {VERSION}: start the newer version again"
+        "the checkpoint has format version {found}, but this program supports only up to {VERSION}: start the \
+         newer version again"
     )]
     Newer {
         /// Format version of the checkpoint.

@@ -12,7 +12,8 @@
 //! - A follower that needs purged entries receives a snapshot instead. A log with record batches is therefore
 //!   purged only up to an entry that has a retained snapshot.
 //!
-//! Lock order: `applied`, then `state`, then the history. No lock is held across an await, and `state` never during I/O.
+//! Lock order: `applied`, then `state`, then the history. No lock is held across an await, and `state` never during
+//! I/O.
 
 mod append_entries;
 mod apply;

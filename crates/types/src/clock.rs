@@ -31,8 +31,8 @@ pub trait Clock: Send + Sync + 'static {
     /// Returns the current time.
     fn now(&self) -> TimestampMs;
 
-    /// Returns the latest time that it may be. While clocks disagree, this is after [`Clock::now`]. A new record with this
-    /// timestamp does not expire early, whichever clock turns out to be right.
+    /// Returns the latest time that it may be. While clocks disagree, this is after [`Clock::now`]. A new record with
+    /// this timestamp does not expire early, whichever clock turns out to be right.
     fn latest(&self) -> TimestampMs {
         self.now()
     }

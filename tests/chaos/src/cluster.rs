@@ -45,7 +45,8 @@ pub struct Machine {
     pub clock: Option<FakeClock>,
     /// True if the node is restarted when it exits. Cleared by faults that stop the node.
     pub is_supervised: bool,
-    /// While this is `Some`, the node may exit with the code for a failed disk. Collects the end of its log at each such exit.
+    /// While this is `Some`, the node may exit with the code for a failed disk. Collects the end of its log at each
+    /// such exit.
     pub expected_ends: Option<Vec<String>>,
     ended_at: Option<Instant>,
 }

@@ -397,8 +397,8 @@ impl Shared {
     async fn prepare(&self) {
         let client = self.client("prepare");
         for (topic, partitions) in &self.load.topics {
-            // Random faults can make most clocks jump, so retention must not delete records by age. A single wrong clock must
-            // delete nothing.
+            // Random faults can make most clocks jump, so retention must not delete records by age. A single wrong
+            // clock must delete nothing.
             let retention_ms = if self.load.impairment.is_some() { "86400000" } else { "-1" };
             let configs = [
                 ("segment.bytes".to_owned(), self.load.segment_bytes.to_string()),

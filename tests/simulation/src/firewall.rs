@@ -1,5 +1,5 @@
-//! Drops traffic on the connections that one machine opens. Unlike a cut link, a rule does not affect the connections that
-//! the other machine opens.
+//! Drops traffic on the connections that one machine opens. Unlike a cut link, a rule does not affect the connections
+//! that the other machine opens.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,8 +34,8 @@ impl Filter {
         Self { firewall, host: host.to_owned(), has_dropped: false }
     }
 
-    /// Returns whether a packet is lost. After the first loss the connection stays silent, because TCP delivers in order and
-    /// turmoil does not retransmit.
+    /// Returns whether a packet is lost. After the first loss the connection stays silent, because TCP delivers in
+    /// order and turmoil does not retransmit.
     pub(crate) fn drops(&mut self, packet_bytes: usize) -> bool {
         self.has_dropped |= self.firewall.0.lock().get(&self.host).is_some_and(|max| packet_bytes > *max);
         self.has_dropped

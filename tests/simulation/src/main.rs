@@ -69,8 +69,8 @@ struct Arguments {
     /// disks, while the balancer runs.
     #[arg(long, conflicts_with_all = ["only_queue", "faults"])]
     operator: bool,
-    /// Instead of random faults, let one machine half work for 25 s, and check progress meanwhile. The last digit of the seed
-    /// selects the fault.
+    /// Instead of random faults, let one machine half work for 25 s, and check progress meanwhile. The last digit of
+    /// the seed selects the fault.
     #[arg(long, conflicts_with_all = ["only_queue", "faults", "operator", "compaction", "transactions", "bucket"])]
     half_working: bool,
     /// Add a compacted topic, whose keys are set, deleted and read as a table.

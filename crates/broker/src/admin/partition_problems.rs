@@ -24,7 +24,8 @@ pub(super) struct ClusterReports {
 }
 
 impl ClusterReports {
-    /// Returns all partitions, sorted by topic name. The users' topics come first, because lists of problems are cut short.
+    /// Returns all partitions, sorted by topic name. The users' topics come first, because lists of problems are cut
+    /// short.
     pub(super) fn partitions(&self) -> impl Iterator<Item = (&Arc<TopicRecord>, PartitionId)> {
         let mut topics: Vec<_> = self.image.topics().collect();
         topics.sort_unstable_by(|a, b| (a.name.is_internal(), &a.name).cmp(&(b.name.is_internal(), &b.name)));
@@ -77,25 +78,37 @@ impl ClusterReports {
             .flat_map(|(node, report)| report.iter().flat_map(|report| &report.empty).map(|id| (*id, *node)))
             .gather();
         let problems = leaderless.filter_map(|(topic, id)| {
-let record = topic.partition(id.index)?;
-let voters = record.reassignment.as_ref().map_or(&record.replicas, |moving| &moving.before);
-let wiped: Vec<NodeId> = voters.iter().copied().filter(|node| empty.contains(&(id, *node))).collect();
-if wiped.len() * 2 >= voters.len() {
-let reason = match voters.len() {
-1 => format!("its only replica is gone: it was in an earlier data directory of node {}", list(&wiped)),
-of => format!("{} of its {of} replicas are gone with earlier data directories ({}), and the rest are no majority", wiped.len(), list(&wiped)),
-};
-return Some(PartitionProblem { is_lost: true, ..self.problem(topic, id, wiped, reason) });
-}
-let replicas = record.replicas.to_vec();
+            let record = topic.partition(id.index)?;
+            let voters = record.reassignment.as_ref().map_or(&record.replicas, |moving| &moving.before);
+            let wiped: Vec<NodeId> =
+                voters.iter().copied().filter(|node| empty.contains(&(id, *node))).collect();
+            if wiped.len() * 2 >= voters.len() {
+                let reason = match voters.len() {
+                    1 => format!(
+                        "its only replica is gone: it was in an earlier data directory of node {}",
+                        list(&wiped)
+                    ),
+                    of => format!(
+                        "{} of its {of} replicas are gone with earlier data directories ({}), and the rest \
+                         are no majority",
+                        wiped.len(),
+                        list(&wiped)
+                    ),
+                };
+                return Some(PartitionProblem { is_lost: true, ..self.problem(topic, id, wiped, reason) });
+            }
+            let replicas = record.replicas.to_vec();
             let silent: Vec<NodeId> = replicas.iter().copied().filter(|node| !self.answers(*node)).collect();
             let reason = match silent.as_slice() {
                 [] => match failed.get(&id) {
                     None => "it has no leader at the moment".to_owned(),
                     Some(failed) => format!("it has no leader: {}", not_started(failed)),
                 },
-                [only] if replicas.len() == 1 => format!("its only replica is on node {only}, which cannot be reached"),
-silent => format!( "it has no leader: {} of its {} replicas cannot be reached ({})",
+                [only] if replicas.len() == 1 => {
+                    format!("its only replica is on node {only}, which cannot be reached")
+                }
+                silent => format!(
+                    "it has no leader: {} of its {} replicas cannot be reached ({})",
                     silent.len(),
                     replicas.len(),
                     list(silent)

@@ -66,7 +66,8 @@ impl Admin {
                 Ok(()) => Ok(version),
                 Err(_) => {
                     let message = format!(
-                        "node {to} is the preferred leader now, and does not lead within {} ms: it takes over when it has caught up",
+                        "node {to} is the preferred leader now, and does not lead within {} ms: it takes over \
+                         when it has caught up",
                         TRANSFER_DEADLINE.as_millis()
                     );
                     Err(about(BrokerError::new(ErrorCode::Timeout, message)))
@@ -100,7 +101,8 @@ impl Admin {
         }
         if self.cluster.fitness(to) != Fitness::Fit {
             let message = format!(
-                "node {to} has or lately had a fault of its disk or links: see `highwater cluster status`, and try again later"
+                "node {to} has or lately had a fault of its disk or links: see `highwater cluster status`, \
+                 and try again later"
             );
             return Err(BrokerError::invalid_request(message));
         }

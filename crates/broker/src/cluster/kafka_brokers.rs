@@ -39,8 +39,8 @@ pub struct KafkaBroker {
 
 impl Cluster {
     /// Returns the reachable nodes with a Kafka listener, ordered by id. Excludes unreachable nodes, because
-    /// clients would run into a timeout when they connect to one. A node that is out of touch lists them all: the fault may be its own,
-    /// and clients forget every broker that is not listed.
+    /// clients would run into a timeout when they connect to one. A node that is out of touch lists them all: the fault
+    /// may be its own, and clients forget every broker that is not listed.
     pub fn kafka_brokers(&self, listener: KafkaListener) -> Vec<KafkaBroker> {
         let (image, lists_all) = (self.image(), self.is_out_of_touch());
         let listed = image.nodes().filter(|node| lists_all || self.is_reachable(node.id));

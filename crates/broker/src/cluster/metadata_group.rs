@@ -48,12 +48,16 @@ pub(super) async fn start(
         Err(ConsensusError::Quarantined { reason }) if metadata.image().cluster().is_some() => {
             tracing::error!(
                 reason,
-                "the node is read-only and serves only what its last checkpoint proves intact: it rejoins by itself once the other nodes have all its data; without other nodes, copy what you need, or use `highwater backup restore` on a new cluster"
+                "the node is read-only and serves only what its last checkpoint proves intact: it rejoins by \
+                 itself once the other nodes have all its data; without other nodes, copy what you need, or \
+                 use `highwater backup restore` on a new cluster"
             );
         }
         Err(ConsensusError::Quarantined { reason }) => {
             let message = format!(
-                "the stored metadata of the cluster is damaged: {reason}; nothing was changed: start the node in an empty directory: it copies its data from the other nodes, or from a backup with `highwater backup restore`"
+                "the stored metadata of the cluster is damaged: {reason}; nothing was changed: start the node \
+                 in an empty directory, so that it copies its data from the other nodes; without any, use \
+                 `highwater backup restore`"
             );
             return Err(BrokerError::new(ErrorCode::Quarantined, message));
         }

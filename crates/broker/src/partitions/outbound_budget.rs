@@ -1,7 +1,7 @@
 //! Limits the memory of records on their way to clients: while they are read, decoded and sent.
 //!
-//! A reader waits only before it reads, when it holds nothing. Memory that exists already is counted at once, even above
-//! the capacity, because waiting would not free it. No read starts while `held ≥ capacity`.
+//! A reader waits only before it reads, when it holds nothing. Memory that exists already is counted at once, even
+//! above the capacity, because waiting would not free it. No read starts while `held ≥ capacity`.
 //!
 //! Invariant: whoever holds bytes while it waits for a client or for more records gives them up if the budget stays
 //! exhausted.

@@ -1,5 +1,5 @@
-//! Watches this node's machine: measures how long tasks wait for a worker, logs when a fault begins and ends, and saves what
-//! the other nodes have said about their journals and the time.
+//! Watches this node's machine: measures how long tasks wait for a worker, logs when a fault begins and ends, and saves
+//! what the other nodes have said about their journals and the time.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -143,8 +143,8 @@ impl Peer {
         })
     }
 
-    /// Each request that arrives renews a lease or begins a term. From a node that cannot serve the group, it would only keep
-    /// the others from electing one that can (R25).
+    /// Each request that arrives renews a lease or begins a term. From a node that cannot serve the group, it would
+    /// only keep the others from electing one that can (R25).
     fn must_keep_silent(&self) -> bool {
         let (network, target) = (&self.network, self.target.node);
         let judge = network.liveness.judge.read();

@@ -253,8 +253,8 @@ fn check_entries(group: &RaftGroup, append: &AppendEntries) -> Result<(), Refuse
     Ok(())
 }
 
-/// Refuses a leader that would overwrite committed entries. It was elected with the vote of an old copy of a disk, while every
-/// node that knew better was down (R23). This replica may be the last one with these records.
+/// Refuses a leader that would overwrite committed entries. It was elected with the vote of an old copy of a disk,
+/// while every node that knew better was down (R23). This replica may be the last one with these records.
 fn check_keeps_committed(group: &RaftGroup, append: &AppendEntries) -> Result<(), RefusedRequest> {
     let Some(committed) = group.log().committed() else { return Ok(()) };
     let ids = append.previous.into_iter().chain(append.entries.iter().map(|entry| entry.id));
@@ -270,8 +270,12 @@ fn check_keeps_committed(group: &RaftGroup, append: &AppendEntries) -> Result<()
         return Ok(());
     }
     if group.shared.identity.is_warning_due() {
-        tracing::error!(group = %group.id(), leader = %append.vote.node, %committed,
-"the leader lacks committed entries, so a node must have voted with an old copy of its disk; this replica keeps its records and does not follow: copy its data directory, then either empty it, or continue from it with `highwater recover`");
+        tracing::error!(
+            group = %group.id(), leader = %append.vote.node, %committed,
+            "the leader lacks committed entries, so a node must have voted with an old copy of its disk; this \
+             replica keeps its records and does not follow: copy its data directory, then either empty it, or \
+             continue from it with `highwater recover`"
+        );
     }
     Err(malformed(format!("its entry {other} contradicts {committed}, committed here")))
 }

@@ -321,8 +321,11 @@ fn damage_of_only_replica(node: NodeId, log: &RaftLog) -> Option<String> {
     let members = membership::decode(&members).ok()?;
     let is_alone = members.nodes().all(|(member, _)| *member == node.0);
     let DamagedSegment { file, position, damage, .. } = damaged;
-    is_alone.then(|| format!(
-        "{} is damaged at position {position}: {damage}; there is no other replica to fetch it from: restore the topic from a backup",
-        file.display()
-    ))
+    is_alone.then(|| {
+        format!(
+            "{} is damaged at position {position}: {damage}; there is no other replica to fetch it from: \
+             restore the topic from a backup",
+            file.display()
+        )
+    })
 }

@@ -202,8 +202,8 @@ fn records_from(
     Ok(first.into_iter().chain(rest))
 }
 
-/// Replaces fetched batches with copies that can be kept. The originals are slices of mapped files, and nothing verifies
-/// a page that is evicted and read back.
+/// Replaces fetched batches with copies that can be kept. The originals are slices of mapped files, and nothing
+/// verifies a page that is evicted and read back.
 pub fn copy_batches(batches: &mut [Bytes]) {
     for batch in batches {
         *batch = Bytes::copy_from_slice(batch);

@@ -1,5 +1,5 @@
-//! Estimates the memory of the lists in a request while its bytes pass by. An empty record takes 2 bytes on the wire, and
-//! 120 when it is decoded.
+//! Estimates the memory of the lists in a request while its bytes pass by. An empty record takes 2 bytes on the wire,
+//! and 120 when it is decoded.
 //!
 //! Batches and values are skipped in one step. Malformed bytes are left for the decoder to report.
 

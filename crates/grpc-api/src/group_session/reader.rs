@@ -144,7 +144,8 @@ impl Reader {
         }
     }
 
-    /// Copies and counts the records that wait for the client. In an exhausted budget, drops them to read them again later.
+    /// Copies and counts the records that wait for the client. In an exhausted budget, drops them to read them again
+    /// later.
     fn review_pushes(&mut self) {
         self.review_at = Instant::now() + COPY_AFTER;
         let budget = self.sources.caller.outbound();

@@ -52,8 +52,8 @@ impl QuorumTimeout {
 }
 
 impl<R: Replica> Inner<R> {
-    /// Waits for `work`, unless this node is unable to serve for too long. If its disk hangs, another node takes over, and
-    /// the producers must hear of that.
+    /// Waits for `work`, unless this node is unable to serve for too long. If its disk hangs, another node takes over,
+    /// and the producers must hear of that.
     pub(super) async fn while_serving<T>(&self, work: impl Future<Output = T>) -> Result<T, PartitionError> {
         let (mut work, mut timeout) = (pin!(work), QuorumTimeout::new());
         loop {

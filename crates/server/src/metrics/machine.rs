@@ -8,8 +8,8 @@ use super::family::{Family, MICROS_PER_SECOND};
 pub(super) fn families(faults: &[NodeFault], worker_delay_us: Distribution) -> Vec<Family> {
     let by_kind = Family::gauge(
         "highwater_node_faults",
-        "Faults that this node has now, by kind: disk_hung, disk_slow, clock_wrong, link_broken (one for each link from or \
-         to it) and memory_short.",
+        "Faults that this node has now, by kind: disk_hung, disk_slow, clock_wrong, link_broken (one for each \
+         link from or to it) and memory_short.",
     );
     let by_kind = NodeFault::KINDS.into_iter().fold(by_kind, |family, kind| {
         family.with(
@@ -19,7 +19,8 @@ pub(super) fn families(faults: &[NodeFault], worker_delay_us: Distribution) -> V
     });
     let delays = Family::histogram(
         "highwater_worker_delay_seconds",
-        "Time that a ready task waits for an async worker, sampled ten times a second. Every request waits as long.",
+        "Time that a ready task waits for an async worker, sampled ten times a second. Every request waits as \
+         long.",
     );
     vec![by_kind, delays.distribution(Vec::new(), worker_delay_us, MICROS_PER_SECOND)]
 }

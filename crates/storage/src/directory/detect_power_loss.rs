@@ -82,8 +82,8 @@ pub(super) fn begin(disk: &dyn Disk, is_new: bool, now: TimestampMs) -> io::Resu
     });
     let state = if shutdown == Shutdown::PowerLost { State::PowerLost } else { State::Open };
     // Epochs must always increase. Use at least the previous epoch plus one, because the clock may have been
-    // set back. Use at least the current time, because an emptied directory has no previous epoch. The step varies, so that
-    // two starts from copies of one directory get different epochs (R23).
+    // set back. Use at least the current time, because an emptied directory has no previous epoch. The step varies, so
+    // that two starts from copies of one directory get different epochs (R23).
     let by_clock = u64::try_from(now.0).unwrap_or(0);
     let epoch = ProcessEpoch(previous.map_or(by_clock, |previous: u64| {
         if by_clock > previous { by_clock } else { previous.saturating_add(1 + by_clock % 1000) }

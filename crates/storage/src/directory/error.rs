@@ -29,8 +29,8 @@ pub enum DirectoryError {
     },
     /// The directory contains data but no identity file.
     #[error(
-        "{} holds data ({found}) but its identity file is missing: if it was moved, move it back; otherwise start the node in an empty directory; \
-         a new one is never created over existing data",
+        "{} holds data ({found}) but its identity file is missing: if it was moved, move it back; otherwise \
+         start the node in an empty directory; a new one is never created over existing data",
         path.display()
     )]
     IdentityMissing {
@@ -53,7 +53,8 @@ pub enum DirectoryError {
     },
     /// The identity file is corrupt.
     #[error(
-        "the identity file of data directory {} is damaged ({problem}): start the node in an empty directory: it copies its data from the other nodes, or from a backup with `highwater backup restore`",
+        "the identity file of data directory {} is damaged ({problem}): start the node in an empty directory, \
+         so that it copies its data from the other nodes; without any, use `highwater backup restore`",
         path.display()
     )]
     IdentityDamaged {

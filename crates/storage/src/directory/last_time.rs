@@ -1,4 +1,5 @@
-//! Keeps a recent time that the nodes agreed on. After a restart, a clock that shows an earlier time is known to be wrong.
+//! Keeps a recent time that the nodes agreed on. After a restart, a clock that shows an earlier time is known to be
+//! wrong.
 //!
 //! The file is overwritten in place and never synced. Without it, a node only knows less.
 //!

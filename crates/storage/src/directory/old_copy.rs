@@ -1,11 +1,11 @@
 //! Recognizes a node that has returned with an old copy of its disk, such as a volume's snapshot (R23).
 //!
-//! Such a node has forgotten votes and entries that it acknowledged, and cannot know that. But each node tells the others the
-//! durable LSN of its journal, which never goes back. A process that has recovered less than an earlier one had made durable
-//! runs on an old copy.
+//! Such a node has forgotten votes and entries that it acknowledged, and cannot know that. But each node tells the
+//! others the durable LSN of its journal, which never goes back. A process that has recovered less than an earlier one
+//! had made durable runs on an old copy.
 //!
-//! The file `peers` keeps what a node has heard, with a record for each other node. It is overwritten in place and never
-//! synced, because a lost record only means that this node knows less.
+//! The file `peers` keeps what a node has heard, with a record for each other node. It is overwritten in place and
+//! never synced, because a lost record only means that this node knows less.
 //!
 //! ```text
 //! 0      8             16      24            32        36       40
@@ -120,8 +120,8 @@ fn decode(record: &[u8; RECORD_BYTES]) -> Option<(NodeId, JournalMark)> {
     ))
 }
 
-/// Durably marks this node's data as an old copy. Later starts treat it like a damaged journal, even if the node that knew
-/// better is down by then.
+/// Durably marks this node's data as an old copy. Later starts treat it like a damaged journal, even if the node that
+/// knew better is down by then.
 pub fn mark(disk: &dyn Disk) -> io::Result<()> {
     if !is_marked(disk)? {
         disk.create(Path::new(OLD_COPY))?;

@@ -90,7 +90,9 @@ impl RecoveryRecord {
 
 fn damaged(problem: &str) -> io::Error {
     io::Error::other(format!(
-        "the record of the unsafe recovery, the file '{RECOVERY}', is damaged ({problem}): start the node in an empty directory: it copies its data from the other nodes, or from a backup with `highwater backup restore`"
+        "the record of the unsafe recovery, the file '{RECOVERY}', is damaged ({problem}): start the node in \
+         an empty directory, so that it copies its data from the other nodes; without any, use `highwater \
+         backup restore`"
     ))
 }
 

@@ -1,7 +1,7 @@
 //! Runs blocking disk operations from async code.
 //!
-//! Invariant: no async worker waits for a disk (R22). In a build with debug assertions, the real disk panics if a task uses
-//! it in any other way than through this file or `threads.rs`.
+//! Invariant: no async worker waits for a disk (R22). In a build with debug assertions, the real disk panics if a task
+//! uses it in any other way than through this file or `threads.rs`.
 
 use std::cell::Cell;
 
@@ -10,8 +10,8 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use super::Disk;
 
 thread_local! {
-/// Whether other tasks can go on while this thread waits.
-static MAY_BLOCK: Cell<bool> = const { Cell::new(false) };
+    /// Whether other tasks can go on while this thread waits.
+    static MAY_BLOCK: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs `work`, which may block on `disk`, on tokio's blocking thread pool. On a simulated disk, which never
@@ -37,7 +37,8 @@ pub async fn blocking<T: Send + 'static>(disk: &dyn Disk, work: impl FnOnce() ->
 /// Runs `work`, which may block on a disk, on the current thread. On a multi-threaded runtime, tokio first
 /// moves the thread's other tasks to another thread. On a single-threaded runtime, the other tasks wait.
 ///
-/// Use this only for rare operations in synchronous code, because moving the tasks costs tens of microseconds, and a thread.
+/// Use this only for rare operations in synchronous code, because moving the tasks costs tens of microseconds, and a
+/// thread.
 pub fn blocking_in_place<T>(work: impl FnOnce() -> T) -> T {
     let has_other_threads =
         || Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);

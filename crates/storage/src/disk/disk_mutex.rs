@@ -1,4 +1,5 @@
-//! A mutex whose holder may wait for the disk. An async worker that finds it locked first gives its tasks to another thread.
+//! A mutex whose holder may wait for the disk. An async worker that finds it locked first gives its tasks to another
+//! thread.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The threads on which partitions use the disk, so that no async worker waits for it (R22).
 //!
-//! Each kind of work has a queue of its own, so a replay does not delay appends. Each queue borrows a limited number of threads
-//! from tokio. A hung disk therefore cannot use up the pool, however many partitions and clients wait for it.
+//! Each kind of work has a queue of its own, so a replay does not delay appends. Each queue borrows a limited number of
+//! threads from tokio. A hung disk therefore cannot use up the pool, however many partitions and clients wait for it.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -16,8 +16,8 @@ use super::blocking::allowed_to_block;
 
 /// Enough concurrent requests for a cloud's disk, and a small part of tokio's 512 threads.
 const THREADS_PER_QUEUE_MAX: usize = 32;
-/// An append to the page cache takes microseconds, and one thread does them fastest. After this time, that thread probably
-/// waits for the disk, and the other partitions get another one.
+/// An append to the page cache takes microseconds, and one thread does them fastest. After this time, that thread
+/// probably waits for the disk, and the other partitions get another one.
 const APPEND_PATIENCE: Duration = Duration::from_millis(5);
 
 /// A healthy disk may need this long for a read: one of many during a replay, or one that has to rebuild an index.

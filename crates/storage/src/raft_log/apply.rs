@@ -127,8 +127,9 @@ impl RaftLog {
         done
     }
 
-    /// Runs work that applies record batches on the threads for appends. A write to the page cache waits for the disk if
-    /// too many pages are dirty, or if the file system's own journal hangs. If the future is dropped, the work still runs.
+    /// Runs work that applies record batches on the threads for appends. A write to the page cache waits for the disk
+    /// if too many pages are dirty, or if the file system's own journal hangs. If the future is dropped, the work still
+    /// runs.
     pub async fn appending<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         self.services.threads.appends.run(work).await
     }

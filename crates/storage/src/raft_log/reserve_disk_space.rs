@@ -56,7 +56,8 @@ impl RaftLog {
         self.services.threads.allocations.run(allocate).await;
     }
 
-    /// Waits until no [`RaftLog::make_room`] uses the disk, even if its caller is gone. It could create a deleted folder again.
+    /// Waits until no [`RaftLog::make_room`] uses the disk, even if its caller is gone. It could create a deleted
+    /// folder again.
     pub(crate) async fn until_allocated(&self) {
         drop(self.allocating.lock().await);
     }

@@ -87,7 +87,8 @@ impl SegmentedLog {
         self.room.lock().reserved
     }
 
-    /// Lets further reservations wait for the writer, who is about to leave the active segment. Returns the reserved bytes.
+    /// Lets further reservations wait for the writer, who is about to leave the active segment. Returns the reserved
+    /// bytes.
     pub(super) fn close_room(&self) -> u64 {
         let mut room = self.room.lock();
         room.allocated = 0;

@@ -18,13 +18,14 @@ impl SegmentedLog {
     /// end offset.
     ///
     /// Checks headers against the run table (R5), and verifies every checksum. Being in the page cache proves nothing,
-    /// because any program can read a damaged file back in. If a batch is corrupt or a sector is unreadable, marks the segment,
-    /// and ends before that batch. Blocks on disk I/O.
+    /// because any program can read a damaged file back in. If a batch is corrupt or a sector is unreadable, marks the
+    /// segment, and ends before that batch. Blocks on disk I/O.
     pub fn read(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<LogSlices, SegmentError> {
         self.read_with(Wait::ForDisk, from, below, bytes_max)
     }
 
-    /// Like [`read`](Self::read), for async workers. Returns `None` unless the batches are recent, in memory and intact.
+    /// Like [`read`](Self::read), for async workers. Returns `None` unless the batches are recent, in memory and
+    /// intact.
     #[must_use]
     pub fn try_read(&self, from: Offset, below: Offset, bytes_max: usize) -> Option<LogSlices> {
         let is_in_last = self.published.read().segments.last().is_some_and(|last| from >= last.extent.base);

@@ -276,7 +276,8 @@ impl Segment {
 
     /// Closes the file and drops the index and the mapping. Readers' slices keep their mappings.
     pub(crate) fn close(&self) {
-        // Callers hold the lock that readers need. What a thread uses for I/O right now is closed when the files are deleted.
+        // Callers hold the lock that readers need. What a thread uses for I/O right now is closed when the files are
+        // deleted.
         if let Some(mut index) = self.index.try_lock() {
             *index = None;
         }

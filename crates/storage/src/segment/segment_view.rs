@@ -17,8 +17,8 @@ use super::segment_file::{LOG, Segment};
 use super::sparse_index::Seek;
 use crate::disk::{DiskFile, Mapping};
 
-/// A worker itself reads only this far from the end of a segment, because it then has to compute the checksums. That takes
-/// less than a millisecond. Consumers and followers that keep up stay within it.
+/// A worker itself reads only this far from the end of a segment, because it then has to compute the checksums. That
+/// takes less than a millisecond. Consumers and followers that keep up stay within it.
 const RECENT_BYTES_MAX: u64 = 2 << 20;
 
 /// A snapshot of one segment. It covers only written data, which never changes.

@@ -76,7 +76,8 @@ pub enum OpenError {
     },
     /// The kernel failed to write part of the previous process's journal to disk.
     #[error(
-        "part of what the last process wrote did not reach the disk ({source}): check the disk, then start the node again"
+        "part of what the last process wrote did not reach the disk ({source}): check the disk, then start \
+         the node again"
     )]
     Unwritten {
         /// The underlying I/O error.
@@ -103,7 +104,9 @@ pub enum OpenError {
     Section(String),
 }
 
-const CHECKPOINT_HINT: &str = "if the directory `checkpoint` was moved, move it back; otherwise start the node in an empty directory: it copies its data from the other nodes, or from a backup with `highwater backup restore`";
+const CHECKPOINT_HINT: &str = "if the directory `checkpoint` was moved, move it back; otherwise start the \
+                               node in an empty directory, so that it copies its data from the other nodes; \
+                               without any, use `highwater backup restore`";
 
 impl OpenError {
     pub(super) fn io(doing: &'static str) -> impl FnOnce(io::Error) -> Self {

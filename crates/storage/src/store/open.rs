@@ -101,7 +101,11 @@ impl Store {
         let maps = MapBudget::bounded(options.mapped_segments_max, open_max);
         let recovered = recover(&disk, &base, &journal_directory, &maps, options, is_old_copy)?;
         if let Some(corruption) = recovered.corruption.clone() {
-            tracing::error!(%corruption, "the journal is damaged or outdated: the node is quarantined and serves only data that the checkpoint proves whole");
+            tracing::error!(
+                %corruption,
+                "the journal is damaged or outdated: the node is quarantined and serves only data that the \
+                 checkpoint proves whole"
+            );
             return Ok(Self::quarantined(disk, base.journal_id, maps, recovered, corruption));
         }
         Self::start(disk, options, maps, &base, recovered)

@@ -89,8 +89,8 @@ pub(super) async fn year_ahead(cluster: &mut Cluster, check: &ProgressCheck<'_>)
     Ok(format!("the clock of node {} was a year ahead for {:.1?}", check.id, took?))
 }
 
-/// An strace process that delays the syncs of a node's journal. The delay ends with strace, however the run ends. A frozen
-/// file system would outlive a killed run, and keep its node from exiting.
+/// An strace process that delays the syncs of a node's journal. The delay ends with strace, however the run ends. A
+/// frozen file system would outlive a killed run, and keep its node from exiting.
 struct DelayedSyncs(Child);
 
 impl DelayedSyncs {

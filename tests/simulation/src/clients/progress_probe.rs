@@ -1,5 +1,5 @@
-//! Impairs one machine, and checks the cluster while the impairment lasts: clients can write, leaders stay put, and the status
-//! names the cause. Each check ends before the impairment does, so that healing cannot satisfy it.
+//! Impairs one machine, and checks the cluster while the impairment lasts: clients can write, leaders stay put, and the
+//! status names the cause. Each check ends before the impairment does, so that healing cannot satisfy it.
 
 use std::sync::Arc;
 use std::time::Duration;
