@@ -2,6 +2,7 @@
 //! then get the same offsets. The queue's coordinator is on another node, so it still knows the lost messages.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +63,13 @@ impl Drop for Process {
 
 /// Returns messages of several pages each. A power loss certainly destroys some of these pages.
 fn messages(kind: &str, count: usize) -> Vec<String> {
-    (0..count).map(|number| format!("{kind} {number} {:8000}", "")).collect()
+    // On a busy machine, the journal would compress uniform padding into a single page.
+    let blank = |at: (usize, u32)| {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(at);
+        [' ', '\t', '\n', '\r'][hash as usize % 4]
+    };
+    let padding = |number| (0..8000).map(|at| blank((number, at))).collect::<String>();
+    (0..count).map(|number| format!("{kind} {number} {}", padding(number))).collect()
 }
 
 /// Takes this many different messages. Returns them by their content.
