@@ -12,7 +12,7 @@ use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
 use tokio::time::sleep;
 
 use crate::support::cluster::{Cluster, group_id};
-use crate::support::{NODES, batch, expected, other_than, until, wait_until};
+use crate::support::{NODES, batch, expected, other_than, until};
 
 /// Starts three nodes and produces one record. Returns the cluster, the leader and a follower.
 async fn led(seed: u64) -> (Cluster, NodeId, NodeId) {
@@ -36,7 +36,7 @@ fn flipped(value: u64, offset: Offset, term: Term) -> StampedBatch {
 #[tokio::test]
 async fn entries_that_do_not_fit_a_followers_log_are_refused_before_the_append() {
     let (cluster, leader, follower) = led(81).await;
-    wait_until(|| cluster.values(follower) == expected(0..1)).await;
+    until(|| cluster.values(follower) == expected(0..1)).await;
     let (host, log) = (cluster.host(follower), cluster.group(follower).log().clone());
     let (bounds, vote) = (log.bounds(), log.vote().unwrap());
     let (last, later) = (bounds.1.unwrap(), Term(vote.term.0 + 1));
@@ -70,14 +70,14 @@ async fn entries_that_do_not_fit_a_followers_log_are_refused_before_the_append()
         "{taken:?}"
     );
     assert_eq!(cluster.produce(leader, 1).await.unwrap(), Offset(1));
-    wait_until(|| cluster.values(follower) == expected(0..2)).await;
+    until(|| cluster.values(follower) == expected(0..2)).await;
     assert_eq!(host.failed().now_or_never(), None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_keeps_committed_entries_that_a_later_leader_lacks() {
     let (cluster, _, follower) = led(83).await;
-    wait_until(|| cluster.values(follower) == expected(0..1)).await;
+    until(|| cluster.values(follower) == expected(0..1)).await;
     let (host, log) = (cluster.host(follower), cluster.group(follower).log().clone());
     let (bounds, mut vote) = (log.bounds(), log.vote().unwrap());
     vote.term = Term(vote.term.0 + 1);

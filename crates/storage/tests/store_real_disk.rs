@@ -10,7 +10,7 @@ use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
 use highwater_records::Batch;
-use highwater_storage::disk::RealDisk;
+use highwater_storage::disk::{RealDisk, blocking_in_place};
 use highwater_storage::{Durability, NewPayload, RaftLog, Store};
 use highwater_types::RaftIndex;
 
@@ -122,7 +122,7 @@ fn appends_during_checkpoints_and_group_removals_lose_nothing() {
                 log.install(Box::new(Chain::default())).unwrap();
                 let batch = NewPayload::Proposed(known_batch(group, 0));
                 append(&log, vec![new_entry(1, 0, batch)]).await.unwrap();
-                apply_to(&log, 0).unwrap();
+                blocking_in_place(|| apply_to(&log, 0)).unwrap();
                 store.remove_group(partition(group)).await.unwrap();
                 group += 1;
             }
@@ -249,4 +249,18 @@ async fn the_appends_of_all_ready_tasks_share_one_sync() {
     });
     appends.collect::<tokio::task::JoinSet<()>>().join_all().await;
     assert_eq!(store.metrics().sync_us.count() - before, 1);
+}
+
+#[cfg(debug_assertions)]
+#[tokio::test]
+async fn a_task_that_uses_the_disk_on_its_worker_panics() {
+    use highwater_storage::disk::{Disk as _, blocking};
+
+    let disk = RealDisk::new(std::env::temp_dir());
+    let look = {
+        let disk = disk.clone();
+        move || disk.exists(Path::new("")).unwrap()
+    };
+    assert!(blocking(&disk, look.clone()).await);
+    assert!(tokio::spawn(async move { look() }).await.unwrap_err().is_panic());
 }

@@ -62,22 +62,3 @@ pub(super) fn assert_may_block(operation: &str) {
         "an async worker waits for the disk: {operation}"
     );
 }
-
-#[cfg(all(test, debug_assertions))]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-    use crate::disk::RealDisk;
-
-    #[tokio::test]
-    async fn a_task_that_uses_the_disk_on_its_worker_panics() {
-        let disk = RealDisk::new(std::env::temp_dir());
-        let look = {
-            let disk = disk.clone();
-            move || disk.exists(Path::new("")).unwrap()
-        };
-        assert!(blocking(&disk, look.clone()).await);
-        assert!(tokio::spawn(async move { look() }).await.unwrap_err().is_panic());
-    }
-}
