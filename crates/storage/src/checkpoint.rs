@@ -17,6 +17,7 @@ use bytes::{Buf, BufMut};
 use highwater_types::FilePosition;
 use prost::Message;
 
+use crate::directory::START_EMPTY;
 use crate::disk::Disk;
 use crate::journal::Position;
 use crate::raft_log::RaftLogSection;
@@ -85,10 +86,7 @@ pub enum CheckpointError {
     #[error("the checkpoint cannot be read or written: {0}")]
     Io(#[from] io::Error),
     /// Both copies are corrupt.
-    #[error(
-        "both copies of the checkpoint are damaged ({first}; {second}): start the node in an empty directory, \
-         so that it copies its data from the other nodes; without any, use `highwater backup restore`"
-    )]
+    #[error("both copies of the checkpoint are damaged ({first}; {second}): {START_EMPTY}")]
     Damaged {
         /// Problem with copy `a`.
         first: String,

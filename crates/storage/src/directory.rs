@@ -51,6 +51,7 @@ use lock::DirectoryLock;
 
 pub use detect_power_loss::{Shutdown, revoke_boot_record};
 pub use error::DirectoryError;
+pub(crate) use error::START_EMPTY;
 pub use identity::{FORMAT_VERSION, Identity};
 pub use lock::locked_by;
 pub use unsafe_recovery::RecoveryRecord;

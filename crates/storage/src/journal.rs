@@ -11,8 +11,7 @@
 //! | sync: one `fdatasync` makes it durable | `sync.rs` |
 //! | complete: the callbacks of the submissions run in order | `completions.rs` |
 //!
-//! With `durability=memory`, a submission is acknowledged after the write, before the sync.
-//! Batching needs no timer,
+//! With `durability=memory`, a submission is acknowledged after the write, before the sync. Batching needs no timer,
 //! because submissions for the next commit batch accumulate in the queue while the disk syncs the current one.
 //!
 //! Invariants:

@@ -53,8 +53,7 @@ pub enum DirectoryError {
     },
     /// The identity file is corrupt.
     #[error(
-        "the identity file of data directory {} is damaged ({problem}): start the node in an empty directory, \
-         so that it copies its data from the other nodes; without any, use `highwater backup restore`",
+        "the identity file of data directory {} is damaged ({problem}): {START_EMPTY}",
         path.display()
     )]
     IdentityDamaged {
@@ -161,3 +160,7 @@ impl DirectoryError {
 fn holder(pid: Option<u32>) -> String {
     pid.map_or_else(|| "another process".to_owned(), |pid| format!("process {pid}"))
 }
+
+/// Advice for data that cannot be used. Never advise a copy of the directory, which would be an old one (R23).
+pub(crate) const START_EMPTY: &str = "start the node in an empty directory, so that it copies its data from the \
+                                      other nodes; without any, use `highwater backup restore`";

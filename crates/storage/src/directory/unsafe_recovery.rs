@@ -21,6 +21,7 @@ use highwater_types::{ClusterId, TimestampMs};
 
 use super::checksummed_text::{ChecksummedText, ReadError};
 use super::layout::RECOVERY;
+use crate::directory::START_EMPTY;
 use crate::disk::Disk;
 
 /// Format version of the record.
@@ -90,9 +91,7 @@ impl RecoveryRecord {
 
 fn damaged(problem: &str) -> io::Error {
     io::Error::other(format!(
-        "the record of the unsafe recovery, the file '{RECOVERY}', is damaged ({problem}): start the node in \
-         an empty directory, so that it copies its data from the other nodes; without any, use `highwater \
-         backup restore`"
+        "the record of the unsafe recovery, the file '{RECOVERY}', is damaged ({problem}): {START_EMPTY}"
     ))
 }
 

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use crate::checkpoint::CheckpointError;
+use crate::directory::START_EMPTY;
 use crate::disk::is_transient;
 use crate::journal::JournalError;
 use crate::journal::scan::ScanError;
@@ -87,7 +88,9 @@ pub enum OpenError {
     #[error(transparent)]
     Checkpoint(#[from] CheckpointError),
     /// The data directory has a journal or topics, but no checkpoint.
-    #[error("the data directory has a journal or topics but no checkpoint: {CHECKPOINT_HINT}")]
+    #[error(
+        "the data directory has a journal or topics but no checkpoint: {CHECKPOINT_HINT}; otherwise {START_EMPTY}"
+    )]
     CheckpointMissing,
     /// The journal is unreadable.
     #[error(transparent)]
@@ -104,9 +107,7 @@ pub enum OpenError {
     Section(String),
 }
 
-const CHECKPOINT_HINT: &str = "if the directory `checkpoint` was moved, move it back; otherwise start the \
-                               node in an empty directory, so that it copies its data from the other nodes; \
-                               without any, use `highwater backup restore`";
+const CHECKPOINT_HINT: &str = "if the directory `checkpoint` was moved, move it back";
 
 impl OpenError {
     pub(super) fn io(doing: &'static str) -> impl FnOnce(io::Error) -> Self {

@@ -73,7 +73,7 @@ pub async fn unusable_directory(directory: &Path) -> Result<(), TestError> {
     write(&identity, &with_later_format(&text))?;
     refused_on(node.data(), &["format version 2", "reads up to 1", "newer one"])?;
     write(&identity, &text.replace("node 1", "node 2"))?;
-    refused_on(node.data(), &["identity", "is damaged", "restore it from a backup"])?;
+    refused_on(node.data(), &["identity", "is damaged", "in an empty directory"])?;
     fs::remove_file(&identity).map_err(TestError::io("removing the identity"))?;
     refused_on(node.data(), &["identity file is missing", "restore"])?;
     write(&identity, &text)?;
