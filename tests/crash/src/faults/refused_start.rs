@@ -75,12 +75,12 @@ pub async fn unusable_directory(directory: &Path) -> Result<(), TestError> {
     write(&identity, &text.replace("node 1", "node 2"))?;
     refused_on(node.data(), &["identity", "is damaged", "in an empty directory"])?;
     fs::remove_file(&identity).map_err(TestError::io("removing the identity"))?;
-    refused_on(node.data(), &["identity file is missing", "restore"])?;
+    refused_on(node.data(), &["identity file is missing", "move it back"])?;
     write(&identity, &text)?;
     let topics = node.data().join("topics");
     let away = directory.join("away");
     fs::rename(&topics, &away).map_err(TestError::io("renaming"))?;
-    refused_on(node.data(), &["topics", "restore it"])?;
+    refused_on(node.data(), &["topics", "move it back"])?;
     fs::rename(&away, &topics).map_err(TestError::io("renaming"))?;
     node.start().await?;
     check_exit(node.stop().await?, 0, &node.log_tail())
