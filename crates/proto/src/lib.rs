@@ -6,6 +6,7 @@
 
 mod error_detail;
 mod grpc_status_code;
+mod released_traits;
 mod unary;
 
 /// Package `highwater.v1`: messages, clients and server traits.
