@@ -342,6 +342,27 @@ async fn a_member_that_was_suspended_longer_than_its_session_loses_its_partition
 }
 
 #[tokio::test]
+async fn a_member_that_gets_a_lost_partition_back_starts_after_the_commit_that_was_on_its_way() {
+    let (node, running) = filled(1, 1).await;
+    node.state().groups.take_over(Duration::from_secs(1));
+    let by_hand = GroupConsumerConfig { commit: CommitMode::ByHand, ..config("a") };
+    let told = Told::new(&node);
+    let mut a = running.client().group_consumer(by_hand, told.clone()).expect("a consumer");
+    assert_eq!(next(&mut a).await.record.offset, Offset(0));
+    node.state().groups.commit_delay = Duration::from_secs(1);
+    let (committer, offsets) = (a.committer(), [OffsetCommit::new(partition(0), Offset(1))]);
+    let suspended = async {
+        std::thread::sleep(Duration::from_millis(1100));
+        // A new coordinator renews all sessions, so only the member believes that its own has expired.
+        node.state().groups.take_over(Duration::from_secs(20));
+        next(&mut a).await
+    };
+    let (committed, first) = tokio::join!(biased; committer.commit(&offsets), suspended);
+    assert_eq!(told.all(), ["assigned 0", "lost 0", "assigned 0"]);
+    assert_eq!((committed, first.record.offset), (Ok(()), Offset(1)));
+}
+
+#[tokio::test]
 async fn a_member_without_contact_loses_its_partitions_and_cannot_commit() {
     let (node, running) = filled(2, 2).await;
     node.state().groups.take_over(Duration::from_secs(2));

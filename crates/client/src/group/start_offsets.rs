@@ -46,6 +46,9 @@ impl Member {
         for topic in &unplaced {
             let _ = self.cluster.topic(topic).await;
         }
+        // A member that has lost a partition can get it back while its last commit is still on its way. It would then
+        // start before that offset, and process committed records again.
+        drop(self.commit_lock.lock().await);
         let request = FetchOffsetsRequest { group: self.config.group.clone(), topics };
         let call = |server: Server| {
             let request = request.clone();

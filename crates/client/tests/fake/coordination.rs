@@ -49,6 +49,8 @@ pub(crate) struct Groups {
     pub(crate) heartbeats: u64,
     /// Client, partition and offset of each accepted commit.
     pub(crate) commits: Vec<(String, u32, i64)>,
+    /// Time that a commit needs to reach the coordinator.
+    pub(crate) commit_delay: Duration,
     /// A topic that has just been deleted. Assignments still contain its partition, but with an empty topic
     /// name.
     pub(crate) deleted: Option<TopicId>,
@@ -70,6 +72,7 @@ impl Default for Groups {
             joins: (0, 0),
             heartbeats: 0,
             commits: Vec::new(),
+            commit_delay: Duration::ZERO,
             deleted: None,
         }
     }

@@ -203,6 +203,10 @@ impl GroupService for FakeNode {
 
     async fn commit_offsets(&self, request: Request<CommitOffsetsRequest>) -> Answer<CommitOffsetsResponse> {
         let request = request.into_inner();
+        let delay = self.state().groups.commit_delay;
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
+        }
         self.coordinator().await?;
         self.decide(|groups, catalog| {
             let asked: Vec<_> = request.offsets.iter().map(|o| (o.topic.clone(), o.partition)).collect();
