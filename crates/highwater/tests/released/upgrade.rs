@@ -52,26 +52,37 @@ fn a_cluster_is_upgraded_node_by_node_while_released_programs_produce_and_consum
 
 #[test]
 fn a_cluster_with_a_held_feature_level_goes_back_after_its_last_node_was_upgraded() {
+    let binaries = released_binaries();
+    if binaries.is_empty() {
+        eprintln!("skipped: tests/released/build has built no released node");
+    }
     // Version 0.2.0 lacks six of this build's levels, so it would refuse the data without the hold.
-    let Some(released) = released_binaries().into_iter().find(|path| path.ends_with("d1fe7105/highwater"))
-    else {
-        eprintln!("skipped: tests/released/build has not built version 0.2.0");
-        return;
-    };
+    for released in binaries.iter().filter(|path| !path.ends_with("b874332/highwater")) {
+        eprintln!("back to {}", released.display());
+        upgrade_and_go_back(released);
+    }
+}
+
+fn upgrade_and_go_back(released: &Path) {
     let machines = Machines::new();
-    let mut nodes: Vec<NodeProcess> = (0..NODES).map(|node| machines.start(&released, node)).collect();
+    let mut nodes: Vec<NodeProcess> = (0..NODES).map(|node| machines.start(released, node)).collect();
     machines.wait_until_healthy();
+    let level = machines.feature_level();
     machines.stdout(&["topic", "create", "orders", "--partitions", "3", "--replication-factor", "3"]);
     machines.produce_numbers("orders", 0..100, &[]);
 
-    machines.restart_each(&mut nodes, Path::new(BINARY), Some(SECOND_RELEASE_LEVEL));
+    machines.restart_each(&mut nodes, Path::new(BINARY), Some(level));
     machines.produce_numbers("orders", 100..200, &[]);
     machines.stdout(&["consume", "orders", "--group", "billing", "--from", "earliest", "--count", "150"]);
     machines.stdout(&["topic", "create", "large", "--partitions", "1", "--replication-factor", "3"]);
-    check_journal_is_not_compressed(&machines, 0);
-    machines.assert_level_is_held(SECOND_RELEASE_LEVEL);
+    if level <= SECOND_RELEASE_LEVEL {
+        check_journal_is_not_compressed(&machines, 0);
+    } else {
+        produce_large_records(&machines);
+    }
+    machines.assert_level_is_held(level);
 
-    machines.restart_each(&mut nodes, &released, None);
+    machines.restart_each(&mut nodes, released, None);
     machines.produce_numbers("orders", 200..300, &[]);
     assert_eq!(machines.numbers("orders"), (0..300).collect::<Vec<u64>>());
     assert_eq!(machines.stdout(&["consume", "large", "--until-end"]).lines().count(), 20);
@@ -201,11 +212,15 @@ fn check_transaction_commits(machines: &Machines, node: usize) {
     wait_for("the transaction is visible", || machines.numbers(&topic).into_iter().eq(0..30_u64));
 }
 
-/// The node may still go back to the released build, which could not read such a journal.
-fn check_journal_is_not_compressed(machines: &Machines, node: usize) {
+fn produce_large_records(machines: &Machines) {
     let lines = machines.folder.path().join("large.txt");
     std::fs::write(&lines, format!("{}\n", "x".repeat(300_000)).repeat(20)).expect("the folder exists");
     machines.stdout(&["produce", "large", &lines.display().to_string()]);
+}
+
+/// The node may still go back to the released build, which could not read such a journal.
+fn check_journal_is_not_compressed(machines: &Machines, node: usize) {
+    produce_large_records(machines);
     assert!(metrics::page(&machines.http(node)).contains("\nhighwater_journal_saved_bytes_total 0\n"));
 }
 
