@@ -1,5 +1,8 @@
 //! Moves long computations off the async workers, and bounds how many of them run at a time.
 
+use std::future::poll_fn;
+use std::pin::pin;
+
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, block_in_place, spawn_blocking};
@@ -40,8 +43,14 @@ impl ComputeThreads {
 
 /// Runs `work` on this thread, after its other tasks have moved to another one. The caller must bound how many run at a
 /// time.
-pub(crate) fn in_place<T>(work: impl FnOnce() -> T) -> T {
+pub fn in_place<T>(work: impl FnOnce() -> T) -> T {
     let has_threads =
         Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
     if has_threads { block_in_place(work) } else { work() }
+}
+
+/// Runs each poll of a future [`in_place`].
+pub async fn polled_in_place<T>(future: impl Future<Output = T>) -> T {
+    let mut future = pin!(future);
+    poll_fn(|context| in_place(|| future.as_mut().poll(context))).await
 }

@@ -52,8 +52,12 @@ pub(crate) struct CallLayer {
 
 impl CallLayer {
     /// Creates the layer. Cancelling `stopped` ends the streams of the health and reflection services.
-    pub(crate) fn new(stats: Arc<CallStats>, inbound: InboundBudget, stopped: CancellationToken) -> Self {
-        let decoded = InboundBudget::new(inbound.capacity_bytes() / 2);
+    pub(crate) fn new(
+        stats: Arc<CallStats>,
+        inbound: InboundBudget,
+        decoded: InboundBudget,
+        stopped: CancellationToken,
+    ) -> Self {
         Self { stats, inbound, decoded, stopped }
     }
 }

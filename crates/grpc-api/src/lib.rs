@@ -176,9 +176,9 @@ impl Grpc {
             let stopped = CancellationToken::new();
             tokio::spawn(report_stop(reporter, stopping.clone(), stopped.clone()));
 
-            let (Budgets { inbound, outbound, .. }, access) = (budgets, gateway.access().clone());
+            let (Budgets { inbound, decoded, outbound, .. }, access) = (budgets, gateway.access().clone());
             let api = Api { gateway, engine, monitor, console_url, outbound, stopping: stopping.clone() };
-            let calls = CallLayer::new(calls, inbound, stopped);
+            let calls = CallLayer::new(calls, inbound, decoded, stopped);
             let in_process = calls.layer(api.add_services(Routes::default()).prepare());
             let router = Server::builder()
                 .max_concurrent_streams(limits::STREAMS_PER_CONNECTION_MAX)

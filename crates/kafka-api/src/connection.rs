@@ -26,7 +26,9 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use highwater_gateway::access::{Principal, Rights};
+use highwater_gateway::compute::polled_in_place;
 use highwater_gateway::forward::Origin;
+use highwater_gateway::inbound_budget::InboundBudget;
 use highwater_gateway::quotas::Counted;
 use highwater_gateway::{BrokerError, BytesPermit, ClientConnection};
 use highwater_kafka::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
@@ -41,6 +43,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::caller::Caller;
+use crate::decode_request::{Decoded, decode_request};
 use crate::fetch_session::FetchSession;
 use crate::frame_reader::{FrameError, FrameReader, ReceivedFrame};
 use crate::group_members::GroupMembers;
@@ -117,7 +120,7 @@ pub(crate) async fn serve<IO: ClientStream>(
     let (reader, writer) = split(connection);
     let stats = Arc::clone(&handler.stats);
     let frames = FrameReader::new(reader, budgets.inbound, handler.gateway.access().login());
-    let requests = Requests::new(frames, handler, &info);
+    let requests = Requests::new(frames, budgets.decoded, handler, &info);
     let writer = ResponseWriter::new(writer, budgets.outbound, info);
     match run(requests, writer, &stats, stopping).await {
         Ok(()) => {}
@@ -214,6 +217,8 @@ fn is_long_poll(api: Api) -> bool {
 /// Receives the requests from one connection.
 struct Requests<R> {
     frames: FrameReader<R>,
+    /// Memory for requests with long arrays.
+    decoded: InboundBudget,
     handler: Arc<Handler>,
     info: ConnectionInfo,
     connection: ClientConnection,
@@ -242,13 +247,19 @@ struct Requests<R> {
 }
 
 impl<R: AsyncRead + Unpin> Requests<R> {
-    fn new(frames: FrameReader<R>, handler: Arc<Handler>, info: &ConnectionInfo) -> Self {
+    fn new(
+        frames: FrameReader<R>,
+        decoded: InboundBudget,
+        handler: Arc<Handler>,
+        info: &ConnectionInfo,
+    ) -> Self {
         let host = info.peer.map(|peer| peer.ip().to_canonical());
         let caller = Caller { host, client_id: String::new() };
         let turn = Arc::new(Semaphore::new(1));
         Self {
             connection: handler.new_connection(),
             frames,
+            decoded,
             handler,
             info: info.clone(),
             login: SaslLogin::default(),
@@ -314,7 +325,9 @@ impl<R: AsyncRead + Unpin> Requests<R> {
         if !matches!(api, Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate) {
             rights.check_login().map_err(ConnectionError::NotLoggedIn)?;
         }
-        let request = Request::read(api, version, reader)?;
+        let Decoded { request, long_arrays } =
+            decode_request(api, version, reader, &self.decoded).await.map_err(|_| FrameError::NoRoom)?;
+        let request = request?;
         match &request {
             Request::SaslHandshake(request) => {
                 let may_send_secret =
@@ -348,16 +361,27 @@ impl<R: AsyncRead + Unpin> Requests<R> {
             group_members: Arc::clone(&self.group_members),
             produces: self.produces.clone(),
         };
+        let is_pipelined = matches!(request, Request::Produce(_));
+        let response = match long_arrays {
+            None => self.dispatch(call, request, frame_bytes).await,
+            Some(memory) => {
+                let response = polled_in_place(Box::pin(self.dispatch(call, request, frame_bytes))).await;
+                polled_in_place(response).inspect(|_| drop(memory)).boxed()
+            }
+        };
+        // The next produce request can start before this one is complete.
+        Ok(Started { api, received_at, response, _turn: (!is_pipelined).then_some(turn), _memory: permit })
+    }
+
+    /// Passes a request to its handler. Returns once the next request could follow it.
+    async fn dispatch(&mut self, call: Call, request: Request, frame_bytes: usize) -> Response {
         let handler = Arc::clone(&self.handler);
-        if let Request::Produce(request) = request {
-            let (counted, pause) = call.session.count_produced(&call.caller.client_id, frame_bytes);
-            self.pause = pause;
-            // The turn is released on return, so that the next produce request can start before this one is
-            // complete.
-            let response = start_produce(handler, call, request, counted, pause).await;
-            return Ok(Started { api, received_at, response, _turn: None, _memory: permit });
-        }
-        let response: Response = match request {
+        match request {
+            Request::Produce(request) => {
+                let (counted, pause) = call.session.count_produced(&call.caller.client_id, frame_bytes);
+                self.pause = pause;
+                start_produce(handler, call, request, counted, pause).await
+            }
             // Fetches are frequent, and the future for all other requests is many times larger than theirs.
             Request::Fetch(request) => {
                 async move { Ok(Some(call.respond(&handler.fetch(&call, request).await))) }.boxed()
@@ -371,8 +395,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
                 unless_out_of_touch(handler, call, request, self.connected_at).boxed()
             }
             request => async move { Ok(Some(handler.handle(&call, request).await)) }.boxed(),
-        };
-        Ok(Started { api, received_at, response, _turn: Some(turn), _memory: permit })
+        }
     }
 
     async fn continue_login(

@@ -23,6 +23,7 @@ mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod create_partitions;
 mod create_topics;
+mod decode_request;
 mod delete_records;
 mod delete_topics;
 mod describe_cluster;

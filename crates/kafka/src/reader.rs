@@ -78,6 +78,17 @@ impl Reader {
         Self { bytes: frame, array_bytes }
     }
 
+    /// Returns the memory that decoded arrays may still use.
+    pub fn array_bytes_left(&self) -> usize {
+        self.array_bytes
+    }
+
+    /// Returns a reader at the same position whose arrays may use at most this much memory.
+    #[must_use]
+    pub fn within(&self, array_bytes_max: usize) -> Self {
+        Self { bytes: self.bytes.clone(), array_bytes: self.array_bytes.min(array_bytes_max) }
+    }
+
     /// Checks that the whole frame has been read.
     ///
     /// # Errors

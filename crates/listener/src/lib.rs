@@ -32,6 +32,8 @@ pub type Incoming = BoxStream<'static, io::Result<ClientConnection>>;
 pub struct Budgets {
     /// For requests that are being received.
     pub inbound: InboundBudget,
+    /// For the decoded form of requests with long lists. They still hold their part of `inbound` while they wait.
+    pub decoded: InboundBudget,
     /// For responses that clients have not received yet.
     pub outbound: OutboundBudget,
     /// For large HTTP bodies, until they are parsed. Such a request waits for `http_parsed` next, and then for
@@ -39,13 +41,15 @@ pub struct Budgets {
     pub http_bodies: InboundBudget,
     /// For large HTTP requests, from before they are parsed until they are answered.
     pub http_parsed: InboundBudget,
+    /// For the messages that queues have read ahead, or keep for their dead letters. Nothing waits for this memory.
+    pub queues: OutboundBudget,
 }
 
 impl Budgets {
     /// Returns `requests` or `responses` if, within the last ten seconds, a client has waited for more than a second
     /// for that memory, or was refused or evicted for it.
     pub fn shortage(&self) -> Option<&'static str> {
-        let requests = [&self.inbound, &self.http_bodies, &self.http_parsed];
+        let requests = [&self.inbound, &self.decoded, &self.http_bodies, &self.http_parsed];
         if requests.iter().any(|budget| budget.shortage().is_recent()) {
             return Some("requests");
         }

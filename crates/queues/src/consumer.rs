@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::MemberId;
-use highwater_consumer_groups::share::PartitionLog;
+use highwater_consumer_groups::share::{PartitionLog, ShareDelivery};
 use highwater_gateway::convert::broker_error::shutting_down;
 use highwater_records::Record;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -46,13 +46,11 @@ pub struct ConsumerOptions {
 }
 
 /// A message for a consumer. Only a [`Deliverer`](crate::Deliverer) can open it.
-#[derive(Debug)]
 pub struct Message {
     pub(crate) record: Record,
-    /// Number of times that the message was returned to the queue.
-    pub(crate) returns: u32,
-    /// Whether a consumer may have received the message before.
-    pub(crate) is_redelivered: bool,
+    pub(crate) delivery: ShareDelivery,
+    /// The log from which the record was read.
+    pub(crate) log: Arc<QueueLog>,
     pub(crate) held: Held,
 }
 

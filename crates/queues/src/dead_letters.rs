@@ -35,6 +35,11 @@ pub(crate) struct Original {
 }
 
 impl Original {
+    /// Settles a message without a copy: it is removed if none is `missing`, and otherwise redelivered.
+    pub(crate) fn settle(held: Held, confirmation: Option<Confirmation>, missing: usize) {
+        drop(Self { held: Some(held), confirmation, missing: AtomicUsize::new(missing) });
+    }
+
     /// Records that a copy is stored.
     pub(crate) fn note_copy(&self) {
         self.missing.fetch_sub(1, Ordering::Relaxed);
@@ -109,17 +114,6 @@ impl DeadLetters {
         death: Death,
     ) -> Result<(), BrokerError> {
         self.publish(queue, message, held, death, None).await
-    }
-
-    /// Removes a message that a client has rejected. `confirmation` tells the client whether it has left the queue.
-    pub async fn add_rejected(
-        &mut self,
-        queue: &Queue,
-        message: PublishedMessage,
-        held: Held,
-        confirmation: Option<Confirmation>,
-    ) -> Result<(), BrokerError> {
-        self.publish(queue, message, Some(held), Death::Rejected, confirmation).await
     }
 
     pub(crate) fn publish<'a>(

@@ -4,15 +4,17 @@ use std::sync::Arc;
 
 use highwater_access::Transfer;
 use highwater_broker::{BrokerError, QueueOnTopic};
+use highwater_consumer_groups::share::ShareDelivery;
 use highwater_gateway::quotas::Meter;
 use highwater_gateway::to;
 use highwater_records::Record;
 
-use crate::dead_letters::DeadLetters;
+use crate::dead_letters::{DeadLetters, Original};
+use crate::death_header::Death;
 use crate::expiry::death_before_delivery;
 use crate::message::{PublishedMessage, content_bytes, read_stored};
 use crate::settler::Held;
-use crate::{Message, QueueGrant, QueueSession};
+use crate::{Confirmation, Message, QueueGrant, QueueSession, Rejectable};
 
 /// Opens the messages for the consumers of one client.
 pub struct Deliverer {
@@ -35,6 +37,8 @@ pub struct Delivery {
     pub is_redelivered: bool,
     /// Reports the outcome.
     pub held: Held,
+    /// `None` if the queue drops rejected messages.
+    pub rejectable: Option<Box<Rejectable>>,
 }
 
 impl QueueSession {
@@ -59,7 +63,8 @@ impl Deliverer {
     ) -> Result<Option<Delivery>, BrokerError> {
         let QueueOnTopic { queue, topic_name } = &queue.found;
         self.queues.rights().require(to::Consume, topic_name.as_str())?;
-        let Message { record, returns, is_redelivered, held } = message;
+        let rejectable = Rejectable::new(queue, &message, &self.queues.engine.0.memory);
+        let Message { record, delivery: ShareDelivery { returns, is_redelivered, .. }, held, .. } = message;
         let (message, now) = (read_stored(&record, &queue.name), self.queues.broker.clock().now());
         if let Some(death) =
             death_before_delivery(queue, &record, &message.content.properties, returns, has_waited, now)
@@ -67,6 +72,32 @@ impl Deliverer {
             return self.dead_letters.add(queue, message, Some(held), death).await.map(|()| None);
         }
         self.meter.count(content_bytes(&message.content));
-        Ok(Some(Delivery { record, message, returns, is_redelivered, held }))
+        Ok(Some(Delivery { record, message, returns, is_redelivered, held, rejectable }))
+    }
+
+    /// Turns a message that the client has rejected into a dead letter. `amend` adds the protocol's own headers.
+    /// `confirmation` tells the client whether the message has left its queue.
+    ///
+    /// # Errors
+    /// Returns an error if the node is stopping.
+    pub async fn reject(
+        &mut self,
+        rejected: &Rejectable,
+        held: Held,
+        confirmation: Option<Confirmation>,
+        amend: impl FnOnce(&mut PublishedMessage),
+    ) -> Result<(), BrokerError> {
+        match rejected.record().await {
+            Ok(Some(record)) => {
+                let mut message = read_stored(&record, &rejected.queue.name);
+                amend(&mut message);
+                self.dead_letters
+                    .publish(&rejected.queue, message, Some(held), Death::Rejected, confirmation)
+                    .await?;
+            }
+            Ok(None) => Original::settle(held, confirmation, 0),
+            Err(_) => Original::settle(held, confirmation, 1),
+        }
+        Ok(())
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_broker::{Broker, BrokerError};
+use highwater_broker::{Broker, BrokerError, OutboundBudget};
 use highwater_consumer_groups::share::{PartitionLog, ShareBacklog, ShareJoin, ShareRank, ShareWithdraw};
 use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_gateway::Gateway;
@@ -63,6 +63,8 @@ pub(crate) struct Shared {
     gateway: Gateway,
     pub(crate) forwarding: Forwarding,
     pub(crate) calls: CoordinatorCalls,
+    /// For the messages that are read ahead, or kept for their dead letters.
+    pub(crate) memory: OutboundBudget,
     /// Queue logs that consumers on this node read.
     logs: Mutex<BTreeMap<TopicId, Weak<QueueLog>>>,
     /// Queues that reject messages above their maximum length, if this node has recently published to them.
@@ -80,6 +82,7 @@ impl QueueEngine {
         broker: Arc<Broker>,
         gateway: Gateway,
         forwarding: Forwarding,
+        memory: OutboundBudget,
         stopping: CancellationToken,
     ) -> Self {
         let calls = CoordinatorCalls::new(Arc::clone(&broker), forwarding.clone());
@@ -92,6 +95,7 @@ impl QueueEngine {
             reported: ReportedLogs::default(),
             forwarding,
             calls,
+            memory,
             logs: Mutex::default(),
             length_limits: Mutex::default(),
             growth: GrowthReports::default(),
@@ -473,6 +477,7 @@ impl QueueEngine {
             calls.clone(),
             queue.clone(),
             ends,
+            self.0.memory.clone(),
             stopping.clone(),
         );
         logs.insert(queue.id, Arc::downgrade(&log));

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_broker::{Broker, BrokerError, LeaderHint};
+use highwater_broker::{Broker, BrokerError, LeaderHint, OutboundBudget};
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{
     DeliveredRecords, Outcome, PartitionLog, ShareDelivery, ShareSettle, upkeep_member,
@@ -39,6 +39,8 @@ const FETCH_WAIT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum size of the records in one fetch.
 const FETCH_BYTES: u32 = 256 << 10;
+/// The same while the memory for queues is used up. Each queue with a consumer then keeps one such fetch.
+const SCARCE_FETCH_BYTES: u32 = 32 << 10;
 /// Maximum time that a task waits until another one has read records. These may be the same ones, but if the other task
 /// waits for a leader that hangs, it does not help to wait for it.
 const TURN_WAIT: Duration = Duration::from_secs(1);
@@ -93,6 +95,7 @@ struct Source {
     broker: Arc<Broker>,
     forwarding: Forwarding,
     queue: QueueTopic,
+    memory: OutboundBudget,
     /// Whether the leader has to decode the batches; see [`decode`].
     is_decoded_by_leader: AtomicBool,
 }
@@ -132,17 +135,18 @@ impl QueueLog {
         calls: CoordinatorCalls,
         queue: QueueTopic,
         ends: PartitionLog,
+        memory: OutboundBudget,
         stopping: CancellationToken,
     ) -> Arc<Self> {
         let state = State {
             ends,
-            recent: RecentRecords::default(),
+            recent: RecentRecords::new(memory.clone()),
             epoch: ends.epoch,
             next: None,
             gap: Range::default(),
         };
         let reader = Arc::new(Reader {
-            source: Source { broker, forwarding, queue, is_decoded_by_leader: AtomicBool::default() },
+            source: Source { broker, forwarding, queue, memory, is_decoded_by_leader: AtomicBool::default() },
             calls,
             state: Mutex::new(state),
             turn: tokio::sync::Mutex::default(),
@@ -259,7 +263,9 @@ impl Reader {
         loop {
             self.is_next_set.notified().await;
             let next = self.state.lock().next.take();
-            if let Some(next) = next {
+            if let Some(next) = next
+                && self.source.memory.has_room()
+            {
                 // Ignore errors: a consumer that needs the records reads them itself, and retries.
                 let _ = self.load(next).await;
             }
@@ -282,7 +288,7 @@ impl Reader {
                     if records.is_empty() {
                         state.recent.clear();
                     }
-                    if state.note_epoch(epoch) {
+                    if state.note_epoch(epoch) && source.memory.has_room() {
                         state.recent.add(records);
                     }
                     state.ends = ends;
@@ -321,7 +327,8 @@ fn is_deleted(error: &BrokerError) -> bool {
 impl Source {
     /// Reads the records from an offset on. Waits up to `wait` while there are none. Cancel-safe.
     async fn read(&self, offset: Offset, wait: Duration) -> Result<Read, BrokerError> {
-        let mut query = Query { offset, wait, bytes_max: FETCH_BYTES, format: v1::RecordFormat::Batches };
+        let bytes_max = if self.memory.has_room() { FETCH_BYTES } else { SCARCE_FETCH_BYTES };
+        let mut query = Query { offset, wait, bytes_max, format: v1::RecordFormat::Batches };
         if !self.is_decoded_by_leader.load(Relaxed) {
             let mut data = self.fetch(&query).await?;
             if let Some(records) = decode(std::mem::take(&mut data.batches), offset) {

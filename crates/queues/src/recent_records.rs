@@ -1,8 +1,11 @@
 //! The records of a queue that this node has read recently, in chunks of consecutive records.
+//!
+//! All queues of a node share one budget. While that is used up, a queue keeps only the chunk that it has read last.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use highwater_broker::{OutboundBudget, OutboundBytes};
 use highwater_records::Record;
 use highwater_types::Offset;
 
@@ -12,12 +15,12 @@ const CHUNKS_MAX: usize = 8;
 const BYTES_MAX: usize = 8 << 20;
 /// Size up to which a chunk gets further records, in bytes.
 const CHUNK_BYTES: usize = 256 << 10;
-/// Approximate memory that a record needs in addition to its key and value, in bytes.
+/// Approximate memory that a record needs in addition to its key, value and headers, in bytes.
 const RECORD_OVERHEAD_BYTES: usize = 200;
 
 /// Recently read records.
-#[derive(Default)]
 pub(crate) struct RecentRecords {
+    budget: OutboundBudget,
     /// The newest chunk comes first.
     chunks: VecDeque<Chunk>,
 }
@@ -25,7 +28,7 @@ pub(crate) struct RecentRecords {
 /// Consecutive records, at least one.
 struct Chunk {
     records: Vec<Record>,
-    bytes: usize,
+    memory: OutboundBytes,
     /// Whether a consumer has needed one of the records.
     is_used: bool,
 }
@@ -42,24 +45,34 @@ impl Chunk {
 }
 
 impl RecentRecords {
+    pub(crate) fn new(budget: OutboundBudget) -> Self {
+        Self { budget, chunks: VecDeque::new() }
+    }
+
     /// Adds consecutive records.
     pub(crate) fn add(&mut self, records: Vec<Record>) {
         let Some(first) = records.first().map(|first| first.offset) else { return };
         let bytes: usize = records.iter().map(size).sum();
+        if !self.budget.has_room() {
+            self.clear();
+        }
         // New records often arrive a few at a time. In chunks of their own, they would soon displace those that consumers
         // need next.
         let before = self
             .chunks
             .iter_mut()
-            .find(|chunk| chunk.end() == Some(first) && chunk.bytes + bytes <= CHUNK_BYTES);
+            .find(|chunk| chunk.end() == Some(first) && chunk.memory.bytes() + bytes <= CHUNK_BYTES);
         if let Some(chunk) = before {
             chunk.records.extend(records);
-            (chunk.bytes, chunk.is_used) = (chunk.bytes + bytes, false);
+            chunk.memory = self.budget.count(chunk.memory.bytes() + bytes);
+            chunk.is_used = false;
             return;
         }
         self.chunks.truncate(CHUNKS_MAX - 1);
-        self.chunks.push_front(Chunk { records, bytes, is_used: false });
-        while self.chunks.len() > 2 && self.chunks.iter().map(|chunk| chunk.bytes).sum::<usize>() > BYTES_MAX {
+        self.chunks.push_front(Chunk { records, memory: self.budget.count(bytes), is_used: false });
+        while self.chunks.len() > 2
+            && self.chunks.iter().map(|chunk| chunk.memory.bytes()).sum::<usize>() > BYTES_MAX
+        {
             self.chunks.pop_back();
         }
     }
@@ -84,9 +97,11 @@ impl RecentRecords {
     }
 }
 
-fn size(record: &Record) -> usize {
+/// Returns about how much memory a record takes.
+pub(crate) fn size(record: &Record) -> usize {
     let bytes = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
-    bytes(&record.key) + bytes(&record.value) + RECORD_OVERHEAD_BYTES
+    let headers: usize = record.headers.iter().map(|header| header.key.len() + bytes(&header.value)).sum();
+    bytes(&record.key) + bytes(&record.value) + headers + RECORD_OVERHEAD_BYTES
 }
 
 #[cfg(test)]
@@ -108,7 +123,7 @@ mod tests {
 
     #[test]
     fn new_records_do_not_displace_the_ones_that_a_slow_consumer_needs() {
-        let mut recent = RecentRecords::default();
+        let mut recent = RecentRecords::new(OutboundBudget::new(usize::MAX));
         recent.add(records(0..50));
         for offset in 1000..1100 {
             recent.add(records(offset..offset + 1));
@@ -119,7 +134,7 @@ mod tests {
 
     #[test]
     fn the_records_after_a_chunk_are_needed_once_a_consumer_has_reached_it() {
-        let mut recent = RecentRecords::default();
+        let mut recent = RecentRecords::new(OutboundBudget::new(usize::MAX));
         recent.add(records(0..10));
         let mut next = |offset| recent.find(Offset(offset)).expect("it was read").1;
         assert_eq!([next(3), next(4)], [Some(Offset(10)), None]);
@@ -130,8 +145,21 @@ mod tests {
     }
 
     #[test]
+    fn a_queue_keeps_only_its_last_chunk_while_others_use_up_the_budget() {
+        let budget = OutboundBudget::new(100 * RECORD_OVERHEAD_BYTES);
+        let [mut recent, mut other] = [(); 2].map(|()| RecentRecords::new(budget.clone()));
+        recent.add(records(0..10));
+        other.add(records(0..100));
+        recent.add(records(10..20));
+        assert_eq!([0, 10].map(|offset| recent.contains(Offset(offset))), [false, true]);
+        drop((recent, other));
+        assert_eq!(budget.held_bytes(), 0);
+    }
+
+    #[test]
     fn only_two_huge_messages_are_kept() {
-        let (mut recent, value) = (RecentRecords::default(), Bytes::from(vec![0; BYTES_MAX]));
+        let (mut recent, value) =
+            (RecentRecords::new(OutboundBudget::new(usize::MAX)), Bytes::from(vec![0; BYTES_MAX]));
         for record in records(0..3) {
             recent.add(vec![Record { value: Some(value.clone()), ..record }]);
         }

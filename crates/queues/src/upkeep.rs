@@ -27,7 +27,7 @@ use crate::dead_letters::DeadLetters;
 use crate::death_header::Death;
 use crate::expiry::expires_at;
 use crate::message::{read_record, read_stored};
-use crate::{Message, MessageSizes, OldestMessage, QueueEngine, QueueTopic, Withdrawal};
+use crate::{MessageSizes, OldestMessage, QueueEngine, QueueTopic, Withdrawal};
 
 /// Interval between checks for queues that this node coordinates now. New queues are noticed immediately.
 const QUEUES_INTERVAL: Duration = Duration::from_secs(1);
@@ -317,7 +317,7 @@ impl QueueUpkeep {
         // together with it must apply too, or else the messages would be deleted.
         let queue = self.broker.queues().refreshed(&self.queue);
         let (mut bytes, now) = (0, self.broker.clock().now());
-        while let Some(Message { record, held, .. }) = withdrawal.next().await? {
+        while let Some((record, held)) = withdrawal.next().await? {
             bytes += record.value.as_ref().map_or(0, |body| body.len());
             let published_at = timestamp_ms(&record);
             let message = read_stored(&record, &self.queue.name);

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 
 use crate::queue_log::{fetch_records, stored};
 use crate::settler::{Held, HeldMessages, Outcomes, Settler};
-use crate::{Message, QueueEngine, QueueTopic};
+use crate::{QueueEngine, QueueTopic};
 
 /// Withdrawn messages of one queue. If this value is dropped before they have an outcome, the next withdrawal contains
 /// them again.
@@ -74,7 +74,7 @@ impl Withdrawal {
     ///
     /// # Errors
     /// Returns an error if the queue was deleted or has no leader.
-    pub(crate) async fn next(&mut self) -> Result<Option<Message>, BrokerError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<(Record, Held)>, BrokerError> {
         while let Some(offset) = self.left.front().copied() {
             while self.records.pop_front_if(|record| record.offset < offset).is_some() {}
             if self.records.is_empty() {
@@ -96,9 +96,7 @@ impl Withdrawal {
             self.left.pop_front();
             let held = Held::new(offset, 0, self.epoch, self.outcomes.clone());
             match self.records.pop_front_if(|record| record.offset == offset) {
-                Some(record) => {
-                    return Ok(Some(Message { record, returns: 0, is_redelivered: false, held }));
-                }
+                Some(record) => return Ok(Some((record, held))),
                 None => held.finish(),
             }
         }

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use highwater_broker::{Broker, KafkaListener};
+use highwater_broker::{Broker, KafkaListener, OutboundBudget};
 use highwater_gateway::Gateway;
 use highwater_gateway::access::{Access, Rights};
 use highwater_gateway::forward::{Forwarding, Origin};
@@ -51,19 +51,28 @@ impl FrontEnds {
         let (oidc, audience_claim) = (config.oidc.clone(), config.oidc_audience_claim.clone());
         let access = Access::new(Arc::clone(&broker), config.login(), oidc, audience_claim, stopping.clone());
         let gateway = Gateway::new(Arc::clone(&broker), access, forwarding.clone());
-        let engine =
-            QueueEngine::new(Arc::clone(&broker), gateway.clone(), forwarding.clone(), stopping.clone());
+        let plan = MemoryPlan::of(config);
+        let queues = OutboundBudget::new(plan.queues_bytes);
+        let engine = QueueEngine::new(
+            Arc::clone(&broker),
+            gateway.clone(),
+            forwarding.clone(),
+            queues.clone(),
+            stopping.clone(),
+        );
         let monitor = Monitor::new(Arc::clone(&broker), engine.clone(), forwarding, connections);
         if config.http_api {
             monitor.start_sampling(gateway.session(Rights::of_node(), Origin::Client), stopping.clone());
         }
         let (grpc_stats, kafka_stats) = (CallStats::new(config.node, config.slow_call), Arc::default());
-        let plan = MemoryPlan::of(config);
+
         let budgets = Budgets {
             inbound: InboundBudget::new(plan.inbound_bytes),
+            decoded: InboundBudget::new(plan.decoded_bytes),
             outbound: broker.partitions().outbound().clone(),
             http_bodies: InboundBudget::new(plan.http_bytes),
             http_parsed: InboundBudget::new(plan.http_bytes),
+            queues,
         };
         let watched = budgets.clone();
         broker.admin().set_memory_shortage(move || watched.shortage());

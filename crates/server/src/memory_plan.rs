@@ -1,6 +1,6 @@
 //! Divides the node's memory among its pools.
 //!
-//! From 512 MiB on, the pools together get at most half of it. The rest is for the partitions, the journal, the
+//! From 512 MiB on, the pools together get at most 9/16 of it. The rest is for the partitions, the journal, the
 //! connections and the allocator.
 
 use std::path::Path;
@@ -20,14 +20,15 @@ static DETECTED_BYTES: LazyLock<u64> =
 /// The capacity of each pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MemoryPlan {
-    /// The gRPC server adds half as much for decoded requests.
     pub(crate) inbound_bytes: usize,
+    pub(crate) decoded_bytes: usize,
     pub(crate) in_flight_bytes: usize,
     pub(crate) outbound_bytes: usize,
     pub(crate) forwarded_bytes: usize,
     /// Applies twice: to bodies that are being received, and to parsed ones.
     pub(crate) http_bytes: usize,
     pub(crate) http_taken_bytes: usize,
+    pub(crate) queues_bytes: usize,
     pub(crate) amqp_transactions_bytes: usize,
     pub(crate) bucket_cache_bytes: usize,
 }
@@ -42,11 +43,13 @@ impl MemoryPlan {
         let part = |one_in: usize, max: usize| (memory_bytes / one_in).clamp(POOL_BYTES_MIN, max);
         Self {
             inbound_bytes: part(16, limits::NODE_INBOUND_BYTES_MAX),
+            decoded_bytes: part(32, limits::NODE_INBOUND_BYTES_MAX / 2),
             in_flight_bytes: part(16, limits::NODE_IN_FLIGHT_BYTES_MAX),
             outbound_bytes: part(8, limits::NODE_OUTBOUND_BYTES_MAX),
             forwarded_bytes: part(32, limits::NODE_FORWARDED_BYTES_MAX),
             http_bytes: part(32, limits::NODE_HTTP_BYTES_MAX),
             http_taken_bytes: part(32, limits::NODE_HTTP_TAKEN_BYTES_MAX),
+            queues_bytes: part(16, limits::NODE_QUEUES_BYTES_MAX),
             amqp_transactions_bytes: part(64, limits::NODE_TRANSACTIONS_BYTES_MAX),
             bucket_cache_bytes: part(16, limits::NODE_BUCKET_CACHE_BYTES_MAX),
         }
@@ -100,16 +103,17 @@ mod tests {
     }
 
     #[test]
-    fn the_pools_leave_half_of_the_memory() {
+    fn the_pools_leave_almost_half_of_the_memory() {
         for memory_bytes in [512 << 20, 1 << 30, 64 << 30] {
             let plan = MemoryPlan::within(memory_bytes);
-            let requests = plan.inbound_bytes * 3 / 2
+            let requests = plan.inbound_bytes
+                + plan.decoded_bytes
                 + plan.in_flight_bytes
                 + 2 * plan.http_bytes
                 + plan.amqp_transactions_bytes;
             let responses =
                 plan.outbound_bytes + plan.forwarded_bytes + plan.bucket_cache_bytes + plan.http_taken_bytes;
-            assert!(memory_bytes / 2 >= (requests + responses) as u64);
+            assert!(memory_bytes * 9 / 16 >= (requests + responses + plan.queues_bytes) as u64);
         }
     }
 }

@@ -12,6 +12,7 @@ use highwater_amqp::{
     ChannelNumber, FrameWriter, Method, PROTOCOL_HEADER, Properties, ReplyCode, Secret, Table, Value,
 };
 use highwater_proto::v1::{DeleteRecordsPartition, DeleteRecordsRequest};
+use highwater_server::NodeConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
@@ -191,6 +192,31 @@ fn death(letter: &Delivery) -> (String, String, i64) {
     let Some(Value::Table(death)) = deaths.next() else { panic!("{headers:?}") };
     let text = |name| death.get(name).and_then(|text| text.as_str()).expect("text").to_owned();
     (text("reason"), text("queue"), death.get("count").and_then(|count| count.as_integer()).expect("a number"))
+}
+
+#[tokio::test]
+async fn a_client_that_holds_more_messages_than_fit_into_memory_can_reject_them_all() {
+    let small = |config| NodeConfig { memory_bytes_max: Some(256 << 20), ..with_amqp(config) };
+    let node = TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), small).await;
+    let mut client = AmqpClient::connect(&node).await;
+    client.declare("dead", Table::default()).await;
+    client.declare("work", with_dead_letters([])).await;
+    client.consume("work", 0).await.expect("a consumer");
+    let mut held = Vec::new();
+    for number in 10..74 {
+        client.publish("work", &number.to_string().repeat(200_000)).await;
+        held.push(client.delivery().await);
+    }
+    let (_, metrics) = node.http("/metrics").await;
+    let bytes = metrics.lines().find_map(|line| line.strip_prefix("highwater_held_bytes{purpose=\"queues\"} "));
+    let bytes: usize = bytes.expect("a metric").parse().expect("a number");
+    assert!((4 << 20..16 << 20).contains(&bytes), "{bytes} bytes for 25 MB of messages");
+
+    client.consume("dead", 0).await.expect("a consumer");
+    for delivery in held {
+        client.reject(&delivery, false).await;
+        assert!(client.delivery().await.body == delivery.body, "delivery {}", delivery.tag);
+    }
 }
 
 #[tokio::test]

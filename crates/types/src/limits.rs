@@ -152,6 +152,8 @@ pub const NODE_OUTBOUND_BYTES_MAX: usize = 512 << 20;
 pub const NODE_HTTP_BYTES_MAX: usize = 256 << 20;
 /// Maximum memory for messages that were taken over HTTP. No connection limits their number.
 pub const NODE_HTTP_TAKEN_BYTES_MAX: usize = 512 << 20;
+/// Maximum memory for the messages that queues have read ahead, or keep for their dead letters.
+pub const NODE_QUEUES_BYTES_MAX: usize = 512 << 20;
 /// Maximum memory for the parts of objects that a node has downloaded for its readers.
 pub const NODE_BUCKET_CACHE_BYTES_MAX: usize = 224 << 20;
 /// Maximum size of the records that a node decodes for one response. An async worker encodes them in one go.

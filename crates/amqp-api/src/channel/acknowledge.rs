@@ -1,14 +1,12 @@
 //! Messages that were delivered on a channel but not acknowledged yet.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_amqp::ReplyCode;
 use highwater_amqp::methods::BasicRecoverOk;
-use highwater_queues::Held;
-use highwater_queues::message::PublishedMessage;
-use highwater_routing::Queue;
+use highwater_queues::message::{PublishedMessage, set_delivery_count};
+use highwater_queues::{Held, Rejectable};
 
 use super::Channel;
 use crate::exception::Exception;
@@ -23,9 +21,8 @@ pub(super) struct Unacknowledged {
 /// A delivered message.
 pub(super) struct Delivered {
     pub(super) held: Held,
-    /// The queue and the content of the message, if the queue has a dead-letter exchange. Boxed, because the map of all
-    /// delivered messages moves its entries.
-    pub(super) dead_letter: Option<Box<(Arc<Queue>, PublishedMessage)>>,
+    /// `None` if the queue drops rejected messages.
+    pub(super) rejectable: Option<Box<Rejectable>>,
 }
 
 /// What a client does with a message that it has received.
@@ -103,12 +100,14 @@ impl Channel {
         delivered: Delivered,
         settlement: Settlement,
     ) -> Result<(), Exception> {
-        let Delivered { held, dead_letter } = delivered;
-        match (settlement, dead_letter) {
+        let Delivered { held, rejectable } = delivered;
+        match (settlement, rejectable) {
             (Settlement::Requeue, _) => held.give_back(Duration::ZERO),
-            (Settlement::Reject, Some(dead_letter)) => {
-                let (queue, message) = *dead_letter;
-                self.deliverer.dead_letters.add_rejected(&queue, message, held, None).await?;
+            (Settlement::Reject, Some(rejected)) => {
+                let amend = |message: &mut PublishedMessage| {
+                    set_delivery_count(&mut message.content.properties, rejected.returns())
+                };
+                self.deliverer.reject(&rejected, held, None, amend).await?;
             }
             (Settlement::Finish, _) | (Settlement::Reject, None) => held.finish(),
         }

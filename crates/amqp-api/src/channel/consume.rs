@@ -12,11 +12,8 @@ use highwater_amqp::methods::{
     BasicCancel, BasicCancelOk, BasicConsume, BasicConsumeOk, BasicDeliver, BasicGet, BasicGetEmpty, BasicGetOk,
 };
 use highwater_gateway::{BrokerError, to};
-use highwater_queues::message::{PublishedMessage, set_delivery_count};
-use highwater_queues::{
-    Consumer, ConsumerOptions, Delivery, Held, Message, QueueGrant, QueueSession, SharedPlaces,
-};
-use highwater_routing::Queue;
+use highwater_queues::message::set_delivery_count;
+use highwater_queues::{Consumer, ConsumerOptions, Delivery, Message, QueueGrant, QueueSession, SharedPlaces};
 use highwater_types::ErrorCode;
 use highwater_types::limits::SHARE_WINDOW_RECORDS;
 use tokio::time::{Instant, sleep, timeout};
@@ -251,7 +248,7 @@ impl Channel {
         self.context.queues.rights().check_login()?;
         self.follow_queue_changes();
         let Some(consumer) = self.consumers.by_tag.get(&tag) else { return Ok(()) };
-        let (queue, is_acknowledging) = (Arc::clone(consumer.grant.queue()), consumer.is_acknowledging);
+        let is_acknowledging = consumer.is_acknowledging;
         let opened = match message {
             Ok(message) => match self.deliverer.open(&consumer.grant, message, false).await {
                 // A client that has lost access to one queue keeps its channel.
@@ -260,7 +257,7 @@ impl Channel {
             },
             Err(error) => Err(error),
         };
-        let Delivery { mut message, returns, is_redelivered, held, .. } = match opened {
+        let Delivery { mut message, returns, is_redelivered, held, rejectable, .. } = match opened {
             Ok(Some(delivery)) => delivery,
             Ok(None) => return Ok(()),
             Err(error) => {
@@ -281,26 +278,17 @@ impl Channel {
             routing_key: message.routing_key.clone(),
         };
         self.context.outbox.message(self.context.number, deliver, &message.content);
-        self.delivered(&queue, message, held, delivery_tag, is_acknowledging);
+        self.delivered(Delivered { held, rejectable }, delivery_tag, is_acknowledging);
         Ok(())
     }
 
     /// Records that a message was delivered to the client.
-    fn delivered(
-        &mut self,
-        queue: &Arc<Queue>,
-        message: PublishedMessage,
-        mut held: Held,
-        tag: u64,
-        is_acknowledging: bool,
-    ) {
-        held.note_delivery(&self.settling);
-        if !is_acknowledging {
-            return held.finish();
+    fn delivered(&mut self, mut delivered: Delivered, tag: u64, is_acknowledging: bool) {
+        delivered.held.note_delivery(&self.settling);
+        match is_acknowledging {
+            true => self.unacknowledged.add(tag, delivered),
+            false => delivered.held.finish(),
         }
-        let has_exchange = queue.properties.options.dead_letter_exchange.is_some();
-        let dead_letter = has_exchange.then(|| Box::new((Arc::clone(queue), message)));
-        self.unacknowledged.add(tag, Delivered { held, dead_letter });
     }
 
     /// Takes one message from a queue.
@@ -309,7 +297,7 @@ impl Channel {
         let queues = self.context.queues.named("basic.get", self.context.peer).tracked_by(&self.members);
         let grant = queues.find(to::Consume, &name).await?;
         self.deliverer.meter.ready().await;
-        let Delivery { mut message, returns, is_redelivered, held, .. } = loop {
+        let Delivery { mut message, returns, is_redelivered, held, rejectable, .. } = loop {
             let Some(message) = queues.take_one(&grant).await? else {
                 self.reply(false, BasicGetEmpty::default());
                 return Ok(());
@@ -329,7 +317,7 @@ impl Channel {
             message_count: u32::try_from(waiting).unwrap_or(u32::MAX),
         };
         self.context.outbox.message(self.context.number, found, &message.content);
-        self.delivered(grant.queue(), message, held, delivery_tag, !get.no_ack);
+        self.delivered(Delivered { held, rejectable }, delivery_tag, !get.no_ack);
         Ok(())
     }
 }

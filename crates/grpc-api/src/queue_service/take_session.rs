@@ -20,6 +20,7 @@ use highwater_queues::calls::broker_error;
 use highwater_queues::message::{PublishedMessage, routing_key_of};
 use highwater_queues::{
     Confirmation, Consumer, ConsumerOptions, Deliverer, Delivery, Held, Message, QueueGrant, QueueSession,
+    Rejectable,
 };
 use highwater_routing::Queue;
 use tokio::sync::{mpsc, watch};
@@ -65,8 +66,8 @@ struct Deliveries {
 
 struct Delivered {
     held: Held,
-    /// The queue and the message, if the queue keeps rejected messages.
-    dead_letter: Option<(Arc<Queue>, PublishedMessage)>,
+    /// `None` if the queue drops rejected messages.
+    rejectable: Option<Box<Rejectable>>,
 }
 
 impl<S> TakeSession<S>
@@ -185,19 +186,17 @@ where
     /// Sends a message to the client, unless it has expired or was returned too often.
     async fn deliver(&mut self, deliveries: &mut Deliveries, message: Message) -> Result<(), StreamEnd> {
         self.follow_queue_changes(deliveries).await?;
-        let queue = deliveries.grant.queue();
         // A client that takes a single message has not been waiting for it.
         let has_waited = deliveries.consumer.is_none();
         let opened = self.deliverer.open(&deliveries.grant, message, has_waited).await?;
-        let Some(Delivery { record, message, returns, is_redelivered, mut held }) = opened else {
+        let Some(Delivery { record, returns, is_redelivered, mut held, rejectable, .. }) = opened else {
             return Ok(());
         };
         let record = structured(record);
         held.note_delivery(&deliveries.delivered);
         deliveries.last_id += 1;
         let delivery_id = deliveries.last_id;
-        let dead_letter = has_dead_letters(queue).then(|| (Arc::clone(queue), message));
-        deliveries.held.insert(delivery_id, Delivered { held, dead_letter });
+        deliveries.held.insert(delivery_id, Delivered { held, rejectable });
         let (timestamp_ms, offset) = (record.timestamp_ms, record.offset.unwrap_or_default());
         let routing_key = routing_key_of(&record);
         let (body, headers) = content(record);
@@ -257,13 +256,13 @@ where
             }
             Some(RequestMessage::Reject(v1::RejectMessages { delivery_ids, error })) => {
                 for id in delivery_ids {
-                    let (Delivered { held, dead_letter }, confirmation) = deliveries.take(id)?;
-                    let Some((queue, mut message)) = dead_letter else {
+                    let (Delivered { held, rejectable }, confirmation) = deliveries.take(id)?;
+                    let Some(rejected) = rejectable else {
                         held.settle_confirmed(Outcome::Finished, confirmation);
                         continue;
                     };
-                    add_error(&mut message, &error);
-                    self.deliverer.dead_letters.add_rejected(&queue, message, held, Some(confirmation)).await?;
+                    let amend = |message: &mut PublishedMessage| add_error(message, &error);
+                    self.deliverer.reject(&rejected, held, Some(confirmation), amend).await?;
                 }
             }
             Some(RequestMessage::Stop(v1::StopMessages {})) => {

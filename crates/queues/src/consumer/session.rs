@@ -280,9 +280,8 @@ impl Session {
         while let Some(record) = next.filter(|_| messages_max > 0)
             && let Some((delivery, held)) = self.hold_next(Arc::clone(outcomes))
         {
-            let ShareDelivery { returns, is_redelivered, .. } = delivery;
             bytes += record.value.as_ref().map_or(0, Bytes::len);
-            batch.push(Message { record, returns, is_redelivered, held });
+            batch.push(Message { record, delivery, log: Arc::clone(&self.log), held });
             let has_room = batch.len() < messages_max && bytes < BATCH_BYTES_MAX;
             next = self.waiting.front().filter(|_| has_room).and_then(|(next, _)| self.log.find(next));
         }
