@@ -7,7 +7,6 @@ use highwater_records::{BatchBuilder, Compression};
 use highwater_server::NodeConfig;
 use highwater_types::{TimestampMs, limits};
 use http::{Method, Request};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
@@ -97,16 +96,8 @@ async fn an_http_body_with_many_records_takes_a_small_multiple_of_its_size() {
     node.create("orders", 1, &[("max.message.bytes", "16777216")]).await;
     let records = vec![r#"{"key": "k100000", "value": "order 100000"}"#; RECORDS].join(",");
     let body = format!(r#"{{"records": [{records}]}}"#);
-    let (address, length) = (node.node.http_address(), body.len());
-    let request = format!(
-        "POST /v1/topics/orders/records HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\
-         content-length: {length}\r\n\r\n{body}"
-    );
     let before = memory("VmRSS");
-    let mut stream = TcpStream::connect(address).await.expect("it listens");
-    stream.write_all(request.as_bytes()).await.expect("sent");
-    let mut answer = String::new();
-    soon("the response", stream.read_to_string(&mut answer)).await.expect("text");
+    let answer = node.http_post("/v1/topics/orders/records", &body).await;
     assert!(answer.contains(r#",{"partition":0,"offset":"159999"}]}"#), "{answer:.500}");
     let grown = memory("VmHWM").saturating_sub(before);
     assert!(grown < 100 << 20, "{} MiB", grown >> 20);

@@ -157,6 +157,21 @@ impl TestNode {
         http_get(self.node.http_address(), path).await
     }
 
+    /// Sends a POST request to the HTTP listener. Returns the whole response.
+    pub(crate) async fn http_post(&self, path: &str, body: &str) -> String {
+        let (address, length) = (self.node.http_address(), body.len());
+        let head = format!(
+            "POST {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n"
+        );
+        let mut stream = tokio::net::TcpStream::connect(address).await.expect("it listens");
+        for part in [&head, body] {
+            stream.write_all(part.as_bytes()).await.expect("sent");
+        }
+        let mut answer = String::new();
+        soon("the response", stream.read_to_string(&mut answer)).await.expect("text");
+        answer
+    }
+
     /// Opens a new connection.
     pub(crate) async fn connect(&self) -> Channel {
         connect_to(self.node.grpc_address()).await
@@ -308,9 +323,11 @@ pub(crate) async fn once_led<T>(mut call: impl AsyncFnMut() -> Result<tonic::Res
     .await
 }
 
+const LEADERLESS: [&str; 2] = ["NOT_LEADER", "LEADER_NOT_AVAILABLE"];
+
 /// Returns whether a call failed because the partition or group has no leader at the moment.
 pub(crate) fn is_leaderless(status: &Status) -> bool {
-    ["NOT_LEADER", "LEADER_NOT_AVAILABLE"].contains(&code(status).as_str())
+    LEADERLESS.contains(&code(status).as_str())
 }
 
 /// Returns the log start offset and the high watermark of a partition.
@@ -337,19 +354,25 @@ pub(crate) async fn bounds(
     Ok((found[0], found[1]))
 }
 
-/// Returns the values of all records, starting at `offset`.
+/// Returns the values of all records, starting at `offset`. Waits while the partition elects a leader.
 pub(crate) async fn values(
     log: &mut LogServiceClient<Channel>,
     topic: &str,
     partition: u32,
     mut offset: i64,
 ) -> Vec<Vec<u8>> {
-    let mut values = Vec::new();
+    let (mut values, began) = (Vec::new(), tokio::time::Instant::now());
     loop {
         let request =
             v1::FetchRequest { format: v1::RecordFormat::Records.into(), ..fetch(topic, partition, offset) };
         let answer = log.fetch(request).await.expect("answered").into_inner();
-        let data = data(answer.results.into_iter().next().expect("one")).expect("records");
+        let data = match data(answer.results.into_iter().next().expect("one")) {
+            Err(code) if LEADERLESS.contains(&code.as_str()) && began.elapsed() < PATIENCE => {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+                continue;
+            }
+            read => read.expect("records"),
+        };
         if data.records.is_empty() {
             return values;
         }
