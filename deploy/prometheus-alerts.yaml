@@ -99,6 +99,22 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value }} broken links to or from running nodes"
           description: "`highwater cluster status` names each link and its direction. Check firewalls, routes and the MTU."
 
+      # The fault ends soon after the node has given way, so the alert looks back.
+      - alert: HighwaterSlowLink
+        expr: max_over_time(highwater_node_faults{kind="link_slow"}[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "records from {{ $labels.instance }} have needed seconds to reach another node"
+          description: "The node's log names the link. Check the bandwidth, packet loss and the CPU of both nodes."
+
+      - alert: HighwaterBlockedPort
+        expr: highwater_node_faults{kind="port_blocked"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the other nodes cannot connect to a client port of {{ $labels.instance }}"
+          description: "`highwater cluster status` names the port. Check the node's firewall and its advertised address."
+
       - alert: HighwaterMemoryShortage
         expr: highwater_node_faults{kind="memory_short"} > 0
         for: 5m

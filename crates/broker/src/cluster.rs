@@ -7,6 +7,7 @@
 //! This module is independent of the partitions on this node. Every other component of the broker may use it.
 
 mod access;
+mod client_ports;
 mod describe;
 
 mod kafka_brokers;

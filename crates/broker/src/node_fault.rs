@@ -10,6 +10,8 @@ const DISK_HUNG: &str = "disk_hung";
 const DISK_SLOW: &str = "disk_slow";
 const CLOCK_WRONG: &str = "clock_wrong";
 const LINK_BROKEN: &str = "link_broken";
+const LINK_SLOW: &str = "link_slow";
+const PORT_BLOCKED: &str = "port_blocked";
 const MEMORY_SHORT: &str = "memory_short";
 
 /// A fault of a node that still runs.
@@ -25,7 +27,8 @@ pub struct NodeFault {
 
 impl NodeFault {
     /// The kinds that this version reports.
-    pub const KINDS: [&str; 5] = [DISK_HUNG, DISK_SLOW, CLOCK_WRONG, LINK_BROKEN, MEMORY_SHORT];
+    pub const KINDS: [&str; 7] =
+        [DISK_HUNG, DISK_SLOW, CLOCK_WRONG, LINK_BROKEN, LINK_SLOW, PORT_BLOCKED, MEMORY_SHORT];
 
     fn new(kind: &str, message: String, next: impl Into<String>) -> Self {
         Self { kind: kind.to_owned(), message, next: next.into() }
@@ -34,7 +37,10 @@ impl NodeFault {
     pub(crate) fn all(node: NodeId, faults: MachineFaults) -> Vec<Self> {
         let disk = faults.disk.map(|fault| Self::disk(node, fault));
         let clock = faults.clock.map(|fault| Self::clock(node, fault));
-        disk.into_iter().chain(clock).chain(faults.links.into_iter().map(Self::link)).collect()
+        let broken_links = faults.links.into_iter().map(Self::link);
+        let slow_links = faults.slow_links.into_iter().map(Self::slow_link);
+        let ports = faults.blocked_ports.into_iter().map(|port| Self::blocked_port(node, port));
+        disk.into_iter().chain(clock).chain(broken_links).chain(slow_links).chain(ports).collect()
     }
 
     fn disk(node: NodeId, fault: DiskFault) -> Self {
@@ -87,6 +93,23 @@ impl NodeFault {
                 "one of them gives up its leaderships; check firewalls, routes and the MTU on the link from \
                  node {from} to the peer port of node {to}"
             ),
+        )
+    }
+
+    fn slow_link(Link { from, to }: Link) -> Self {
+        Self::new(
+            LINK_SLOW,
+            format!("the link from node {from} to node {to} is slow: records wait for seconds"),
+            "a node that alone has two such links gives up its leaderships; check the bandwidth, packet loss \
+             and the CPU of both nodes",
+        )
+    }
+
+    fn blocked_port(node: NodeId, port: u16) -> Self {
+        Self::new(
+            PORT_BLOCKED,
+            format!("the other nodes cannot connect to port {port} of node {node}, where it serves clients"),
+            "other nodes take over its partitions; check its firewall and its advertised address",
         )
     }
 

@@ -17,7 +17,9 @@ use highwater_storage::journal::DiskDelay;
 use highwater_types::NodeId;
 use tokio::time::Instant;
 
+use crate::append_delay::{AppendDelay, PROMPT_WITHIN, PendingAppend};
 use crate::liveness::SUPPORT;
+use crate::vitals::ClientPort;
 use crate::{RaftGroupStatus, Vitals};
 
 /// A cloud's disk can pause for a second or two. Waiting this long leaves time for an election and the clients'
@@ -30,6 +32,10 @@ const SILENT_AFTER: Duration = Duration::from_millis(1500);
 /// When a node dies or returns, the others notice at different times, because an attempt to connect can take three
 /// seconds.
 const BROKEN_AFTER: Duration = Duration::from_secs(4);
+/// Appends that have waited this long make a link slow. As with a hung disk, that leaves time for an election.
+const SLOW_LINK_AFTER: Duration = Duration::from_secs(5);
+/// If a follower waits this long for its disk, late answers say nothing about the link to it.
+const BUSY_DISK_WAIT: Duration = Duration::from_millis(200);
 /// Outlasts a promise, including one for a ping that is still on its way.
 const RESIGNATION: Duration = SUPPORT.saturating_mul(2);
 /// A follower that handles a late request after the resignation believes in its leader again, so the resignation is
@@ -46,9 +52,9 @@ pub enum Fitness {
     Fit,
     /// It had a fault a short while ago.
     OnProbation,
-    /// Its disk is much slower than the others.
-    Slow,
-    /// Its disk hangs, or a link is broken.
+    /// It can still hand over, but its disk is much slower than the others, or a port for clients is blocked.
+    Impaired,
+    /// Its disk hangs, a link is broken, or its links are too slow to commit.
     Unfit,
 }
 
@@ -89,9 +95,21 @@ struct Peer {
     known_since: Instant,
     answered_at: Option<Instant>,
     vitals: Option<(Vitals, Instant)>,
+    append_delay: AppendDelay,
 }
 
 impl Peer {
+    fn new(now: Instant) -> Self {
+        Self { known_since: now, answered_at: None, vitals: None, append_delay: AppendDelay::new(now) }
+    }
+
+    fn sample_appends(&mut self, now: Instant) {
+        self.append_delay.sample(now);
+        if !self.is_reached() || self.vitals().is_none_or(|vitals| vitals.disk_wait >= BUSY_DISK_WAIT) {
+            self.append_delay.reset();
+        }
+    }
+
     fn is_reached(&self) -> bool {
         self.answered_at.is_some_and(|at| at.elapsed() < SILENT_AFTER)
     }
@@ -111,9 +129,13 @@ pub(crate) struct FitnessJudge {
     peers: BTreeMap<NodeId, Peer>,
     /// The links between live nodes that fail now, and since when.
     failing: BTreeMap<Link, Instant>,
+    /// The other nodes' ports for clients to which this node cannot connect.
+    pub(crate) unreached_ports: Vec<ClientPort>,
     fitness: Fitness,
     /// Empty unless this node is unfit.
     heirs: BTreeSet<NodeId>,
+    /// The slow links for which this node gave way. Only as a leader can it find out whether they have recovered.
+    suspect_links: Vec<Link>,
     resigned_at: Option<Instant>,
     resigns_again_after: Duration,
     faulty_at: Option<Instant>,
@@ -126,8 +148,10 @@ impl FitnessJudge {
             own,
             peers: BTreeMap::new(),
             failing: BTreeMap::new(),
+            unreached_ports: Vec::new(),
             fitness: Fitness::Fit,
             heirs: BTreeSet::new(),
+            suspect_links: Vec::new(),
             resigned_at: None,
             resigns_again_after: RESIGN_AGAIN_AFTER,
             faulty_at: None,
@@ -148,18 +172,19 @@ impl FitnessJudge {
         let now = Instant::now();
         self.peers.retain(|node, _| peers.contains(node));
         for node in peers {
-            self.peers.entry(*node).or_insert(Peer { known_since: now, answered_at: None, vitals: None });
+            self.peers.entry(*node).or_insert_with(|| Peer::new(now)).sample_appends(now);
         }
         let failing = self.failing_links().map(|link| (link, *self.failing.get(&link).unwrap_or(&now)));
         self.failing = failing.collect();
         let verdict = match disk {
-            _ if self.has_worse_links() => Fitness::Unfit,
+            _ if self.has_worse_links() || self.replicates_slowest() => Fitness::Unfit,
             Some(DiskFault::Hung(_)) => Fitness::Unfit,
             Some(DiskFault::Slow(commit))
                 if self.reports().all(|(_, vitals)| vitals.disk_wait < commit / SLOWER_BY) =>
             {
-                Fitness::Slow
+                Fitness::Impaired
             }
+            _ if !self.blocked_ports().is_empty() => Fitness::Impaired,
             Some(DiskFault::Slow(_)) | None => Fitness::Fit,
         };
         if verdict != Fitness::Fit {
@@ -171,6 +196,12 @@ impl FitnessJudge {
         }
         let is_on_probation = self.faulty_at.is_some_and(|at| at.elapsed() < self.probation);
         self.fitness = if is_on_probation { verdict.max(Fitness::OnProbation) } else { verdict };
+        if self.replicates_slowest() {
+            self.suspect_links = self.slow_links();
+        } else if self.fitness == Fitness::Fit {
+            self.suspect_links.clear();
+        }
+
         let heirs: BTreeSet<NodeId> =
             peers.iter().copied().filter(|node| verdict == Fitness::Unfit && self.is_healthy(*node)).collect();
         // With another heir, more groups can do without this node.
@@ -216,6 +247,44 @@ impl FitnessJudge {
             (links.flat_map(|link| [link.from, link.to]).collect::<BTreeSet<_>>().len(), node)
         };
         self.broken_links().iter().any(|link| rank(link.from).max(rank(link.to)).1 == self.own)
+    }
+
+    /// Under overload, all links are slow. A node therefore gives way only if no other one has had to.
+    fn replicates_slowest(&self) -> bool {
+        self.replication_wait() >= SLOW_LINK_AFTER
+            && self
+                .reports()
+                .all(|(_, vitals)| vitals.fitness == Fitness::Fit && vitals.replication_wait < PROMPT_WITHIN)
+    }
+
+    /// Returns the delay of the second slowest link, because a majority does not need the slowest one.
+    pub(crate) fn replication_wait(&self) -> Duration {
+        let mut delays: Vec<Duration> = self.peers.values().map(|peer| peer.append_delay.get()).collect();
+        delays.sort_unstable();
+        delays.into_iter().nth_back(1).unwrap_or_default()
+    }
+
+    pub(crate) fn begin_append(&self, to: NodeId) -> Option<PendingAppend> {
+        Some(self.peers.get(&to)?.append_delay.begin_append())
+    }
+
+    pub(crate) fn slow_links(&self) -> Vec<Link> {
+        if !self.suspect_links.is_empty() {
+            return self.suspect_links.clone();
+        }
+        let slow = self.peers.iter().filter(|(_, peer)| peer.append_delay.get() >= SLOW_LINK_AFTER);
+        slow.map(|(to, _)| Link { from: self.own, to: *to }).collect()
+    }
+
+    /// Returns this node's ports for clients to which most other nodes cannot connect.
+    pub(crate) fn blocked_ports(&self) -> Vec<u16> {
+        let mut witnesses: BTreeMap<u16, usize> = BTreeMap::new();
+        let reported = self.reports().flat_map(|(_, vitals)| &vitals.unreached_ports);
+        for port in reported.filter(|port| port.node == self.own) {
+            *witnesses.entry(port.number).or_default() += 1;
+        }
+        witnesses.retain(|_, count| *count * 2 > self.peers.len());
+        witnesses.into_keys().collect()
     }
 
     /// Returns the links from and to this node that have been failing for a while.
@@ -267,7 +336,7 @@ impl FitnessJudge {
 
 #[cfg(test)]
 mod tests {
-    use super::Fitness::{Fit, OnProbation, Slow, Unfit};
+    use super::Fitness::{Fit, Impaired, OnProbation, Unfit};
     use super::*;
 
     const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -288,7 +357,15 @@ mod tests {
                 let disk_wait =
                     disks[node].map_or(Duration::ZERO, |(DiskFault::Hung(wait) | DiskFault::Slow(wait))| wait);
                 let (reached, unreached) = judge.reach();
-                Vitals { fitness: judge.fitness, disk_wait, reached, unreached, ..Vitals::of_healthy_node() }
+                Vitals {
+                    fitness: judge.fitness,
+                    disk_wait,
+                    replication_wait: judge.replication_wait(),
+                    unreached_ports: judge.unreached_ports.clone(),
+                    reached,
+                    unreached,
+                    ..Vitals::of_healthy_node()
+                }
             });
             for (from, to) in
                 (0..9).map(|pair| (pair / 3, pair % 3)).filter(|(from, to)| !cut.contains(&(from + 1, to + 1)))
@@ -320,10 +397,41 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_node_whose_fault_returns_stays_away_twice_as_long() {
         let judges = &mut NODES.map(FitnessJudge::new);
-        for (disk, fitness, probation) in [(HUNG, Unfit, 20), (SLOW, Slow, 40)] {
+        for (disk, fitness, probation) in [(HUNG, Unfit, 20), (SLOW, Impaired, 40)] {
             assert_eq!(run(judges, 1, &[], [disk, None, None]).await, [fitness, Fit, Fit]);
             assert_eq!(run(judges, probation - 1, &[], [None; 3]).await[0], OnProbation);
             assert_eq!(run(judges, 2, &[], [None; 3]).await[0], Fit);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_gives_way_if_its_appends_alone_are_late_for_a_majority() {
+        for (late, disks, expected) in [
+            (&[(1, 2), (1, 3)][..], [None; 3], Unfit),
+            (&[(1, 2), (1, 3), (2, 1), (3, 1)], [None; 3], Unfit),
+            (&[(1, 2)], [None; 3], Fit),
+            (&[(1, 2), (1, 3), (2, 1), (2, 3)], [None; 3], Fit),
+            (&[(1, 2), (1, 3)], [None, SLOW, SLOW], Fit),
+        ] {
+            let judges = &mut NODES.map(FitnessJudge::new);
+            run(judges, 1, &[], disks).await;
+            let pending: Vec<_> = late
+                .iter()
+                .map(|&(from, to): &(usize, usize)| judges[from - 1].begin_append(NODES[to - 1]))
+                .collect();
+            assert_eq!(run(judges, 6, &[], disks).await[0], expected, "{late:?}");
+            drop(pending);
+            run(judges, 15, &[], disks).await;
+            assert_eq!(judges[0].slow_links().len(), if expected == Unfit { 2 } else { 0 }, "{late:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_port_is_blocked_only_if_most_other_nodes_say_so() {
+        let judges = &mut NODES.map(FitnessJudge::new);
+        for (witness, expected) in [(1, Fit), (2, Impaired)] {
+            judges[witness].unreached_ports = vec![ClientPort { node: NODES[0], number: 9092 }];
+            assert_eq!(run(judges, 1, &[], [None; 3]).await, [expected, Fit, Fit]);
         }
     }
 

@@ -17,6 +17,7 @@
 //! - A replica that may have lost acknowledged entries does not vote and no longer counts as the same member
 //!   (R20).
 
+mod append_delay;
 mod apply_retry;
 mod catch_up_throttle;
 mod cluster_clock;
@@ -76,4 +77,4 @@ pub use segment_repair::{RepairError, RepairedSegment};
 pub use throttle::{Throttle, Turn};
 pub use transport::{NoPeers, Transport, TransportError};
 pub use unsafe_recovery::{LogSummary, make_sole_voter, summarize_log};
-pub use vitals::{MachineFaults, Vitals};
+pub use vitals::{ClientPort, MachineFaults, Vitals};

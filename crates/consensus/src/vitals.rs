@@ -26,12 +26,25 @@ pub struct Vitals {
     pub agreed_time: Option<TimestampMs>,
     /// How long the node has lately had to wait for its disk.
     pub disk_wait: Duration,
+    /// How long its appends have lately had to wait for two or more followers.
+    pub replication_wait: Duration,
     /// Whether the node should lead.
     pub fitness: Fitness,
     /// Nodes that answer its pings.
     pub reached: Vec<NodeId>,
     /// Nodes that do not. A node that it has only just learned of is in neither list.
     pub unreached: Vec<NodeId>,
+    /// Ports of running nodes to which it cannot connect.
+    pub unreached_ports: Vec<ClientPort>,
+}
+
+/// A port on which a node serves clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClientPort {
+    /// The node that listens.
+    pub node: NodeId,
+    /// As the node advertises it.
+    pub number: u16,
 }
 
 /// What only half works on a node.
@@ -43,16 +56,29 @@ pub struct MachineFaults {
     pub clock: Option<ClockFault>,
     /// Broken links from and to nodes that are alive.
     pub links: Vec<Link>,
+    /// Links from this node that carry pings in time, but not records.
+    pub slow_links: Vec<Link>,
+    /// This node's ports for clients to which most other nodes cannot connect.
+    pub blocked_ports: Vec<u16>,
 }
 
 impl RaftHost {
     /// Returns what only half works on this node.
     pub fn faults(&self) -> MachineFaults {
+        let (disk, clock) = (DiskFault::of(self.store().disk_delay()), self.clock.fault());
+        let judge = self.liveness().judge.read();
         MachineFaults {
-            disk: DiskFault::of(self.store().disk_delay()),
-            clock: self.clock.fault(),
-            links: self.liveness().judge.read().broken_links(),
+            disk,
+            clock,
+            links: judge.broken_links(),
+            slow_links: judge.slow_links(),
+            blocked_ports: judge.blocked_ports(),
         }
+    }
+
+    /// Tells the other nodes, with each further ping, to which of their ports this node cannot connect.
+    pub fn report_unreached_ports(&self, ports: Vec<ClientPort>) {
+        self.liveness().judge.write().unreached_ports = ports;
     }
 
     /// Returns the time, if a majority of several nodes stands behind it.
@@ -82,9 +108,11 @@ impl RaftHost {
             machine_time: self.clock.machine_time(),
             agreed_time: self.clock.agreed(),
             disk_wait: delay.commit.max(delay.stalled),
+            replication_wait: judge.replication_wait(),
             fitness: if store.quarantine().is_some() { Fitness::Unfit } else { judge.fitness_of(self.node()) },
             reached,
             unreached,
+            unreached_ports: judge.unreached_ports.clone(),
         }
     }
 
@@ -124,9 +152,11 @@ impl Vitals {
             machine_time: TimestampMs(0),
             agreed_time: None,
             disk_wait: Duration::ZERO,
+            replication_wait: Duration::ZERO,
             fitness: Fitness::Fit,
             reached: Vec::new(),
             unreached: Vec::new(),
+            unreached_ports: Vec::new(),
         }
     }
 }

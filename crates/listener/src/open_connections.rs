@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -33,6 +34,18 @@ impl OpenConnections {
     /// Returns the connections, the oldest first.
     pub fn all(&self) -> Vec<OpenConnection> {
         self.0.lock().values().cloned().collect()
+    }
+
+    /// Watches the connections of a protocol for a while, and closes those on which nothing was sent.
+    pub async fn close_silent(&self, protocol: &str, watched_for: Duration) {
+        let of_protocol = self.all().into_iter().filter(|open| open.protocol == protocol);
+        let before: Vec<_> = of_protocol.map(|open| (open.info.sent_bytes(), open.info)).collect();
+        tokio::time::sleep(watched_for).await;
+        for (sent_bytes, connection) in before {
+            if connection.sent_bytes() == sent_bytes {
+                connection.disconnect();
+            }
+        }
     }
 
     pub(crate) fn add(&self, protocol: &'static str, info: ConnectionInfo) -> Listing {

@@ -450,11 +450,24 @@ pub(crate) struct Vitals {
     pub(crate) agreed_time_ms: Option<i64>,
     #[prost(uint64, tag = "5")]
     pub(crate) disk_wait_ms: u64,
-    /// 0: fit, 1: on probation, 2: slow, anything else: unfit.
+    /// 0: fit, 1: on probation, 2: impaired, anything else: unfit.
     #[prost(uint32, tag = "6")]
     pub(crate) fitness: u32,
     #[prost(uint64, repeated, tag = "7")]
     pub(crate) reached: Vec<u64>,
     #[prost(uint64, repeated, tag = "8")]
     pub(crate) unreached: Vec<u64>,
+    #[prost(uint64, tag = "9")]
+    pub(crate) replication_wait_ms: u64,
+    #[prost(message, repeated, tag = "10")]
+    pub(crate) unreached_ports: Vec<ClientPort>,
+}
+
+/// A port on which a node serves clients.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ClientPort {
+    #[prost(uint64, tag = "1")]
+    pub(crate) node: u64,
+    #[prost(uint32, tag = "2")]
+    pub(crate) number: u32,
 }

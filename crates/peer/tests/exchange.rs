@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use crate::support::messages::{
     all_of, append, every_reply, every_request, fetch_batches, group, heartbeat, snapshot,
 };
+use crate::support::network::Dials;
 use crate::support::receiver::Receiver;
 use crate::support::{CLIENT, PATIENCE, Pair, SERVER, identity, member, transport};
 
@@ -154,6 +155,26 @@ async fn a_ping_is_answered_on_a_connection_of_its_own() {
     pair.call(group(1), heartbeat()).await.unwrap();
     pair.call(group(1), append(1, 10)).await.unwrap();
     assert_eq!(pair.network.attempts(), 3, "a lane each");
+}
+
+#[tokio::test(start_paused = true)]
+async fn pings_fail_while_a_firewall_lets_only_their_old_connection_live() {
+    let pair = Pair::new();
+    let ping =
+        Ping { epoch: identity(CLIENT).process, sent_at_us: 0, is_heard: true, is_padded: false, vitals: None };
+    let is_answered_after = async |seconds| {
+        for _ in 0..seconds {
+            let _ = pair.transport.ping(SERVER, ping.clone(), PATIENCE).await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        pair.transport.ping(SERVER, ping.clone(), PATIENCE).await.is_ok()
+    };
+    assert!(is_answered_after(1).await);
+    pair.network.set_dials(Dials::Hang);
+    pair.call(group(1), append(1, 10)).await.unwrap_err();
+    assert!(!is_answered_after(4).await);
+    pair.network.set_dials(Dials::Connect);
+    assert!(is_answered_after(7).await);
 }
 
 #[tokio::test(start_paused = true)]

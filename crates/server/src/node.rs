@@ -4,6 +4,7 @@
 //! [`NodeEnvironment`].
 
 mod become_ready;
+mod blocked_ports;
 mod bootstrap_or_join;
 mod client_ports;
 mod discard_damaged_data;
@@ -31,6 +32,7 @@ use highwater_gateway::access::Rights;
 use highwater_gateway::forward::{Forwarding, Origin};
 use highwater_listener::connection::Entrance;
 use highwater_listener::connection_limit::Slots;
+use highwater_listener::open_connections::OpenConnections;
 use highwater_storage::directory::{self, DataDirectory, Shutdown};
 use highwater_storage::disk::{Disk, blocking};
 use highwater_tls::{CredentialsError, NodeTls, Reloaded};
@@ -241,7 +243,7 @@ impl Node {
         });
         let listeners = [grpc_task, http_task].into_iter().chain(kafka_tasks).chain(amqp_task).collect();
         publish_metrics(&broker, &front_ends, front_ends.stats(ports.slots), tls.clone(), &readiness);
-        watch(&broker, directory.disk(), &report, &stopping);
+        watch(&broker, directory.disk(), ports.open, &report, &stopping);
         become_ready::become_ready(&broker, &readiness, &stopping);
         undo.disarm();
         stop_http.disarm();
@@ -363,11 +365,17 @@ async fn first_failure(mut failure: watch::Receiver<Option<NodeFailure>>) -> Nod
 fn watch(
     broker: &Arc<Broker>,
     disk: &Arc<dyn Disk>,
+    connections: OpenConnections,
     report: &watch::Sender<Option<NodeFailure>>,
     stopping: &CancellationToken,
 ) {
     tokio::spawn(watch_membership(Arc::clone(broker), report.clone(), stopping.clone()));
     tokio::spawn(watch_disk(Arc::clone(broker), Arc::clone(disk), report.clone(), stopping.clone()));
+    // The addresses of a simulation do not exist on the real network.
+    if !disk.is_simulated() {
+        let ports = blocked_ports::watch(Arc::clone(broker), connections);
+        tokio::spawn(stopping.clone().run_until_cancelled_owned(ports));
+    }
 }
 
 /// Publishes the metrics of the running node on `/metrics`.

@@ -213,7 +213,8 @@ impl<IO: AsyncRead + AsyncWrite + Unpin> ServerStream<IO> {
             self.state = State::Failed;
         }
         if let Some(Handshake { waiting, plain_connections, .. }) = self.handshake.take() {
-            let is_plain = matches!(self.state, State::Plain(_));
+            // A probe of the port, which sends nothing, is no client without TLS.
+            let is_plain = matches!(self.state, State::Plain(Sniffed { first: Some(_), .. }));
             self._plain = plain_connections.filter(|_| is_plain).map(PlainConnection::new);
             waiting.into_iter().for_each(Waker::wake);
         }

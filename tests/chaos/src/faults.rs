@@ -69,6 +69,7 @@ pub async fn run(
         FaultKind::SlowDisk => half_working::slow_disk(cluster, &check).await,
         FaultKind::NoDialOut => half_working::no_dial_out(cluster, &check).await,
         FaultKind::NoDialIn => half_working::no_dial_in(cluster, &check).await,
+        FaultKind::ClientPorts => half_working::client_ports(cluster, &check).await,
         FaultKind::LargePackets => half_working::large_packets(cluster, &check).await,
         FaultKind::LastingLink => half_working::link(cluster, &check, other_node(id, random)).await,
         FaultKind::CutOff => half_working::cut_off(cluster, &check).await,

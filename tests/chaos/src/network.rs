@@ -26,6 +26,8 @@ const MEMBER_BASE: u8 = 100;
 const TABLE: &str = "inet fault";
 /// The gRPC port and the peer port, on which nodes call each other.
 const NODE_PORTS: &str = "{ 7400, 7401 }";
+/// The gRPC port and the Kafka port.
+const CLIENT_PORTS: &str = "{ 7400, 9092 }";
 /// Lets handshakes, votes and heartbeats pass.
 const SMALL_PACKET_BYTES_MAX: u32 = 1000;
 
@@ -95,6 +97,8 @@ pub struct Cuts {
     pub dialed_by: BTreeSet<Party>,
     /// Parties from which this party receives only small packets.
     pub large_from: BTreeSet<Party>,
+    /// Whether nothing reaches this node's ports for clients.
+    pub blocks_client_ports: bool,
 }
 
 impl Cuts {
@@ -117,6 +121,9 @@ impl Cuts {
         }
         for party in &self.large_from {
             let _ = writeln!(text, "ip saddr {} meta length > {SMALL_PACKET_BYTES_MAX} drop", party.address());
+        }
+        if self.blocks_client_ports {
+            let _ = writeln!(text, "tcp dport {CLIENT_PORTS} drop");
         }
         if self.loss_percent > 0 {
             let _ = writeln!(text, "numgen random mod 100 < {} drop", self.loss_percent);

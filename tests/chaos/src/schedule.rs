@@ -61,6 +61,8 @@ pub enum FaultKind {
     NoDialIn,
     /// Drops large packets between a node and the other nodes.
     LargePackets,
+    /// Drops everything that is sent to a node's ports for clients.
+    ClientPorts,
     /// Like [`Self::Link`], but lasts until clients make progress.
     LastingLink,
     /// Cuts a node off from the other nodes, but not from clients, until they make progress.
@@ -73,7 +75,7 @@ pub enum FaultKind {
 
 impl FaultKind {
     /// All kinds of faults.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::Kill,
         Self::Isolate,
         Self::OneWay,
@@ -95,6 +97,7 @@ impl FaultKind {
         Self::NoDialOut,
         Self::NoDialIn,
         Self::LargePackets,
+        Self::ClientPorts,
         Self::LastingLink,
         Self::CutOff,
         Self::YearAhead,
@@ -110,6 +113,7 @@ impl FaultKind {
                 | Self::NoDialOut
                 | Self::NoDialIn
                 | Self::LargePackets
+                | Self::ClientPorts
                 | Self::LastingLink
                 | Self::CutOff
                 | Self::YearAhead
@@ -151,6 +155,7 @@ impl FaultKind {
             Self::NoDialOut => "no-dial-out",
             Self::NoDialIn => "no-dial-in",
             Self::LargePackets => "large-packets",
+            Self::ClientPorts => "client-ports",
             Self::LastingLink => "lasting-link",
             Self::CutOff => "cut-off",
             Self::YearAhead => "year-ahead",

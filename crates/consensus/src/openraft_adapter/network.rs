@@ -123,7 +123,16 @@ impl Peer {
             let reason = format!("this node cannot lead node {} now", self.target.node);
             return Err(RPCError::Unreachable(Unreachable::new(&AnyError::error(reason))));
         }
+        let pending = match &request {
+            PeerRequest::AppendEntries(append) if !append.entries.is_empty() => {
+                self.network.liveness.judge.read().begin_append(self.target.node)
+            }
+            _ => None,
+        };
         let called = self.network.transport.call(self.target, self.network.group, request, deadline).await;
+        if let (Some(pending), Ok(_) | Err(TransportError::Refused { .. })) = (pending, &called) {
+            pending.answered();
+        }
         if let Ok(PeerReply::Identity(identity)) = &called {
             self.network.rejoin_requests.add_identity(self.target.node, *identity);
             let reason = format!("the replica on node {} has another incarnation", self.target.node);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_consensus::{Fitness, Ping, Pong, Vitals};
+use highwater_consensus::{ClientPort, Fitness, Ping, Pong, Vitals};
 use highwater_types::{Incarnation, NodeId, ProcessEpoch, TimestampMs};
 use prost::Message;
 
@@ -67,38 +67,47 @@ pub(super) fn decode_pong(frame: &Arrived) -> Result<Pong, PeerError> {
 
 fn encode_vitals(vitals: Vitals) -> wire::Vitals {
     let ids = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| node.0).collect();
+    let port = |port: ClientPort| wire::ClientPort { node: port.node.0, number: port.number.into() };
+    let millis = |time: Duration| time.as_millis().try_into().unwrap_or(u64::MAX);
     wire::Vitals {
         incarnation: vitals.incarnation.0,
         durable_lsn: vitals.durable_lsn,
         machine_time_ms: vitals.machine_time.0,
         agreed_time_ms: vitals.agreed_time.map(|time| time.0),
-        disk_wait_ms: vitals.disk_wait.as_millis().try_into().unwrap_or(u64::MAX),
+        disk_wait_ms: millis(vitals.disk_wait),
+        replication_wait_ms: millis(vitals.replication_wait),
         fitness: match vitals.fitness {
             Fitness::Fit => 0,
             Fitness::OnProbation => 1,
-            Fitness::Slow => 2,
+            Fitness::Impaired => 2,
             Fitness::Unfit => 3,
         },
         reached: ids(vitals.reached),
         unreached: ids(vitals.unreached),
+        unreached_ports: vitals.unreached_ports.into_iter().map(port).collect(),
     }
 }
 
 fn decode_vitals(vitals: wire::Vitals) -> Vitals {
     let nodes = |ids: Vec<u64>| ids.into_iter().map(NodeId).collect();
+    let port = |port: wire::ClientPort| {
+        Some(ClientPort { node: NodeId(port.node), number: port.number.try_into().ok()? })
+    };
     Vitals {
         incarnation: Incarnation(vitals.incarnation),
         durable_lsn: vitals.durable_lsn,
         machine_time: TimestampMs(vitals.machine_time_ms),
         agreed_time: vitals.agreed_time_ms.map(TimestampMs),
         disk_wait: Duration::from_millis(vitals.disk_wait_ms),
+        replication_wait: Duration::from_millis(vitals.replication_wait_ms),
         fitness: match vitals.fitness {
             0 => Fitness::Fit,
             1 => Fitness::OnProbation,
-            2 => Fitness::Slow,
+            2 => Fitness::Impaired,
             _ => Fitness::Unfit,
         },
         reached: nodes(vitals.reached),
         unreached: nodes(vitals.unreached),
+        unreached_ports: vitals.unreached_ports.into_iter().filter_map(port).collect(),
     }
 }

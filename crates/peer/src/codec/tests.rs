@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use highwater_consensus::{
-    AppendEntries, AppendReply, CleanerStatus, Cleanliness, Entry, FetchBatches, Fitness, HistoryChunk, LogId,
-    LogStatus, MemberInfo, Payload, PeerReply, PeerRequest, Ping, Pong, Rejoin, SnapshotTransfer,
-    TransferLeader, Vitals, Vote, VoteReply, VoteRequest,
+    AppendEntries, AppendReply, CleanerStatus, Cleanliness, ClientPort, Entry, FetchBatches, Fitness,
+    HistoryChunk, LogId, LogStatus, MemberInfo, Payload, PeerReply, PeerRequest, Ping, Pong, Rejoin,
+    SnapshotTransfer, TransferLeader, Vitals, Vote, VoteReply, VoteRequest,
 };
 use highwater_records::{BatchBuilder, StampedBatch};
 use highwater_types::{
@@ -195,9 +195,11 @@ fn a_ping_and_its_pong_arrive_as_they_were_sent() {
         machine_time: TimestampMs(6),
         agreed_time: Some(TimestampMs(7)),
         disk_wait: DEADLINE,
-        fitness: Fitness::Slow,
+        replication_wait: DEADLINE * 2,
+        fitness: Fitness::Impaired,
         reached: vec![NodeId(1)],
         unreached: vec![NodeId(2)],
+        unreached_ports: vec![ClientPort { node: NodeId(3), number: 9092 }],
     });
     let ping = Ping {
         epoch: ProcessEpoch(9),

@@ -9,7 +9,7 @@ pub(super) fn families(faults: &[NodeFault], worker_delay_us: Distribution) -> V
     let by_kind = Family::gauge(
         "highwater_node_faults",
         "Faults that this node has now, by kind: disk_hung, disk_slow, clock_wrong, link_broken (one for each \
-         link from or to it) and memory_short.",
+         link from or to it), link_slow, port_blocked and memory_short.",
     );
     let by_kind = NodeFault::KINDS.into_iter().fold(by_kind, |family, kind| {
         family.with(

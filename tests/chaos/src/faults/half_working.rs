@@ -54,6 +54,14 @@ pub(super) async fn large_packets(
     with_cuts(cluster, check, cuts, Cause::Link, "lost large packets to and from the others").await
 }
 
+pub(super) async fn client_ports(
+    cluster: &mut Cluster,
+    check: &ProgressCheck<'_>,
+) -> Result<String, TestError> {
+    let cuts = Cuts { blocks_client_ports: true, ..Cuts::default() };
+    with_cuts(cluster, check, cuts, Cause::Own("port_blocked"), "had its client ports blocked").await
+}
+
 pub(super) async fn link(
     cluster: &mut Cluster,
     check: &ProgressCheck<'_>,
