@@ -8,17 +8,15 @@ use highwater_kafka::Api;
 use highwater_kafka::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
-use highwater_server::NodeConfig;
-use highwater_types::NodeId;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::support;
-use crate::support::amqp_client::{AmqpClient, with_amqp};
+use crate::support::amqp_client::AmqpClient;
 use crate::support::clusters::leader;
 use crate::support::kafka_client::KafkaClient;
-use crate::support::peer_link::PeerLink;
+use crate::support::peer_link::{PeerLink, three_linked_nodes};
 use crate::support::{TestNode, append, data, fetch, once_led, produce, soon, values};
 
 const POLL: Duration = Duration::from_millis(20);
@@ -26,21 +24,9 @@ const POLL: Duration = Duration::from_millis(20);
 /// Error codes that tell a reader to look for another leader.
 const ELSEWHERE: [&str; 2] = ["LEADER_NOT_AVAILABLE", "NOT_LEADER"];
 
-/// Starts three nodes. Returns them together with their peer connections, which the test can cut.
-async fn three_nodes() -> (Vec<TestNode>, Vec<PeerLink>) {
-    let links: Vec<PeerLink> = (0..3).map(|_| PeerLink::default()).collect();
-    let mut nodes: Vec<TestNode> = Vec::new();
-    for (id, link) in (1..).zip(&links) {
-        let seeds = nodes.first().map(|first| first.node.grpc_address().to_string()).into_iter().collect();
-        let change = |config| NodeConfig { node: NodeId(id), seeds, ..with_amqp(support::with_kafka(config)) };
-        nodes.push(TestNode::start_on(change, async |parts| link.clone().carry_all(parts).await).await);
-    }
-    (nodes, links)
-}
-
 #[tokio::test]
 async fn long_polls_at_an_isolated_leader_fail_so_that_readers_look_for_another_leader() {
-    let (mut nodes, links) = three_nodes().await;
+    let (mut nodes, links) = three_linked_nodes().await;
     nodes[0].create_replicated("orders", 1, 3, &[]).await;
     let led_by = leader(&nodes, "orders", 0).await;
     let place = nodes.iter().position(|node| node.node.id().0 == led_by).expect("it runs");
@@ -99,7 +85,7 @@ async fn long_polls_at_an_isolated_leader_fail_so_that_readers_look_for_another_
 
 #[tokio::test]
 async fn an_isolated_coordinator_reports_the_groups_that_it_cannot_list() {
-    let (nodes, links) = three_nodes().await;
+    let (nodes, links) = three_linked_nodes().await;
     nodes[0].create_replicated("orders", 1, 3, &[]).await;
     let offset = v1::OffsetCommit { topic: "orders".to_owned(), offset: 7, ..v1::OffsetCommit::default() };
     let request = v1::CommitOffsetsRequest {
@@ -162,7 +148,7 @@ async fn nobody_leads(node: &TestNode) {
 
 #[tokio::test]
 async fn nodes_without_a_majority_report_that_the_metadata_has_no_leader() {
-    let (nodes, links) = three_nodes().await;
+    let (nodes, links) = three_linked_nodes().await;
     let leader = soon("all vote", async {
         loop {
             let told = status(&nodes[0]).await;
@@ -193,7 +179,7 @@ async fn nodes_without_a_majority_report_that_the_metadata_has_no_leader() {
 
 #[tokio::test]
 async fn an_isolated_node_names_all_brokers_and_sends_its_clients_away() {
-    let (nodes, links) = three_nodes().await;
+    let (nodes, links) = three_linked_nodes().await;
     support::until_healthy(&nodes[0], 3).await;
     let mut publisher = AmqpClient::connect(&nodes[0]).await;
     links[0].cut();
@@ -209,7 +195,7 @@ async fn an_isolated_node_names_all_brokers_and_sends_its_clients_away() {
 
 #[tokio::test]
 async fn partitions_without_a_majority_refuse_records_without_a_wait() {
-    let (nodes, links) = three_nodes().await;
+    let (nodes, links) = three_linked_nodes().await;
     nodes[0].create_replicated("orders", 1, 3, &[]).await;
     let place = leader(&nodes, "orders", 0).await as usize - 1;
     let mut log = nodes[place].log().await;
