@@ -1,7 +1,7 @@
 //! Finds out whether clients can reach the other nodes, by connecting to the ports that these advertise.
 //!
-//! Many networks do not let nodes connect to each other's client ports at all. A port therefore counts as unreached only
-//! while the same listener of another node accepts connections.
+//! Many networks do not let nodes connect to each other's client ports at all. A port therefore counts as unreached
+//! only while the same listener of another node accepts connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
