@@ -87,7 +87,15 @@ impl DiskQueue {
             state.threads += 1;
             drop(state);
             let state = Arc::clone(&self.state);
-            tokio::task::spawn_blocking(move || allowed_to_block(|| drain(&state)));
+            let start = || drop(tokio::task::spawn_blocking(move || allowed_to_block(|| drain(&state))));
+            if self.patience.is_zero() {
+                return start();
+            }
+            // One sync commits entries of many partitions. Their appends share one wake-up if they can queue first.
+            tokio::spawn(async {
+                tokio::task::yield_now().await;
+                start();
+            });
         }
     }
 }
