@@ -11,6 +11,7 @@ mod final_check;
 pub(crate) mod group_member;
 mod kafka_connection;
 mod late_retry;
+pub(crate) mod mix;
 mod older_producer;
 pub(crate) mod operator;
 mod producer;
@@ -103,6 +104,7 @@ pub(crate) struct Load {
     pub(crate) has_compaction: bool,
     pub(crate) has_transactions: bool,
     pub(crate) has_bucket: bool,
+    pub(crate) has_mix: bool,
     /// Number of members' machines that also run workers of the queue.
     pub(crate) workers: u32,
 }
@@ -167,9 +169,10 @@ impl Load {
             has_compaction: options.has_compaction,
             has_transactions: options.has_transactions,
             has_bucket: options.has_bucket,
+            has_mix: options.has_mix,
             workers: if seed.is_multiple_of(4) || options.has_only_queue { workers } else { 0 },
         };
-        if !options.has_only_queue && options.impairment.is_none() {
+        if !options.has_only_queue && !options.has_mix && options.impairment.is_none() {
             return load;
         }
         // Some clients are needed for the final check.
@@ -187,6 +190,9 @@ impl Load {
         };
         if options.has_only_queue {
             return light;
+        }
+        if options.has_mix {
+            return Self { administers, nodes: load.nodes, ..light };
         }
         Self {
             // Each node leads a partition.
@@ -329,6 +335,10 @@ impl Shared {
             self.in_flight.send_modify(|count| *count += 1);
             tasks.push(tokio::spawn(transactions::run(self.clone())));
         }
+        if self.load.has_mix && machine == 1 {
+            self.in_flight.send_modify(|count| *count += 1);
+            tasks.push(tokio::spawn(mix::run(self.clone())));
+        }
         if let Some(bucket) = self.bucket.clone().filter(|_| machine == 1) {
             self.in_flight.send_modify(|count| *count += 1);
             tasks.push(tokio::spawn(backups::run(self.clone(), bucket)));
@@ -438,7 +448,10 @@ impl Shared {
         if self.load.has_lone {
             single_replica_topic::prepare(self, &client).await;
         }
-        if self.load.members > 0 || self.load.workers > 0 || self.load.has_transactions {
+        if self.load.has_mix {
+            mix::prepare(self).await;
+        }
+        if self.load.members > 0 || self.load.workers > 0 || self.load.has_transactions || self.load.has_mix {
             group_member::prepare(self, &client).await;
         }
         if self.load.workers > 0 {

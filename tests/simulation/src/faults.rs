@@ -115,6 +115,8 @@ pub(crate) struct Schedule {
     pub(crate) lasts_ms_max: u64,
     /// Length of the period in which faults are injected.
     pub(crate) length: Duration,
+    /// True if only the first node's clock jumps, so that nothing may expire early.
+    pub(crate) has_one_wrong_clock: bool,
 }
 
 impl Schedule {
@@ -130,6 +132,7 @@ impl Schedule {
             gap_ms_max: *chance.pick(&[700, 1500, 4000]),
             lasts_ms_max: *chance.pick(&[200, 1000, 4000]),
             length: Duration::from_millis(chance.within(5_000..15_000)),
+            has_one_wrong_clock: false,
         }
     }
 }

@@ -8,6 +8,7 @@
 //! cargo run -p simulation -- --seeds 100 --only-queue          little else than workers of a queue
 //! cargo run -p simulation -- --seeds 100 --operator            an operator who believes every word
 //! cargo run -p simulation -- --seeds 100 --half-working        progress while one machine half works
+//! cargo run -p simulation -- --seeds 100 --mix                 features that meet, against a model
 //! cargo run -p simulation -- --seeds 100 --tls                 the same with certificates and logins
 //! cargo run -p simulation -- --seed 42 --trace                 seed 42 again, printing every event
 //! cargo run -p simulation --features mutants -- --mutant all   how many seeds it takes to find each bug
@@ -43,6 +44,7 @@ use clap::Parser;
 use crate::faults::FaultKind;
 use crate::impairment::Impairment;
 use crate::run::Options;
+use crate::seeded_random::SeededRandom;
 
 /// Simulates clusters, injects faults, and checks every promise.
 #[derive(Parser, Clone)]
@@ -73,6 +75,9 @@ struct Arguments {
     /// the seed selects the fault.
     #[arg(long, conflicts_with_all = ["only_queue", "faults", "operator", "compaction", "transactions", "bucket"])]
     half_working: bool,
+    /// Let each seed draw its own mix of transactions, compaction, queues, deletions and resets on the same topics.
+    #[arg(long, conflicts_with_all = ["only_queue", "operator", "half_working", "classic_group"])]
+    mix: bool,
     /// Add a compacted topic, whose keys are set, deleted and read as a table.
     #[arg(long)]
     compaction: bool,
@@ -108,6 +113,7 @@ struct Arguments {
 
 impl Arguments {
     fn options(&self) -> Options {
+        let is_drawn = |feature, one_in| self.mix && SeededRandom::new(self.seed, feature).one_in(one_in);
         Options {
             seed: self.seed,
             nodes: self.nodes,
@@ -115,10 +121,11 @@ impl Arguments {
             has_only_queue: self.only_queue,
             has_operator: self.operator,
             impairment: self.half_working.then(|| Impairment::of_seed(self.seed)),
-            has_tls: self.tls,
+            has_tls: self.tls || is_drawn("tls", 10),
             has_compaction: self.compaction,
             has_transactions: self.transactions,
-            has_bucket: self.bucket,
+            has_bucket: self.bucket || is_drawn("tiering", 5),
+            has_mix: self.mix,
             faults: self.faults.clone(),
             mutant: self.mutant.clone(),
             prints_trace: self.trace,

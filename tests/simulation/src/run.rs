@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use turmoil::Builder;
 
 use crate::certificates::Certificates;
-use crate::clients::{Load, Phase, Shared, classic_member, group_member, operator, queue_worker};
+use crate::clients::{Load, Phase, Shared, classic_member, group_member, mix, operator, queue_worker};
 use crate::faults::{FaultKind, Schedule};
 use crate::impairment::{Impairment, LASTS_MS, LEAD_IN};
 use crate::machine::{Machine, NodeState, START_TIMEOUT};
@@ -49,6 +49,8 @@ pub(crate) struct Options {
     pub(crate) has_compaction: bool,
     pub(crate) has_transactions: bool,
     pub(crate) has_bucket: bool,
+    /// True if features meet on the same topics.
+    pub(crate) has_mix: bool,
     /// Kinds of faults, or empty to let the seed decide.
     pub(crate) faults: Vec<FaultKind>,
     /// Name of the bug to inject, if any.
@@ -80,6 +82,9 @@ pub(crate) fn run(options: &Options) -> Outcome {
     }
     if options.impairment.is_some() {
         (schedule.kinds, schedule.length) = (Vec::new(), LEAD_IN + Duration::from_millis(LASTS_MS));
+    }
+    if options.has_mix {
+        (schedule.length, schedule.has_one_wrong_clock) = (mix::LENGTH, true);
     }
     if options.has_compaction && seed.is_multiple_of(2) {
         // A replica must be able to miss the whole life of a tombstone while the others work.

@@ -432,6 +432,7 @@ impl<'a> Simulator<'a> {
                     }
                 }
             }
+            FaultKind::ClockJump if self.schedule.has_one_wrong_clock => self.begin_on_disk(kind, 0, lasts_ms),
             FaultKind::Restart => self.machines[index].ask_to_stop(),
             FaultKind::SlowDisk | FaultKind::FailedSync | FaultKind::FullDisk | FaultKind::ClockJump => {
                 self.begin_on_disk(kind, index, lasts_ms);

@@ -1,0 +1,192 @@
+//! Lets features meet on the same topics. Each seed draws the kinds of its topics and a subset of the actions, plays
+//! these one after another under faults, and compares what the cluster shows with a [model].
+//!
+//! Each action is repeated until its outcome is certain, so the model has no "maybe". A wrong answer is asked for again
+//! too, because markers and counts may lag behind. It is a violation if it is still wrong after the faults have ended.
+
+mod actions;
+mod checks;
+mod kafka_client;
+mod model;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_client::v1::{CreateQueueRequest, CreateTopicRequest, QueueOverflow};
+use highwater_client::{Client, ClientError};
+use highwater_promises::Violation;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+
+use self::actions::Action;
+use self::kafka_client::{KafkaClient, Producer};
+use self::model::{Kind, Model, Outcome, TRANSACTIONAL_WRITERS, Topic, Writer};
+use super::{CALL_TIMEOUT, FINISH_TIMEOUT, Phase, REPLICAS, Shared};
+use crate::seeded_random::SeededRandom;
+
+/// Time for about a hundred actions, and for compaction to remove a marker.
+pub(crate) const LENGTH: Duration = Duration::from_secs(15);
+const GROUP: &str = "mixed-readers";
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// No client gives up on a request sooner. After a slower call, an earlier attempt may still be on its way.
+const PROMPT_WITHIN: Duration = Duration::from_secs(1);
+/// Longer than the network holds back a request.
+const STRAGGLER_TIME: Duration = Duration::from_secs(5);
+
+/// Why an attempt has to be repeated, and what it means if that never ends.
+struct Problem(Violation, String);
+
+impl Problem {
+    fn unavailable(reason: impl ToString) -> Self {
+        Self(Violation::NotHealed, reason.to_string())
+    }
+}
+
+impl From<ClientError> for Problem {
+    fn from(error: ClientError) -> Self {
+        Self::unavailable(error)
+    }
+}
+
+/// The way to the cluster.
+struct Calls<'a> {
+    shared: &'a Shared,
+    client: Client,
+    kafka: KafkaClient,
+    last_problem: Mutex<Problem>,
+}
+
+struct Mix<'a> {
+    calls: &'a Calls<'a>,
+    chance: SeededRandom,
+    model: Model,
+    /// By the number of the [`Writer`].
+    producers: Vec<Producer>,
+}
+
+fn draw_model(shared: &Shared) -> Model {
+    let chance = shared.chance("mixed topics");
+    let topic = |number| {
+        let queue = Kind::Queue { messages_max: *chance.pick(&[5, 10, 1000]) };
+        Topic::new(format!("mixed-{number}"), *chance.pick(&[Kind::Log, Kind::Table, queue]))
+    };
+    Model { topics: (0..chance.within(1..4)).map(topic).collect(), ..Model::default() }
+}
+
+pub(super) async fn prepare(shared: &Shared) {
+    let (calls, chance) = (Calls::new(shared, "mixed settings"), shared.chance("mixed settings"));
+    let admin = calls.client.admin();
+    for Topic { name, kind, .. } in draw_model(shared).topics {
+        if let Kind::Queue { messages_max } = kind {
+            let request = CreateQueueRequest {
+                name,
+                max_messages: Some(messages_max as u64),
+                overflow: (*chance.pick(&[QueueOverflow::DropOldest, QueueOverflow::RejectNew])).into(),
+                max_priority: chance.one_in(2).then_some(5),
+                ..Default::default()
+            };
+            calls.until_ok(|| admin.create_queue(request.clone())).await;
+            continue;
+        }
+        let configs = [
+            ("cleanup.policy", if kind == Kind::Table { "compact" } else { "delete" }),
+            ("delete.retention.ms", *chance.pick(&["100", "100", "86400000"])),
+            ("segment.bytes", *chance.pick(&["4096", "1048576"])),
+            ("retention.ms", "-1"),
+        ];
+        let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        let request = CreateTopicRequest {
+            name,
+            partitions: 1,
+            replication_factor: REPLICAS,
+            configs,
+            ..Default::default()
+        };
+        calls.until_ok(|| admin.create_topic_if_missing(request.clone())).await;
+    }
+}
+
+pub(super) async fn run(shared: Arc<Shared>) {
+    let calls = Calls::new(&shared, "mix");
+    let overdue = async {
+        shared.reach(Phase::Settle).await;
+        sleep(FINISH_TIMEOUT).await;
+    };
+    tokio::select! {
+        biased;
+        () = play(&calls) => {}
+        () = overdue => {
+            let Problem(violation, what) = &*calls.last_problem.lock();
+            shared.add(*violation, what.clone());
+        }
+    }
+    shared.in_flight.send_modify(|count| *count -= 1);
+}
+
+async fn play(calls: &Calls<'_>) {
+    let shared = calls.shared;
+    let mut mix = Mix { calls, chance: shared.chance("mix"), model: draw_model(shared), producers: Vec::new() };
+    for writer in Writer::ALL {
+        mix.producers.push(calls.until_prompt(|| calls.kafka.init_producer(writer)).await);
+    }
+    let actions = Action::draw_weighted(&mix.chance);
+    while shared.is_loading() {
+        let topic = mix.chance.below(mix.model.topics.len() as u64) as usize;
+        mix.act(*mix.chance.pick(&actions), topic).await;
+    }
+    for writer in TRANSACTIONAL_WRITERS {
+        mix.end_transaction(writer, Outcome::Committed).await;
+    }
+    for topic in 0..mix.model.topics.len() {
+        for action in [Action::Undelete, Action::Check, Action::Drain] {
+            mix.act(action, topic).await;
+        }
+    }
+}
+
+impl<'a> Calls<'a> {
+    fn new(shared: &'a Shared, name: &str) -> Self {
+        let network = shared.network(Arc::new(shared.chance(&format!("{name} over Kafka"))));
+        let kafka = KafkaClient::new(network, shared.load.nodes);
+        let last_problem = Mutex::new(Problem::unavailable("the mix did not end"));
+        Self { shared, client: shared.client(name), kafka, last_problem }
+    }
+
+    async fn until_ok<T, E: Into<Problem>, F: Future<Output = Result<T, E>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> T {
+        loop {
+            let problem = match timeout(CALL_TIMEOUT, attempt()).await {
+                Ok(Ok(value)) => return value,
+                Ok(Err(problem)) => problem.into(),
+                Err(_) => Problem::unavailable("a call of the mix got no answer"),
+            };
+            self.note(problem);
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// For a call whose late copy would undo the next action.
+    async fn until_prompt<T, E: Into<Problem>, F: Future<Output = Result<T, E>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> T {
+        loop {
+            let began = Instant::now();
+            let value = self.until_ok(&attempt).await;
+            if began.elapsed() < PROMPT_WITHIN {
+                return value;
+            }
+            sleep(STRAGGLER_TIME).await;
+        }
+    }
+
+    fn note(&self, problem: Problem) {
+        let mut last = self.last_problem.lock();
+        if last.1 != problem.1 {
+            self.shared.trace.note(format_args!("mix: not yet, {}", problem.1));
+        }
+        *last = problem;
+    }
+}

@@ -1,0 +1,237 @@
+//! What clients and administrators do. Each action changes the cluster and then the model.
+
+use std::time::Duration;
+
+use highwater_client::v1::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteTopicRequest, TransferLeaderRequest,
+    UndeleteTopicRequest,
+};
+use highwater_client::{ClientError, TopicPartition};
+use highwater_types::topic_name::GROUPS_TOPIC;
+use highwater_types::{ErrorCode, Offset, PartitionIndex};
+use tokio::time::{sleep, timeout};
+
+use super::model::{Kind, Outcome, Record, TRANSACTIONAL_WRITERS, Topic, Writer};
+use super::{GROUP, Mix, PROMPT_WITHIN, Problem};
+use crate::machine::GROUP_SHARDS;
+use crate::seeded_random::SeededRandom;
+
+/// Few, so that compaction has work.
+const KEYS: u64 = 6;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Action {
+    Write,
+    Check,
+    Commit,
+    Abort,
+    /// Starts a new instance of a writer, which aborts its transaction.
+    Fence,
+    StageOffset,
+    ResetOffset,
+    DeleteOffset,
+    DeleteGroup,
+    Delete,
+    Undelete,
+    DeleteRecords,
+    Compact,
+    Drain,
+    MoveLeader,
+    MoveCoordinator,
+    /// Leaves time for the nodes' upkeep.
+    Pause,
+}
+
+impl Action {
+    /// Returns a list in which frequent actions are repeated. Each seed lacks some actions, which would otherwise hide
+    /// the effects of others.
+    pub(super) fn draw_weighted(chance: &SeededRandom) -> Vec<Self> {
+        let always = [(Self::Write, 16), (Self::Check, 8), (Self::Commit, 6), (Self::Undelete, 6)];
+        let sometimes = [
+            (Self::Abort, 6),
+            (Self::Fence, 2),
+            (Self::StageOffset, 6),
+            (Self::ResetOffset, 4),
+            (Self::DeleteOffset, 2),
+            (Self::DeleteGroup, 2),
+            (Self::Delete, 3),
+            (Self::DeleteRecords, 2),
+            (Self::Compact, 3),
+            (Self::Drain, 4),
+            (Self::MoveLeader, 2),
+            (Self::MoveCoordinator, 2),
+            (Self::Pause, 1),
+        ];
+        let drawn = always.into_iter().chain(sometimes.into_iter().filter(|_| !chance.one_in(3)));
+        drawn.flat_map(|(action, weight)| std::iter::repeat_n(action, weight)).collect()
+    }
+
+    fn applies_to(self, topic: &Topic) -> bool {
+        let is_queue = matches!(topic.kind, Kind::Queue { .. });
+        match self {
+            Self::Commit
+            | Self::Abort
+            | Self::Fence
+            | Self::DeleteGroup
+            | Self::MoveCoordinator
+            | Self::Pause => true,
+            Self::Undelete => topic.is_deleted,
+            _ if topic.is_deleted => false,
+            Self::Write => topic.room() > 0,
+            Self::Delete => !is_queue,
+            Self::Drain => is_queue,
+            Self::DeleteRecords => topic.kind == Kind::Log,
+            Self::Compact => topic.kind == Kind::Table,
+            Self::Check | Self::StageOffset | Self::ResetOffset | Self::DeleteOffset | Self::MoveLeader => true,
+        }
+    }
+}
+
+impl Mix<'_> {
+    /// Does nothing if the action makes no sense for the topic with this number.
+    pub(super) async fn act(&mut self, action: Action, number: usize) {
+        let (calls, topic) = (self.calls, &mut self.model.topics[number]);
+        if !action.applies_to(topic) {
+            return;
+        }
+        let (admin, name) = (calls.client.admin(), topic.name.clone());
+        let writer = *self.chance.pick(&TRANSACTIONAL_WRITERS);
+        calls.shared.trace.note(format_args!("mix: {action:?} of {name}, a {:?}", topic.kind));
+        match action {
+            Action::Write => self.write(number).await,
+            Action::Check => calls.check(&self.model, number).await,
+            Action::Drain => calls.drain(topic).await,
+            Action::Commit => self.end_transaction(writer, Outcome::Committed).await,
+            Action::Abort => self.end_transaction(writer, Outcome::Aborted).await,
+            Action::Fence => {
+                self.producers[writer as usize] =
+                    calls.until_prompt(|| calls.kafka.init_producer(writer)).await;
+                self.model.end_transaction(writer, Outcome::Aborted);
+            }
+            Action::StageOffset => self.stage_offset(number).await,
+            Action::ResetOffset => self.reset_offset(number, Some(self.any_offset(number))).await,
+            Action::DeleteOffset => self.reset_offset(number, None).await,
+            Action::DeleteGroup => {
+                calls.until_prompt(|| or_gone(admin.delete_group(GROUP))).await;
+                self.model.topics.iter_mut().for_each(|topic| topic.reset_group(None));
+            }
+            Action::Delete => {
+                let request = DeleteTopicRequest { topic: name, ..Default::default() };
+                calls.until_prompt(|| or_gone(admin.delete_topic(request.clone()))).await;
+                topic.is_deleted = true;
+            }
+            Action::Undelete => {
+                let request = UndeleteTopicRequest { topic: name.clone(), ..Default::default() };
+                let undelete = || async {
+                    match admin.undelete_topic(request.clone()).await {
+                        Ok(_) => Ok(()),
+                        // An earlier attempt may have succeeded.
+                        Err(error) if error.is_retriable() => Err(error),
+                        Err(error) => admin.describe_topic(&name, true).await.map(drop).map_err(|_| error),
+                    }
+                };
+                calls.until_prompt(undelete).await;
+                topic.is_deleted = false;
+            }
+            Action::DeleteRecords => self.delete_records(number).await,
+            // The model allows for compaction and new leaders at any time, so the outcome does not matter.
+            Action::Compact => {
+                _ = timeout(PROMPT_WITHIN, admin.compact_partition(&name, PartitionIndex(0))).await
+            }
+            Action::MoveLeader => self.move_leader(name, 0).await,
+            Action::MoveCoordinator => {
+                self.move_leader(GROUPS_TOPIC.to_owned(), self.chance.below(GROUP_SHARDS.into()) as u32).await
+            }
+            Action::Pause => sleep(Duration::from_millis(self.chance.below(5000))).await,
+        }
+    }
+
+    async fn write(&mut self, number: usize) {
+        let (calls, writer) = (self.calls, *self.chance.pick(&Writer::ALL));
+        let (producer, topic) = (&mut self.producers[writer as usize], &mut self.model.topics[number]);
+        let count = topic.room().min(*self.chance.pick(&[1, 1, 3, 8]));
+        let keys: Vec<u8> = (0..count).map(|_| self.chance.below(KEYS) as u8).collect();
+        let mut outcome = Outcome::Committed;
+        if writer != Writer::Plain {
+            calls.until_ok(|| calls.kafka.add_partition(producer, &topic.name)).await;
+            self.model.open.insert(writer);
+            outcome = Outcome::Open(writer);
+        }
+        let first = calls.until_ok(|| calls.kafka.produce(producer, &topic.name, &keys)).await;
+        calls.shared.trace.note(format_args!("mix: {writer:?} wrote {keys:?} at {first}"));
+        producer.advance(&topic.name, count);
+        topic.records.extend((first.0..).zip(keys).map(|(offset, key)| Record {
+            offset: Offset(offset),
+            key,
+            outcome,
+        }));
+    }
+
+    pub(super) async fn end_transaction(&mut self, writer: Writer, outcome: Outcome) {
+        if self.model.open.contains(&writer) {
+            let (calls, producer) = (self.calls, &self.producers[writer as usize]);
+            calls.until_prompt(|| calls.kafka.end_transaction(producer, outcome)).await;
+            calls.shared.trace.note(format_args!("mix: {writer:?} is {outcome:?}"));
+            self.model.end_transaction(writer, outcome);
+        }
+    }
+
+    async fn stage_offset(&mut self, number: usize) {
+        let (calls, offset) = (self.calls, self.any_offset(number));
+        let (producer, topic) = (&self.producers[Writer::Processor as usize], &mut self.model.topics[number]);
+        calls.until_prompt(|| calls.kafka.stage_offset(producer, &topic.name, offset)).await;
+        topic.staged = Some(offset);
+        self.model.open.insert(Writer::Processor);
+    }
+
+    /// Deletes the group's offset if there is no new one.
+    async fn reset_offset(&mut self, number: usize, offset: Option<Offset>) {
+        let (admin, topic) = (self.calls.client.admin(), &mut self.model.topics[number]);
+        let reset = || async {
+            let partition = TopicPartition::new(topic.name.as_str(), PartitionIndex(0));
+            match offset {
+                Some(offset) => admin.reset_offsets(GROUP, &[(partition, offset)]).await?.remove(0),
+                None => match admin.delete_offsets(GROUP, &[partition]).await {
+                    Err(error) if error.code() == Some(ErrorCode::UnknownGroup) => Ok(()),
+                    deleted => deleted?.remove(0),
+                },
+            }
+        };
+        self.calls.until_prompt(reset).await;
+        topic.reset_group(offset);
+    }
+
+    async fn delete_records(&mut self, number: usize) {
+        let (admin, before) = (self.calls.client.admin(), self.any_offset(number));
+        let topic = &mut self.model.topics[number];
+        let partitions = vec![DeleteRecordsPartition { partition: 0, before_offset: before.0 }];
+        let request = DeleteRecordsRequest { topic: topic.name.clone(), partitions, ..Default::default() };
+        self.calls.until_ok(|| admin.delete_records(request.clone())).await;
+        topic.start = topic.start.max(before);
+    }
+
+    async fn move_leader(&self, topic: String, partition: u32) {
+        let to_node_id = 1 + self.chance.below(self.calls.shared.load.nodes);
+        let request = TransferLeaderRequest { topic, partition, to_node_id, ..Default::default() };
+        let _ = timeout(PROMPT_WITHIN, self.calls.client.admin().transfer_leader(request)).await;
+    }
+
+    /// Returns a position that a reader of the topic could have.
+    fn any_offset(&self, number: usize) -> Offset {
+        let topic = &self.model.topics[number];
+        let positions: Vec<Offset> = topic.due().into_iter().map(Offset::next).chain([topic.start]).collect();
+        *self.chance.pick(&positions)
+    }
+}
+
+/// Accepts that there is nothing to delete.
+async fn or_gone<T>(deletion: impl Future<Output = Result<T, ClientError>>) -> Result<(), Problem> {
+    match deletion.await {
+        Err(error)
+            if !matches!(error.code(), Some(ErrorCode::UnknownGroup | ErrorCode::UnknownTopicOrPartition)) =>
+        {
+            Err(error.into())
+        }
+        _ => Ok(()),
+    }
+}

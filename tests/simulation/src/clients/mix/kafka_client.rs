@@ -1,0 +1,258 @@
+//! Writes and reads over Kafka's protocol, whose requests can be repeated one by one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use highwater_kafka::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use highwater_kafka::messages::add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
+};
+use highwater_kafka::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use highwater_kafka::messages::fetch::{
+    FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
+};
+use highwater_kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use highwater_kafka::messages::produce::{
+    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
+};
+use highwater_kafka::messages::txn_offset_commit::{
+    TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+    TxnOffsetCommitResponse,
+};
+use highwater_kafka::{Api, Message};
+use highwater_promises::Violation;
+use highwater_records::{BatchBuilder, split_batches};
+use highwater_types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use parking_lot::Mutex;
+use tokio::time::timeout;
+
+use super::model::{Outcome, Writer};
+use super::{GROUP, Problem};
+use crate::clients::kafka_connection::KafkaConnection;
+use crate::machine::name_of;
+use crate::network::{KAFKA_PORT, SimNetwork};
+
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1200);
+/// All transactions of a producer have the same epoch in this version, as with librdkafka.
+const VERSION: i16 = 3;
+const FETCH_VERSION: i16 = 4;
+const READ_COMMITTED: i8 = 1;
+/// Longer than a run.
+const TRANSACTION_TIMEOUT_MS: i32 = 600_000;
+/// A few batches fill a small segment.
+const VALUE: [u8; 200] = [b'.'; _];
+
+pub(super) struct KafkaClient {
+    network: SimNetwork,
+    nodes: u64,
+    idle: Mutex<BTreeMap<u64, KafkaConnection>>,
+    /// The node that has last accepted a request.
+    first_choice: Mutex<u64>,
+}
+
+pub(super) struct Producer {
+    transactional_id: Option<String>,
+    id: i64,
+    epoch: i16,
+    /// The next one for each topic.
+    sequences: BTreeMap<String, i32>,
+}
+
+impl Producer {
+    pub(super) fn advance(&mut self, topic: &str, records: usize) {
+        *self.sequences.entry(topic.to_owned()).or_default() += records as i32;
+    }
+
+    fn identity(&self) -> (String, i64, i16) {
+        (self.transactional_id.clone().expect("only transactions ask"), self.id, self.epoch)
+    }
+}
+
+impl KafkaClient {
+    pub(super) fn new(network: SimNetwork, nodes: u64) -> Self {
+        Self { network, nodes, idle: Mutex::default(), first_choice: Mutex::new(1) }
+    }
+
+    pub(super) async fn init_producer(&self, writer: Writer) -> Result<Producer, Problem> {
+        let transactional_id = (writer != Writer::Plain).then(|| format!("{writer:?}"));
+        let request = InitProducerIdRequest {
+            transactional_id: transactional_id.clone(),
+            transaction_timeout_ms: TRANSACTION_TIMEOUT_MS,
+            ..Default::default()
+        };
+        let assigned = self
+            .call(Api::InitProducerId, &request, |answer: &InitProducerIdResponse| answer.error_code)
+            .await?;
+        Ok(Producer {
+            transactional_id,
+            id: assigned.producer_id,
+            epoch: assigned.producer_epoch,
+            sequences: BTreeMap::new(),
+        })
+    }
+
+    pub(super) async fn add_partition(&self, producer: &Producer, topic: &str) -> Result<(), Problem> {
+        let (transactional_id, producer_id, producer_epoch) = producer.identity();
+        let topics = vec![AddPartitionsToTxnTopic { name: topic.to_owned(), partitions: vec![0] }];
+        let request = AddPartitionsToTxnRequest { transactional_id, producer_id, producer_epoch, topics };
+        let code = |answer: &AddPartitionsToTxnResponse| {
+            answer.results_by_topic[0].results_by_partition[0].partition_error_code
+        };
+        self.call(Api::AddPartitionsToTxn, &request, code).await.map(drop)
+    }
+
+    /// Writes one record for each key. Returns the first offset.
+    pub(super) async fn produce(
+        &self,
+        producer: &Producer,
+        topic: &str,
+        keys: &[u8],
+    ) -> Result<Offset, Problem> {
+        let sequence = Sequence(producer.sequences.get(topic).copied().unwrap_or_default());
+        let transactional_id = producer.transactional_id.clone();
+        let mut batch = BatchBuilder::new().transactional(transactional_id.is_some()).producer(
+            ProducerId(producer.id),
+            ProducerEpoch(producer.epoch),
+            sequence,
+        );
+        for key in keys {
+            batch.append(Some(&[*key]), Some(&VALUE), &[], TimestampMs(0)).expect("the records are small");
+        }
+        let records = Some(batch.build().expect("there is a key").into_bytes());
+        let partition_data = vec![PartitionProduceData { index: 0, records }];
+        let topic_data =
+            vec![TopicProduceData { name: topic.to_owned(), partition_data, ..Default::default() }];
+        let request = ProduceRequest { transactional_id, acks: -1, timeout_ms: 1000, topic_data };
+        let code = |answer: &ProduceResponse| answer.responses[0].partition_responses[0].error_code;
+        let answer = self.call(Api::Produce, &request, code).await?;
+        Ok(Offset(answer.responses[0].partition_responses[0].base_offset))
+    }
+
+    pub(super) async fn stage_offset(
+        &self,
+        producer: &Producer,
+        topic: &str,
+        offset: Offset,
+    ) -> Result<(), Problem> {
+        let (transactional_id, producer_id, producer_epoch) = producer.identity();
+        let add = AddOffsetsToTxnRequest {
+            transactional_id,
+            producer_id,
+            producer_epoch,
+            group_id: GROUP.to_owned(),
+        };
+        self.call(Api::AddOffsetsToTxn, &add, |answer: &AddOffsetsToTxnResponse| answer.error_code).await?;
+        let partitions =
+            vec![TxnOffsetCommitRequestPartition { committed_offset: offset.0, ..Default::default() }];
+        let topics =
+            vec![TxnOffsetCommitRequestTopic { name: topic.to_owned(), partitions, ..Default::default() }];
+        let AddOffsetsToTxnRequest { transactional_id, group_id, .. } = add;
+        let request = TxnOffsetCommitRequest {
+            transactional_id,
+            group_id,
+            producer_id,
+            producer_epoch,
+            topics,
+            ..Default::default()
+        };
+        let code = |answer: &TxnOffsetCommitResponse| answer.topics[0].partitions[0].error_code;
+        self.call(Api::TxnOffsetCommit, &request, code).await.map(drop)
+    }
+
+    pub(super) async fn end_transaction(&self, producer: &Producer, outcome: Outcome) -> Result<(), Problem> {
+        let (transactional_id, producer_id, producer_epoch) = producer.identity();
+        let request = EndTxnRequest {
+            transactional_id,
+            producer_id,
+            producer_epoch,
+            committed: outcome == Outcome::Committed,
+        };
+        self.call(Api::EndTxn, &request, |answer: &EndTxnResponse| answer.error_code).await.map(drop)
+    }
+
+    /// Reads up to the last stable offset. Like Kafka's consumers, it advances only by the batches that it gets.
+    pub(super) async fn read_committed(
+        &self,
+        topic: &str,
+        mut position: Offset,
+    ) -> Result<Vec<Offset>, Problem> {
+        let mut read = Vec::new();
+        loop {
+            let partitions = vec![FetchPartition {
+                fetch_offset: position.0,
+                partition_max_bytes: 16 << 10,
+                ..Default::default()
+            }];
+            let topics = vec![FetchTopic { topic: topic.to_owned(), partitions, ..Default::default() }];
+            let request = FetchRequest {
+                isolation_level: READ_COMMITTED,
+                max_wait_ms: 500,
+                topics,
+                ..Default::default()
+            };
+            let code = |answer: &FetchResponse| answer.responses[0].partitions[0].error_code;
+            let data = self.call(Api::Fetch, &request, code).await?.responses.remove(0).partitions.remove(0);
+            let end = Offset(data.last_stable_offset);
+            let next = add_committed(data, position, &mut read);
+            if next >= end {
+                return Ok(read);
+            }
+            if next == position {
+                let what = format!("a reader of {topic} over Kafka is stuck at {position}, before {end}");
+                return Err(Problem(Violation::NotHealed, what));
+            }
+            position = next;
+        }
+    }
+
+    /// Asks one node after another until one accepts the request.
+    async fn call<T: Message>(
+        &self,
+        api: Api,
+        request: &impl Message,
+        code: fn(&T) -> i16,
+    ) -> Result<T, Problem> {
+        let (first, mut codes) = (*self.first_choice.lock(), BTreeMap::new());
+        for node in (first..=self.nodes).chain(1..first) {
+            let Ok(Ok(answer)) = timeout(ATTEMPT_TIMEOUT, self.ask(node, api, request)).await else { continue };
+            if code(&answer) == 0 {
+                *self.first_choice.lock() = node;
+                return Ok(answer);
+            }
+            codes.insert(node, code(&answer));
+        }
+        Err(Problem::unavailable(format!("the nodes answer {} with the errors {codes:?}", api.name())))
+    }
+
+    async fn ask<T: Message>(&self, node: u64, api: Api, request: &impl Message) -> std::io::Result<T> {
+        let idle = self.idle.lock().remove(&node);
+        let mut connection = match idle {
+            Some(connection) => connection,
+            None => KafkaConnection::open(&self.network, &format!("{}:{KAFKA_PORT}", name_of(node))).await?,
+        };
+        let answer =
+            connection.call(api, if api == Api::Fetch { FETCH_VERSION } else { VERSION }, request).await?;
+        self.idle.lock().insert(node, connection);
+        Ok(answer)
+    }
+}
+
+/// Leaves out markers and aborted records. Returns the next position.
+fn add_committed(data: PartitionData, from: Offset, read: &mut Vec<Offset>) -> Offset {
+    let mut aborted = data.aborted_transactions.unwrap_or_default();
+    let (mut aborting, mut next) = (BTreeSet::new(), from);
+    for batch in data.records.unwrap_or_default().0.into_iter().flat_map(split_batches) {
+        let batch = batch.expect("the node sends whole batches");
+        let (attributes, producer) = (batch.header().attributes, batch.header().producer_id.0);
+        next = batch.next_offset();
+        let begun = aborted.extract_if(.., |transaction| transaction.first_offset < next.0);
+        aborting.extend(begun.map(|transaction| transaction.producer_id));
+        if attributes.is_control() {
+            aborting.remove(&producer);
+        } else if !(attributes.is_transactional() && aborting.contains(&producer)) {
+            let offsets = batch.records().map(|record| record.expect("the batch is intact").offset);
+            read.extend(offsets.filter(|offset| *offset >= from));
+        }
+    }
+    next
+}
