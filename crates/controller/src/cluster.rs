@@ -65,6 +65,8 @@ impl FeatureLevel {
 
     /// Backup and tiered storage. Older nodes cannot decode the commands, and would take cold records for deleted.
     pub const BUCKET: Self = Self(18);
+    /// A coordinator keeps the markers for deleted topics that can be brought back. Older nodes cannot decode the record.
+    pub const OWED_MARKERS: Self = Self(19);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every
@@ -72,7 +74,7 @@ impl FeatureLevel {
     /// This value must never change.
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
     /// Newest level supported by this build. All older levels are supported as well.
-    pub const NEWEST: Self = Self::BUCKET;
+    pub const NEWEST: Self = Self::OWED_MARKERS;
 
     /// Returns true if this build supports the level.
     pub fn is_supported(self) -> bool {

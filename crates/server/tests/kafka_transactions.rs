@@ -1,5 +1,6 @@
 //! Tests what Kafka's clients see of transactions, with both versions of KIP-890.
 
+use highwater_client::{Admin, Client, v1};
 use highwater_kafka::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
@@ -24,7 +25,7 @@ use highwater_records::BatchBuilder;
 use highwater_types::{Clock as _, ProducerEpoch, ProducerId, Sequence, SystemClock};
 
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, soon, until_healthy, with_kafka};
+use crate::support::{TestNode, soon, until_healthy, until_led, with_kafka};
 
 const TOPIC: &str = "orders";
 const ID: &str = "checkout";
@@ -66,17 +67,34 @@ async fn started(versions: Versions, transaction_timeout_ms: i32) -> (TestNode, 
     (node, Producer { client, versions, id: assigned.producer_id, epoch: 0 })
 }
 
+fn admin(node: &TestNode) -> Admin {
+    Client::connect([node.node.grpc_address().to_string()]).unwrap().admin()
+}
+
 impl Producer {
     async fn add_partition(&mut self) {
-        let topics = vec![AddPartitionsToTxnTopic { name: TOPIC.into(), partitions: vec![0] }];
+        self.add_partition_of(TOPIC).await;
+    }
+
+    async fn add_partition_of(&mut self, topic: &str) {
+        let topics = vec![AddPartitionsToTxnTopic { name: topic.into(), partitions: vec![0] }];
         let request = AddPartitionsToTxnRequest {
             transactional_id: ID.into(),
             producer_id: self.id,
             producer_epoch: self.epoch,
             topics,
         };
-        let added: AddPartitionsToTxnResponse = self.client.call(Api::AddPartitionsToTxn, &request).await;
-        assert_eq!(added.results_by_topic[0].results_by_partition[0].partition_error_code, 0);
+        let code = soon("the previous transaction ends", async {
+            loop {
+                let added: AddPartitionsToTxnResponse =
+                    self.client.call(Api::AddPartitionsToTxn, &request).await;
+                let code = added.results_by_topic[0].results_by_partition[0].partition_error_code;
+                if code != ErrorCode::ConcurrentTransactions.code() {
+                    return code;
+                }
+            }
+        });
+        assert_eq!(code.await, 0);
     }
 
     async fn produce(&mut self, sequence: i32) -> i16 {
@@ -220,4 +238,27 @@ async fn an_offset_is_unstable_until_its_transaction_ends_and_counts_only_after_
         soon("the offset is stable", async { while producer.group_offset(true).await.is_err() {} }).await;
         assert_eq!(producer.group_offset(true).await, Ok(expected));
     }
+}
+
+#[tokio::test]
+async fn after_an_undelete_a_commit_in_the_same_epoch_leaves_aborted_records_aborted() {
+    let (node, mut producer) = started(OLDER, 60_000).await;
+    node.create("other", 1, &[]).await;
+    producer.add_partition().await;
+    assert_eq!(producer.produce(0).await, 0);
+    admin(&node)
+        .delete_topic(v1::DeleteTopicRequest { topic: TOPIC.into(), ..Default::default() })
+        .await
+        .unwrap();
+    assert_eq!(producer.end(false).await.error_code, 0);
+    producer.add_partition_of("other").await;
+    assert_eq!(producer.end(true).await.error_code, 0);
+
+    let undeletion = v1::UndeleteTopicRequest { topic: TOPIC.into(), ..Default::default() };
+    admin(&node).undelete_topic(undeletion).await.unwrap();
+    until_led(&node, TOPIC).await;
+    producer.add_partition().await;
+
+    assert_eq!((producer.produce(1).await, producer.end(true).await.error_code), (0, 0));
+    assert_eq!(producer.aborted_below(4).await, [0]);
 }

@@ -58,6 +58,16 @@ impl Scene {
         }
     }
 
+    async fn delete(&self, topic: &str) {
+        let request = v1::DeleteTopicRequest { topic: topic.to_owned(), ..Default::default() };
+        self.client.admin().delete_topic(request).await.unwrap();
+    }
+
+    async fn undelete(&self, topic: &str) {
+        let request = v1::UndeleteTopicRequest { topic: topic.to_owned(), ..Default::default() };
+        self.client.admin().undelete_topic(request).await.unwrap();
+    }
+
     async fn compact(&self) {
         let admin = self.client.admin();
         for topic in TOPICS {
@@ -265,4 +275,34 @@ async fn groups_and_queues_get_only_committed_records_and_reach_the_end_of_the_l
         shared.extend(member.receive().await.into_iter().map(|(_, offset, _)| offset));
     }
     assert_eq!(shared, [0, 4]);
+}
+
+#[tokio::test]
+async fn transactions_that_end_while_their_topics_are_deleted_keep_their_outcomes_over_a_restart() {
+    const IDS: [&str; 3] = ["committed", "aborted", "fenced"];
+    let mut scene = Scene::new(1, &[]).await;
+    let mut first = scene.producer(IDS[0]).await;
+    let (mut second, mut third) = (scene.producer(IDS[1]).await, scene.producer(IDS[2]).await);
+    let committed = write(&mut first, IDS[0]).await;
+    let (aborted, _fenced) = (write(&mut second, IDS[1]).await, write(&mut third, IDS[2]).await);
+    for topic in TOPICS {
+        scene.delete(topic).await;
+    }
+    committed.commit().await.unwrap();
+    aborted.abort().await.unwrap();
+    for id in IDS {
+        // This waits until the transaction is complete.
+        scene.producer(id).await;
+    }
+
+    let node = TestNode::start_in(scene.nodes.remove(0).stop().await, busy_upkeep).await;
+    until_healthy(&node, 1).await;
+    scene =
+        Scene { client: Client::connect([node.node.grpc_address().to_string()]).unwrap(), nodes: vec![node] };
+    for topic in TOPICS {
+        scene.undelete(topic).await;
+    }
+
+    write(&mut scene.producer(IDS[1]).await, "next").await.commit().await.unwrap();
+    scene.until_read(&["committed", "next"]).await;
 }

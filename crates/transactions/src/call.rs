@@ -1,6 +1,6 @@
 //! The messages to and from a coordinator. Each may be lost, late or repeated.
 
-use highwater_types::{Marker, TransactionNumber};
+use highwater_types::{Marker, ProducerId, TransactionNumber};
 use prost::{Message, Oneof};
 
 use crate::{Participant, Producer, Transaction};
@@ -37,7 +37,8 @@ pub enum Action {
     /// Answers with one transaction.
     #[prost(message, tag = "7")]
     Describe(()),
-    /// Answers with the shard's transactions, without their participants. If true, only with the unfinished ones.
+    /// Answers with the shard's transactions, without their participants. If true, only with the unfinished ones,
+    /// and with the owed markers.
     #[prost(bool, tag = "8")]
     List(bool),
 }
@@ -99,6 +100,18 @@ pub struct Answer {
     /// An [`End`] had no effect, because it may be meant for an earlier transaction (T3). Close its connection.
     #[prost(bool, tag = "4")]
     pub is_connection_stale: bool,
+    /// The markers that complete transactions owe to topics that were deleted (T7).
+    #[prost(message, repeated, tag = "5")]
+    pub owed: Vec<Markers>,
+}
+
+impl Answer {
+    /// Returns the producer's marker that a participant has missed while its topic was deleted.
+    pub fn owed_to(&self, participant: Participant, producer: ProducerId) -> Option<Marker> {
+        let is_meant =
+            |owed: &&Markers| owed.producer.id() == producer && owed.participants.contains(&participant);
+        self.owed.iter().find(is_meant).map(Markers::marker)
+    }
 }
 
 /// The outcome of a transaction, and the participants that have not confirmed it.

@@ -65,11 +65,12 @@ struct Unfinished {
 }
 
 impl Coordinator {
-    /// Continues with the committed state. The markers of all ending transactions are sent again.
+    /// Continues with the committed state. The owed markers and those of all ending transactions are sent again.
     pub fn take_over(state: TransactionsState, now: Now) -> Self {
         let ids: Vec<String> = state.ids.keys().cloned().collect();
         let mut coordinator = Self { state, expire_at: now.uptime + EXPIRY_INTERVAL, ..Self::default() };
         ids.iter().for_each(|id| coordinator.track(now, id));
+        coordinator.unsent.extend(coordinator.state.owed.all().cloned());
         if mutant!(MarkersNotResent) {
             coordinator.unsent.clear();
         }
@@ -104,12 +105,24 @@ impl Coordinator {
         self.log_at = Some(Duration::ZERO);
     }
 
-    /// Notes that all participants have confirmed these markers. The producer's next transaction may then begin (T2).
+    /// Notes that only these participants, which may be none, still need the marker. Their topics are deleted, so the
+    /// transaction can [complete](Coordinator::complete) without them (T7).
+    pub fn owe(&mut self, markers: &Markers) {
+        let (before, mut left) = (self.state.owed.participants(markers), markers.clone());
+        if self.ending(markers).is_none() {
+            // A late call must not bring back a participant that has confirmed the marker.
+            let before: BTreeSet<_> = before.iter().collect();
+            left.participants.retain(|participant| before.contains(participant));
+        }
+        if left.participants.len() != before.len() {
+            self.log(Change::MarkersOwed(left));
+        }
+    }
+
+    /// Notes that all participants have confirmed these markers, or are owed them. The producer's next transaction may then
+    /// begin (T2).
     pub fn complete(&mut self, now: Now, markers: &Markers) {
-        let Ok(mut status) = self.status(&markers.id) else { return };
-        if status.phase().is_ending()
-            && (status.writer.id(), status.number) == (markers.producer.id(), markers.number)
-        {
+        if let Some(mut status) = self.ending(markers) {
             status.set_phase(if markers.is_commit { Phase::CompleteCommit } else { Phase::CompleteAbort });
             let log_at = self.log_at.or(Some(now.uptime + COMPLETION_LINGER));
             self.update(now, &markers.id, status, Vec::new());
@@ -135,6 +148,14 @@ impl Coordinator {
             std::mem::take(&mut self.unlogged).encode_to_vec()
         });
         (records.unwrap_or_default(), std::mem::take(&mut self.unsent))
+    }
+
+    /// Returns the status of the markers' transaction, unless it is complete.
+    fn ending(&self, markers: &Markers) -> Option<Status> {
+        self.status(&markers.id).ok().filter(|status| {
+            status.phase().is_ending()
+                && (status.writer.id(), status.number) == (markers.producer.id(), markers.number)
+        })
     }
 
     fn log(&mut self, change: Change) {

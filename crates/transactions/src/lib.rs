@@ -1,4 +1,4 @@
-//! The coordinator of transactions, as a replicated state machine. `docs/internals/transactions.md` has the rules T1 to T5.
+//! The coordinator of transactions, as a replicated state machine. `docs/internals/transactions.md` has the rules T1 to T7.
 //!
 //! ```text
 //! Call, tick ─▶ Coordinator ─┬─▶ Records ─▶ the shard's log ─▶ every replica: TransactionsState
@@ -12,6 +12,7 @@ mod call;
 mod coordinator;
 mod error;
 mod ids;
+mod owed_markers;
 mod staged_offsets;
 mod state;
 mod transaction;

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost::{Message, Oneof};
 
+use crate::owed_markers::OwedMarkers;
 use crate::staged_offsets::OffsetsEnd;
-use crate::{OffsetKey, Participant, StagedOffset, StagedOffsets, Status, Transaction};
+use crate::{Markers, OffsetKey, Participant, StagedOffset, StagedOffsets, Status, Transaction};
 
 /// The transactions that a shard coordinates, and the offsets of any transaction that wait in it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -13,6 +14,7 @@ pub struct TransactionsState {
     /// Only an unfinished transaction has participants.
     pub(crate) ids: BTreeMap<String, (Status, BTreeSet<Participant>)>,
     pub(crate) offsets: StagedOffsets,
+    pub(crate) owed: OwedMarkers,
     pub(crate) last_producer_id: i64,
 }
 
@@ -26,7 +28,7 @@ pub struct Records {
 
 #[derive(Clone, PartialEq, Eq, Hash, Message)]
 pub(crate) struct Record {
-    #[prost(oneof = "Change", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Change", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub(crate) change: Option<Change>,
 }
 
@@ -47,6 +49,9 @@ pub(crate) enum Change {
     /// Forgets the ends up to this time.
     #[prost(int64, tag = "7")]
     OffsetEndsExpired(i64),
+    /// Replaces the participants that are owed this transaction's marker. Added in feature level 19.
+    #[prost(message, tag = "8")]
+    MarkersOwed(Markers),
 }
 
 impl TransactionsState {
@@ -68,7 +73,8 @@ impl TransactionsState {
     pub fn snapshot(&self) -> Vec<u8> {
         let ids = self.ids.keys().filter_map(|id| self.describe(id)).map(Change::Updated);
         let last_id = (self.last_producer_id > 0).then_some(Change::LastProducerId(self.last_producer_id));
-        let changes = ids.chain(last_id).chain(self.offsets.changes());
+        let owed = self.owed.all().cloned().map(Change::MarkersOwed);
+        let changes = ids.chain(last_id).chain(owed).chain(self.offsets.changes());
         Records { records: changes.map(|change| Record { change: Some(change) }).collect() }.encode_to_vec()
     }
 
@@ -98,6 +104,7 @@ impl TransactionsState {
             Change::OffsetsEnded(end) => self.offsets.end(*end),
             Change::OffsetSuperseded(key) => self.offsets.supersede(key),
             Change::OffsetEndsExpired(until_ms) => self.offsets.ends.retain(|_, end| end.at_ms > *until_ms),
+            Change::MarkersOwed(markers) => self.owed.replace(markers),
         }
     }
 }

@@ -155,10 +155,7 @@ impl Backups {
     async fn wait_for_markers(&self) {
         let mut awaited: Option<Vec<_>> = None;
         loop {
-            let (listed, errors) = self.transactions.list(true).await;
-            let ending = listed.into_iter().filter(|listed| listed.status.phase().is_ending());
-            let ending: Vec<_> = ending.map(|listed| (listed.id, listed.status.number)).collect();
-            if errors.is_empty() {
+            if let Ok(ending) = self.transactions.list_unmarked().await {
                 let awaited = awaited.get_or_insert_with(|| ending.clone());
                 awaited.retain(|transaction| ending.contains(transaction));
                 if awaited.is_empty() {

@@ -1,5 +1,5 @@
-//! Aborts the transactions that a participant has open, but no coordinator knows. That happens if a deleted topic is brought
-//! back, or if a shard has lost entries in a recovery.
+//! Aborts the transactions that a participant has open, but no coordinator knows. That happens after a restore, or if a shard
+//! has lost entries in a recovery.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -37,20 +37,24 @@ impl Transactions {
             .map(|(_, open)| open.producer)
             .chain(offsets.iter().map(|(_, (producer, _))| *producer));
         let shards: BTreeSet<_> = producers.map(shard_of_producer).collect();
-        let (mut answered, mut unfinished) = (BTreeSet::new(), BTreeMap::new());
+        let (mut answered, mut unfinished) = (BTreeMap::new(), BTreeMap::new());
         for (shard, listed) in
             shards.iter().zip(join_all(shards.iter().map(|shard| self.list_shard(*shard, true))).await)
         {
-            answered.extend(listed.is_ok().then_some(*shard));
+            let Ok(answer) = listed else { continue };
             unfinished
-                .extend(listed.into_iter().flatten().map(|listed| (listed.status.writer.id(), listed.status)));
+                .extend(answer.transactions.iter().map(|listed| (listed.status.writer.id(), listed.status)));
+            answered.insert(*shard, answer);
         }
         let is_unknown = |producer: ProducerId, matches: &dyn Fn(&Status) -> bool| {
-            answered.contains(&shard_of_producer(producer)) && !unfinished.get(&producer).is_some_and(matches)
+            answered.contains_key(&shard_of_producer(producer))
+                && !unfinished.get(&producer).is_some_and(matches)
         };
         records.retain(|(partition, open)| {
+            let answer = answered.get(&shard_of_producer(open.producer));
+            let owed = answer.and_then(|answer| answer.owed_to(partition.id().into(), open.producer));
             partition.is_restored(open)
-                || is_unknown(open.producer, &|status| status.writer.epoch() == open.epoch)
+                || owed.is_none() && is_unknown(open.producer, &|status| status.writer.epoch() == open.epoch)
         });
         offsets.retain(|(_, (producer, number))| is_unknown(*producer, &|status| status.number == number.0));
         // The next round repeats what fails.

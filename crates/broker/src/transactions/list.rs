@@ -2,8 +2,8 @@
 
 use futures_util::future::{BoxFuture, join_all};
 use highwater_controller::FeatureLevel;
-use highwater_transactions::{Action, Call, Transaction, shard_of_producer};
-use highwater_types::{PartitionIndex, ProducerId};
+use highwater_transactions::{Action, Answer, Call, Transaction, shard_of_producer};
+use highwater_types::{PartitionIndex, ProducerId, TransactionNumber};
 
 use super::Transactions;
 use crate::BrokerError;
@@ -34,9 +34,25 @@ impl Transactions {
         producer: ProducerId,
     ) -> BoxFuture<'_, Result<Option<Transaction>, BrokerError>> {
         Box::pin(async move {
-            let unfinished = self.list_shard(shard_of_producer(producer), true).await?;
+            let unfinished = self.list_shard(shard_of_producer(producer), true).await?.transactions;
             Ok(unfinished.into_iter().find(|transaction| transaction.status.writer.id() == producer))
         })
+    }
+
+    /// Lists the decided transactions whose marker an existing partition may lack.
+    pub(crate) async fn list_unmarked(&self) -> Result<Vec<(ProducerId, TransactionNumber)>, BrokerError> {
+        let asked = (0..self.shard_count()).map(|shard| self.list_shard(PartitionIndex(shard), true));
+        let answers = join_all(asked).await;
+        let (image, mut unmarked) = (self.cluster.image(), Vec::new());
+        for answer in answers {
+            let Answer { transactions, mut owed, .. } = answer?;
+            let ending =
+                transactions.iter().map(|listed| listed.status).filter(|status| status.phase().is_ending());
+            unmarked.extend(ending.map(|status| (status.writer.id(), TransactionNumber(status.number))));
+            owed.retain(|owed| owed.participants.iter().any(|to| image.partition((*to).into()).is_some()));
+            unmarked.extend(owed.iter().map(|owed| (owed.marker().producer, owed.marker().number)));
+        }
+        Ok(unmarked)
     }
 
     async fn list_shards(&self, shards: Vec<PartitionIndex>, only_unfinished: bool) -> TransactionList {
@@ -46,7 +62,7 @@ impl Transactions {
             for listed in
                 join_all(shards.into_iter().map(|shard| self.list_shard(shard, only_unfinished))).await
             {
-                errors.extend(listed.map(|listed| transactions.extend(listed)).err());
+                errors.extend(listed.map(|listed| transactions.extend(listed.transactions)).err());
             }
         }
         transactions.sort_by(|one, other| one.id.cmp(&other.id));
@@ -57,8 +73,8 @@ impl Transactions {
         &self,
         shard: PartitionIndex,
         only_unfinished: bool,
-    ) -> Result<Vec<Transaction>, BrokerError> {
+    ) -> Result<Answer, BrokerError> {
         let call = Call { shard: shard.0, id: String::new(), action: Some(Action::List(only_unfinished)) };
-        Ok(self.route(self.shard(shard)?, call).await?.transactions)
+        self.route(self.shard(shard)?, call).await
     }
 }

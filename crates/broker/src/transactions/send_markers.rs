@@ -1,4 +1,5 @@
-//! Sends the markers of each decided transaction until all participants have confirmed them (T2).
+//! Sends the markers of each decided transaction until all participants have confirmed them (T2). The marker for a
+//! deleted topic waits until the topic is brought back or erased (T7).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,11 +9,12 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::FuturesUnordered;
+use highwater_controller::{FeatureLevel, MetadataImage};
 use highwater_partition::PartitionError;
-use highwater_transactions::{Markers, Message as _, Participant};
-use highwater_types::{Marker, PartitionId, TransactionNumber};
+use highwater_transactions::{Markers, Message as _, Participant, shard_of_producer};
+use highwater_types::{Marker, PartitionId, Term, TransactionNumber};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Transactions, decode};
 use crate::replicas::Decided;
@@ -22,9 +24,11 @@ use crate::{BrokerError, LeaderHint};
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const RETRY_INTERVAL_MAX: Duration = Duration::from_millis(500);
+/// How long a former coordinator may keep owed markers in its memory.
+const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Transactions {
-    /// The queue is bounded by the number of ids, because each waits for its markers.
+    /// The queue is bounded by the number of ids, because each waits for its markers, plus the owed markers.
     pub(crate) async fn send_markers(&self, mut decided: mpsc::UnboundedReceiver<Decided>) {
         let mut sending = FuturesUnordered::new();
         loop {
@@ -46,12 +50,7 @@ impl Transactions {
 
     async fn finish(&self, (shard, term, mut markers): Decided) {
         let mut pause = RETRY_INTERVAL_MIN;
-        while self
-            .replicas
-            .group(shard)
-            .map(|group| group.status())
-            .is_some_and(|status| status.is_leader && status.term == term)
-        {
+        while self.coordinates(shard, term) {
             let mut by_leader: BTreeMap<_, (_, Vec<Participant>)> = BTreeMap::new();
             for participant in std::mem::take(&mut markers.participants) {
                 let leader = self.leader_elsewhere(participant.into());
@@ -66,17 +65,55 @@ impl Transactions {
                 .map(|(leader, participants)| self.write_on(leader, markers.only_for(participants)));
             markers.participants =
                 join_all(sent).await.into_iter().flat_map(|left| left.participants).collect();
-            // A deleted topic needs no marker, but this node may just not know the topic yet.
-            let exists =
-                |participant: &Participant| self.cluster.image().partition((*participant).into()).is_some();
-            if !markers.participants.iter().all(exists) && self.cluster.refresh().await.is_ok() {
-                markers.participants.retain(exists);
+            let may_complete = self.are_only_owed(&mut markers).await;
+            if !may_complete || !self.complete(shard, markers.clone()).await {
+                sleep(pause).await;
+                pause = (2 * pause).min(RETRY_INTERVAL_MAX);
+            } else if markers.participants.is_empty() {
+                return;
+            } else {
+                self.wait_while_deleted(shard, term, &markers).await;
+                pause = RETRY_INTERVAL_MIN;
             }
-            if markers.participants.is_empty() && self.complete(shard, markers.clone()).await {
+        }
+    }
+
+    fn coordinates(&self, shard: PartitionId, term: Term) -> bool {
+        let status = self.replicas.group(shard).map(|group| group.status());
+        status.is_some_and(|status| status.is_leader && status.term == term)
+    }
+
+    /// Removes the participants that are gone for good. Returns whether all others belong to deleted topics.
+    async fn are_only_owed(&self, markers: &mut Markers) -> bool {
+        if markers.participants.is_empty() {
+            return true;
+        }
+        // This node may just not know a topic yet.
+        if any_exists(&self.cluster.image(), markers) || self.cluster.refresh().await.is_err() {
+            return false;
+        }
+        let image = self.cluster.image();
+        if any_exists(&image, markers) {
+            return false;
+        }
+        markers.participants.retain(|participant| may_return(&image, *participant));
+        if !markers.participants.is_empty() && !image.has_level(FeatureLevel::OWED_MARKERS) {
+            tracing::warn!(id = %markers.id, "a deleted topic misses a transaction's outcome, and may show another one if it is brought back; finish the upgrade to prevent this");
+            markers.participants.clear();
+        }
+        true
+    }
+
+    async fn wait_while_deleted(&self, shard: PartitionId, term: Term, markers: &Markers) {
+        let mut images = self.cluster.watch();
+        while self.coordinates(shard, term) {
+            let image = Arc::clone(&images.borrow_and_update());
+            if !markers.participants.iter().all(|participant| may_return(&image, *participant)) {
                 return;
             }
-            sleep(pause).await;
-            pause = (2 * pause).min(RETRY_INTERVAL_MAX);
+            if let Ok(Err(_stopped)) = timeout(LEADERSHIP_CHECK_INTERVAL, images.changed()).await {
+                return sleep(RETRY_INTERVAL_MAX).await;
+            }
         }
     }
 
@@ -86,6 +123,7 @@ impl Transactions {
             return false;
         };
         let completed = shard.with_transactions(move |coordinator, now| {
+            coordinator.owe(&markers);
             coordinator.complete(now, &markers);
             completion.notify_waiters();
         });
@@ -121,13 +159,27 @@ impl Transactions {
         };
         tracing::debug!(partition = %id, ?marker, %error, "a marker will be sent again");
         if error == PartitionError::MarkerUnverified
-            && let Ok(current) = self.unfinished_of(marker.producer).await
+            && let Ok(answer) = self.list_shard(shard_of_producer(marker.producer), true).await
         {
-            match current.filter(|current| TransactionNumber(current.status.number) == marker.number) {
-                Some(current) => partition.admit(marker.producer, current.status.writer.epoch(), marker.number),
+            let ending = answer.transactions.iter().map(|listed| listed.status).find(|status| {
+                status.writer.id() == marker.producer && TransactionNumber(status.number) == marker.number
+            });
+            let owed = answer.owed_to(id.into(), marker.producer).filter(|owed| owed.number == marker.number);
+            match ending.map(|status| status.writer.epoch()).or(owed.map(|owed| owed.epoch)) {
+                Some(epoch) => partition.admit(marker.producer, epoch, marker.number),
                 None => return true,
             }
         }
         false
     }
+}
+
+fn any_exists(image: &MetadataImage, markers: &Markers) -> bool {
+    markers.participants.iter().any(|participant| image.partition((*participant).into()).is_some())
+}
+
+fn may_return(image: &MetadataImage, participant: Participant) -> bool {
+    image
+        .deleted_topic(PartitionId::from(participant).topic)
+        .is_some_and(|deleted| deleted.restorable.is_some())
 }

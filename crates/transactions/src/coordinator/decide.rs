@@ -33,7 +33,10 @@ impl Coordinator {
             Action::Describe(()) => {
                 answer.transactions.push(self.state.describe(id).ok_or(TransactionError::UnknownId)?)
             }
-            Action::List(true) => answer.transactions = self.list(self.unfinished.keys()),
+            Action::List(true) => {
+                answer.transactions = self.list(self.unfinished.keys());
+                answer.owed = self.state.owed.all().cloned().collect();
+            }
             Action::List(false) => answer.transactions = self.list(self.state.ids.keys()),
         }
         Ok(answer)
@@ -100,6 +103,10 @@ impl Coordinator {
                 return Err(TransactionError::NotEnlisted);
             }
             if status.phase().is_ending() && !mutant!(MarkersNotAwaited) {
+                return Err(TransactionError::Ending);
+            }
+            // This transaction's marker would otherwise also end the records of the earlier one (T7).
+            if self.state.owed.concern(status.producer.id(), &new) {
                 return Err(TransactionError::Ending);
             }
             if known.len() + new.len() > TRANSACTION_PARTITIONS_MAX {

@@ -97,3 +97,28 @@ fn the_largest_transaction_outlives_a_snapshot() {
 
     assert_eq!(scene.confirm_markers().participants.len(), TRANSACTION_PARTITIONS_MAX);
 }
+
+#[test]
+fn an_owed_marker_outlives_a_snapshot_and_holds_up_only_its_own_partition() {
+    let mut scene = Scene::default();
+    let producer = scene.init("a").unwrap();
+    scene.enlist("a", producer, 1).unwrap();
+    let producer = scene.commit("a", producer).unwrap();
+    let owed = scene.coordinator.take_output(scene.now()).1.remove(0);
+    scene.coordinator.owe(&owed);
+    scene.coordinator.complete(scene.now(), &owed);
+    scene.enlist("a", producer, 1).unwrap();
+
+    let mut restored = TransactionsState::default();
+    restored.apply_encoded(&scene.coordinator.state.snapshot()).unwrap();
+    scene.coordinator = Coordinator::take_over(restored, scene.now());
+
+    assert_eq!(scene.coordinator.take_output(scene.now()).1.remove(0), owed);
+    let again =
+        Action::Enlist(Enlist { producer, participants: owed.participants.clone(), only_verifies: false });
+    assert_eq!(scene.call("a", again.clone()), Err(TransactionError::Ending));
+    scene.coordinator.owe(&owed.only_for(Vec::new()));
+    // Another sender of the same markers is late.
+    scene.coordinator.owe(&owed);
+    scene.call("a", again).unwrap();
+}
