@@ -143,8 +143,7 @@ impl<R: Replica> Shard<R> {
         self.decide(move |DecisionContext { coordinator, transactions, now, topics }| {
             let decision = coordinator.commit(now, topics, &request);
             // Where the last commit wins, a marker that is still on its way must not undo this one.
-            let results = request.offsets.iter().zip(decision.answer.iter().flatten());
-            for (commit, _) in results.filter(|(commit, result)| commit.may_rewind && result.is_ok()) {
+            for commit in accepted(&request.offsets, &decision).filter(|commit| commit.may_rewind) {
                 transactions.supersede_offsets(request.group.as_str(), commit.partition.into());
             }
             decision
@@ -162,8 +161,14 @@ impl<R: Replica> Shard<R> {
         group: GroupName,
         offsets: Vec<(PartitionId, Offset)>,
     ) -> Result<Vec<Result<(), GroupsError>>, CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.reset_offsets(now, topics, &group, &offsets))
-            .await
+        self.decide(move |DecisionContext { coordinator, transactions, now, topics }| {
+            let decision = coordinator.reset_offsets(now, topics, &group, &offsets);
+            for (partition, _) in accepted(&offsets, &decision) {
+                transactions.supersede_offsets(group.as_str(), (*partition).into());
+            }
+            decision
+        })
+        .await
     }
 
     /// Deletes committed offsets. Returns one result per partition, in order.
@@ -175,8 +180,12 @@ impl<R: Replica> Shard<R> {
         group: GroupName,
         partitions: Vec<PartitionId>,
     ) -> Result<Vec<Result<(), GroupsError>>, CoordinatorError> {
-        self.submit(move |coordinator, now, topics| {
-            coordinator.delete_offsets(now, topics, &group, &partitions)
+        self.decide(move |DecisionContext { coordinator, transactions, now, topics }| {
+            let decision = coordinator.delete_offsets(now, topics, &group, &partitions);
+            for partition in accepted(&partitions, &decision) {
+                transactions.supersede_offsets(group.as_str(), (*partition).into());
+            }
+            decision
         })
         .await
     }
@@ -186,7 +195,14 @@ impl<R: Replica> Shard<R> {
     /// # Errors
     /// See [`CoordinatorError`].
     pub async fn delete_group(&self, group: GroupName) -> Result<(), CoordinatorError> {
-        self.submit(move |coordinator, now, topics| coordinator.delete_group(now, topics, &group)).await
+        self.decide(move |DecisionContext { coordinator, transactions, now, topics }| {
+            let decision = coordinator.delete_group(now, topics, &group);
+            if decision.answer.is_ok() {
+                transactions.supersede_group(group.as_str());
+            }
+            decision
+        })
+        .await
     }
 
     /// Reads the durable state of the groups. It reflects all requests that were answered before this call.
@@ -261,4 +277,16 @@ impl<R: Replica> Shard<R> {
         let stopped = || CoordinatorError::OutcomeUnknown { reason: "the node is being stopped".to_owned() };
         answer.await.unwrap_or_else(|_| Err(stopped()))
     }
+}
+
+/// Returns the items of a request whose result is `Ok`.
+fn accepted<'a, T>(
+    items: &'a [T],
+    decision: &'a Decision<Vec<Result<(), GroupsError>>>,
+) -> impl Iterator<Item = &'a T> {
+    items
+        .iter()
+        .zip(decision.answer.iter().flatten())
+        .filter(|(_, result)| result.is_ok())
+        .map(|(item, _)| item)
 }

@@ -1,6 +1,6 @@
 //! Tests what Kafka's clients see of transactions, with both versions of KIP-890.
 
-use highwater_client::{Admin, Client, v1};
+use highwater_client::{Admin, Client, TopicPartition, v1};
 use highwater_kafka::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
@@ -22,7 +22,7 @@ use highwater_kafka::messages::txn_offset_commit::{
 };
 use highwater_kafka::{Api, ErrorCode};
 use highwater_records::BatchBuilder;
-use highwater_types::{Clock as _, ProducerEpoch, ProducerId, Sequence, SystemClock};
+use highwater_types::{Clock as _, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, SystemClock};
 
 use crate::support::kafka_client::KafkaClient;
 use crate::support::{TestNode, soon, until_healthy, until_led, with_kafka};
@@ -147,6 +147,21 @@ impl Producer {
         data.aborted_transactions.iter().flatten().map(|aborted| aborted.first_offset).collect()
     }
 
+    async fn stage_offset(&mut self, committed_offset: i64) {
+        let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset, ..Default::default() }];
+        let topics = vec![TxnOffsetCommitRequestTopic { name: TOPIC.into(), partitions, ..Default::default() }];
+        let request = TxnOffsetCommitRequest {
+            transactional_id: ID.into(),
+            group_id: ID.into(),
+            producer_id: self.id,
+            producer_epoch: self.epoch,
+            topics,
+            ..Default::default()
+        };
+        let staged: TxnOffsetCommitResponse = self.client.call_version(Api::TxnOffsetCommit, 5, &request).await;
+        assert_eq!(staged.topics[0].partitions[0].error_code, 0);
+    }
+
     async fn group_offset(&mut self, require_stable: bool) -> Result<i64, i16> {
         let topics = Some(vec![OffsetFetchRequestTopic { name: TOPIC.into(), partition_indexes: vec![0] }]);
         let request = OffsetFetchRequest { group_id: ID.into(), topics, require_stable, ..Default::default() };
@@ -217,19 +232,7 @@ async fn a_commit_after_the_timeout_counts_as_fenced() {
 async fn an_offset_is_unstable_until_its_transaction_ends_and_counts_only_after_a_commit() {
     let (_node, mut producer) = started(NEWER, 60_000).await;
     for (commits, expected) in [(false, -1), (true, 7)] {
-        let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset: 7, ..Default::default() }];
-        let topics = vec![TxnOffsetCommitRequestTopic { name: TOPIC.into(), partitions, ..Default::default() }];
-        let request = TxnOffsetCommitRequest {
-            transactional_id: ID.into(),
-            group_id: ID.into(),
-            producer_id: producer.id,
-            producer_epoch: producer.epoch,
-            topics,
-            ..Default::default()
-        };
-        let staged: TxnOffsetCommitResponse =
-            producer.client.call_version(Api::TxnOffsetCommit, 5, &request).await;
-        assert_eq!(staged.topics[0].partitions[0].error_code, 0);
+        producer.stage_offset(7).await;
         assert_eq!(producer.group_offset(false).await, Ok(-1));
         assert_eq!(producer.group_offset(true).await, Err(ErrorCode::UnstableOffsetCommit.code()));
 
@@ -261,4 +264,32 @@ async fn after_an_undelete_a_commit_in_the_same_epoch_leaves_aborted_records_abo
 
     assert_eq!((producer.produce(1).await, producer.end(true).await.error_code), (0, 0));
     assert_eq!(producer.aborted_below(4).await, [0]);
+}
+
+#[tokio::test]
+async fn a_pending_transaction_undoes_neither_a_reset_nor_a_deletion() {
+    enum Change {
+        Reset,
+        DeleteOffset,
+        DeleteGroup,
+    }
+    let (node, mut producer) = started(NEWER, 60_000).await;
+    let admin = admin(&node);
+    producer.add_partition().await;
+    for (change, expected) in [(Change::Reset, 0), (Change::DeleteOffset, -1), (Change::DeleteGroup, -1)] {
+        producer.stage_offset(7).await;
+        let partition = TopicPartition::new(TOPIC, PartitionIndex(0));
+        let changed = match change {
+            Change::Reset => admin.reset_offsets(ID, &[(partition, Offset(0))]).await.unwrap().remove(0),
+            Change::DeleteOffset => admin.delete_offsets(ID, &[partition]).await.unwrap().remove(0),
+            Change::DeleteGroup => admin.delete_group(ID).await,
+        };
+        changed.unwrap();
+
+        producer.epoch = producer.end(true).await.producer_epoch;
+
+        // This waits for the markers.
+        producer.add_partition().await;
+        assert_eq!(producer.group_offset(true).await, Ok(expected));
+    }
 }

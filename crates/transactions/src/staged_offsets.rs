@@ -87,6 +87,11 @@ impl StagedOffsets {
         self.by_transaction.keys().map(|(producer, number)| (ProducerId(*producer), TransactionNumber(*number)))
     }
 
+    pub(crate) fn keys_of_group(&self, group: &str) -> Vec<OffsetKey> {
+        let first = OffsetKey { group: group.to_owned(), partition: Participant::default() };
+        self.by_key.range(first..).map(|(key, _)| key).take_while(|key| key.group == group).cloned().collect()
+    }
+
     pub(crate) fn has_ended(&self, (producer_id, number): (i64, i32)) -> bool {
         self.ends
             .get(&producer_id)

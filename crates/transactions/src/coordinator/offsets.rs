@@ -38,7 +38,14 @@ impl Coordinator {
         committed
     }
 
-    /// Drops the staged offsets of a partition, because the group has committed a newer one without a transaction.
+    /// Drops the staged offsets of a deleted group. A marker would otherwise create the group again.
+    pub fn supersede_group(&mut self, group: &str) {
+        for key in self.state.offsets.keys_of_group(group) {
+            self.log(Change::OffsetSuperseded(key));
+        }
+    }
+
+    /// Drops the staged offsets of a partition, because the group's offset was committed, reset or deleted after them.
     pub fn supersede_offsets(&mut self, group: &str, partition: Participant) {
         if self.state.offsets.contains(group, partition) {
             self.log(Change::OffsetSuperseded(OffsetKey { group: group.to_owned(), partition }));
