@@ -67,6 +67,8 @@ impl FeatureLevel {
     pub const BUCKET: Self = Self(18);
     /// A coordinator keeps the markers for deleted topics that can be brought back. Older nodes cannot decode the record.
     pub const OWED_MARKERS: Self = Self(19);
+    /// The group setting `share.isolation.level`. Older nodes would reject it, so their metadata would diverge.
+    pub const SHARE_ISOLATION: Self = Self(19);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every

@@ -165,6 +165,10 @@ impl Handler {
             |batch: &ProducerBatch| batch.sequence != Sequence(0) && !location.knows_producer(batch.producer);
         let first = match producer.filter(resumes) {
             None => FirstSequence::Zero,
+            // Older clients continue their sequence over transactions, also in a topic that was created again.
+            Some(producer) if producer.is_transactional && call.version.number >= ENLISTS_SINCE => {
+                FirstSequence::OfTransaction
+            }
             Some(producer) => {
                 call.wait_for_earlier_produces().await;
                 let had_other_leader = location.may_have_had_other_leader();

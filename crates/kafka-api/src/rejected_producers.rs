@@ -28,6 +28,7 @@ pub(crate) struct ProducerBatch {
     pub(crate) producer: ProducerId,
     epoch: ProducerEpoch,
     pub(crate) sequence: Sequence,
+    pub(crate) is_transactional: bool,
 }
 
 impl ProducerBatch {
@@ -38,6 +39,7 @@ impl ProducerBatch {
             producer: header.producer_id,
             epoch: header.producer_epoch,
             sequence: header.base_sequence,
+            is_transactional: header.attributes.is_transactional(),
         })
     }
 }
@@ -95,7 +97,12 @@ mod tests {
     use super::*;
 
     fn batch(producer: i64, sequence: i32) -> ProducerBatch {
-        ProducerBatch { producer: ProducerId(producer), epoch: ProducerEpoch(0), sequence: Sequence(sequence) }
+        ProducerBatch {
+            producer: ProducerId(producer),
+            epoch: ProducerEpoch(0),
+            sequence: Sequence(sequence),
+            is_transactional: false,
+        }
     }
 
     #[test]

@@ -30,6 +30,11 @@ pub enum PartitionError {
     /// The batch's transaction has ended, or its coordinator has not enlisted the partition.
     #[error("the batch is not part of an open transaction")]
     NotAdmitted,
+    /// The batch would be readable whatever the outcome of its producer's transaction.
+    #[error(
+        "the batch is not transactional, but its producer has an open transaction; commit or abort that first"
+    )]
+    PlainBatchInTransaction,
     /// See [`crate::MarkerVerdict::Unverified`].
     #[error("the marker may be for an earlier transaction than the open one")]
     MarkerUnverified,
@@ -203,6 +208,7 @@ impl PartitionError {
             Self::BatchTooLarge { .. } => ErrorCode::MessageTooLarge,
             // A retry asks the coordinator again, which knows the reason.
             Self::NotAdmitted | Self::MarkerUnverified => ErrorCode::ConcurrentTransactions,
+            Self::PlainBatchInTransaction => ErrorCode::InvalidTransactionState,
             Self::MissingKeys { .. } => ErrorCode::InvalidRecord,
             Self::TimestampOutOfBounds { .. } => ErrorCode::InvalidTimestamp,
             Self::Sequence(error) => error.code(),

@@ -453,6 +453,8 @@ async fn a_groups_settings_are_changed_listed_and_described() {
     assert_eq!(setting(&mut client, GROUP, "billing", timeout).await, ("15000".to_owned(), 5));
     assert_eq!(change(&mut client, GROUP, "billing", &[(timeout, SET, "50000")]).await, 0);
     for (group, name, value, error) in [
+        ("billing", "share.isolation.level", "read_committed", ErrorCode::None),
+        ("billing", "share.isolation.level", "read_uncommitted", ErrorCode::InvalidConfig),
         ("", timeout, "50000", ErrorCode::InvalidRequest),
         ("billing", timeout, "5000", ErrorCode::InvalidConfig),
         ("billing", "retention.ms", "5", ErrorCode::InvalidConfig),

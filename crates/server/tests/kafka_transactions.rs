@@ -98,11 +98,11 @@ impl Producer {
     }
 
     async fn produce(&mut self, sequence: i32) -> i16 {
-        let mut batch = BatchBuilder::new().transactional(true).producer(
-            ProducerId(self.id),
-            ProducerEpoch(self.epoch),
-            Sequence(sequence),
-        );
+        self.send(BatchBuilder::new().transactional(true), sequence).await
+    }
+
+    async fn send(&mut self, builder: BatchBuilder, sequence: i32) -> i16 {
+        let mut batch = builder.producer(ProducerId(self.id), ProducerEpoch(self.epoch), Sequence(sequence));
         batch.append(None, Some(b"value"), &[], SystemClock.now()).unwrap();
         let partition_data =
             vec![PartitionProduceData { index: 0, records: Some(batch.build().unwrap().into_bytes()) }];
@@ -292,4 +292,24 @@ async fn a_pending_transaction_undoes_neither_a_reset_nor_a_deletion() {
         producer.add_partition().await;
         assert_eq!(producer.group_offset(true).await, Ok(expected));
     }
+}
+
+#[tokio::test]
+async fn a_plain_batch_inside_its_producers_transaction_is_refused() {
+    for versions in [OLDER, NEWER] {
+        let (_node, mut producer) = started(versions, 60_000).await;
+        producer.add_partition().await;
+        assert_eq!(producer.produce(0).await, 0);
+        assert_eq!(producer.send(BatchBuilder::new(), 1).await, ErrorCode::InvalidTxnState.code());
+        assert_eq!(producer.produce(1).await, 0);
+    }
+}
+
+#[tokio::test]
+async fn a_first_transactional_batch_that_skips_a_sequence_is_refused_however_often_it_is_sent() {
+    let (_node, mut producer) = started(NEWER, 60_000).await;
+    for _ in 0..2 {
+        assert_eq!(producer.produce(1).await, ErrorCode::OutOfOrderSequenceNumber.code());
+    }
+    assert_eq!((producer.produce(0).await, producer.produce(1).await), (0, 0));
 }

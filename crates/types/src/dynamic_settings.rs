@@ -20,6 +20,8 @@ pub const SHARE_AUTO_OFFSET_RESET: &str = "share.auto.offset.reset";
 pub const SHARE_DELIVERY_COUNT_LIMIT: &str = "share.delivery.count.limit";
 /// Interval between the heartbeats of a share group's members.
 pub const SHARE_HEARTBEAT_INTERVAL: &str = "share.heartbeat.interval.ms";
+/// Which records of transactions a share group gets.
+pub const SHARE_ISOLATION_LEVEL: &str = "share.isolation.level";
 /// Time that a member of a share group has to acknowledge a record.
 pub const SHARE_RECORD_LOCK_DURATION: &str = "share.record.lock.duration.ms";
 /// Time without a heartbeat after which a share group removes a member.
@@ -67,6 +69,12 @@ pub const GROUP_SETTINGS: &[Setting] = &[
         HEARTBEAT_INTERVAL_MS,
         "3000",
         "Interval between the heartbeats of a member of a share group.",
+    ),
+    Setting::without_field(
+        SHARE_ISOLATION_LEVEL,
+        SettingType::Choice { supported: &["read_committed"], unsupported: &["read_uncommitted"] },
+        "read_committed",
+        "A share group gets the records of a transaction only after its commit.",
     ),
     Setting::without_field(
         SHARE_RECORD_LOCK_DURATION,

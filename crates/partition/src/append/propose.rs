@@ -47,6 +47,10 @@ impl<R: Replica> Appender<R> {
         }
         if is_sequenced {
             match self.check_sequence(&batch, first) {
+                Ok(Verdict::New) if !batch.is_transactional() && self.is_producer_in_transaction(&batch) => {
+                    self.answer_head(Err(PartitionError::PlainBatchInTransaction));
+                    return ControlFlow::Continue(());
+                }
                 Ok(Verdict::New) => {}
                 Ok(Verdict::Duplicate { base_offset, timestamp }) => {
                     self.answer_duplicate(base_offset, timestamp, config);
@@ -102,6 +106,12 @@ impl<R: Replica> Appender<R> {
             return ControlFlow::Continue(());
         }
         self.propose_marker((verdict == MarkerVerdict::New).then_some(marker), config, round)
+    }
+
+    /// An admission counts too, because the transaction's first batch may still be in flight.
+    fn is_producer_in_transaction(&self, batch: &Batch) -> bool {
+        let (transactions, producer) = (self.partition.applied.transactions.lock(), batch.producer_id());
+        transactions.open_of(producer).is_some() || transactions.admits(producer, batch.producer_epoch())
     }
 
     /// Such a transaction is aborted soon. Until then, a producer that still runs would continue it, or commit it.

@@ -29,6 +29,9 @@ pub(super) struct Position {
 pub enum FirstSequence {
     /// Only 0. A pipelined batch therefore cannot overtake the producer's first one.
     Zero,
+    /// Only 0, and any other sequence is a gap. The producer begins an epoch with each transaction, and a partition forgets no
+    /// producer during a transaction.
+    OfTransaction,
     /// Any sequence, as in Kafka: the topic may have been created again, or the partition may have forgotten the
     /// producer. The caller must know that the producer will not retry an earlier batch.
     Any,
@@ -55,6 +58,9 @@ impl Sequenced {
             if self.first == Sequence(0) || first == FirstSequence::Any || mutant!(FirstSequenceUnchecked) {
                 return Ok(());
             }
+            if first == FirstSequence::OfTransaction {
+                return self.check_first(Sequence(0));
+            }
             return Err(SequenceError::Unknown {
                 producer: self.producer,
                 epoch: self.epoch,
@@ -69,6 +75,10 @@ impl Sequenced {
             });
         }
         let expected = if self.epoch == position.epoch { position.last.plus(1) } else { Sequence(0) };
+        self.check_first(expected)
+    }
+
+    fn check_first(&self, expected: Sequence) -> Result<(), SequenceError> {
         if self.first != expected {
             return Err(SequenceError::OutOfOrder {
                 producer: self.producer,
