@@ -134,6 +134,8 @@ def test_a_stuck_group_leads_to_its_transaction_which_can_be_aborted(console, no
         until(lambda: api.get(f"/topics/{name}")["partitions"][0]["offsets"]["high_watermark"] != "0")
         api.write(f"/topics/{name}", ["behind it"])
         console.open(f"/topics/{name}/records").shows("no committed record")
+        console.open(f"/topics/{name}/records?search=behind").shows("An open transaction holds back 2 offsets")
+        assert api.get(f"/topics/{name}/records", **{"from": "1"})["held_back"] == "1"
         console.open("/transactions").check_layout("transactions")
         console.open(f"/groups/{name}").shows("A transaction has been open")
         console.follow(api.get("/transactions")["transactions"][0]["transactional_id"])

@@ -91,6 +91,7 @@ def test_a_search_looks_at_keys_values_headers_and_json_fields(api, topic):
 def test_a_reader_passes_the_end_of_a_transaction(node, api, topic):
     node.command("produce", topic.split("/")[2], "--atomic", input="a\n")
     assert api.values(f"{topic}/records", wait_ms=60000) == ["a"]
+    assert api.values(f"{topic}/records", **{"from": "-1"}) == ["a"]
 
 
 def test_a_tail_outlives_a_leader_and_resumes_on_another_node_without_a_gap(tmp_path):

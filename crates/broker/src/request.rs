@@ -6,7 +6,8 @@ use bytes::Bytes;
 use highwater_partition::{Fetched, FirstSequence, Isolation, NewRecord, OffsetQuery};
 use highwater_types::limits::NAME_KEPT_BYTES_MAX;
 use highwater_types::{
-    ClusterId, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, TopicId,
+    ClusterId, LeaderEpoch, LogEnds, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs,
+    TopicId,
 };
 
 use crate::error::BrokerError;
@@ -117,8 +118,8 @@ pub struct OffsetLookup {
 pub struct FoundOffset {
     /// Matching offset, or `None` if no record matches.
     pub offset: Option<Offset>,
-    /// For the last stable offset: see [`highwater_partition::Partition::records_end`].
-    pub records_end: Option<Offset>,
+    /// Set only for a query for the last stable offset.
+    pub ends: Option<LogEnds>,
     /// Timestamp of the record at this offset. Set only for queries by time.
     pub timestamp: Option<TimestampMs>,
     /// Leader epoch of the record at this offset. If the offset is the end of the log, this is the current

@@ -45,3 +45,11 @@ pub fn print_text(text: &str) -> Result<(), CliError> {
 pub fn say(text: &str) {
     let _ = print_above(|| writeln!(io::stderr().lock(), "{}", escaped_lines(text)));
 }
+
+/// Tells the user how many offsets readers cannot get yet, unless there are none.
+pub fn warn_of_held_back(offsets: u64) {
+    if offsets > 0 {
+        let offsets = counted(offsets, "offset");
+        say(&format!("warning: an open transaction holds back {offsets}: see `highwater transaction list`"));
+    }
+}

@@ -32,7 +32,7 @@ use highwater_proto::v1::{
     TopicSummary, UndeleteTopicRequest, UndeleteTopicResponse, delete_records_result, describe_topics_result,
     offset_query, offset_result,
 };
-use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs};
+use highwater_types::{ErrorCode, LogEnds, Offset, PartitionIndex, TimestampMs};
 use tonic::Request;
 
 use crate::cluster::Cluster;
@@ -257,6 +257,20 @@ impl Admin {
     ) -> Result<Vec<Option<Offset>>, ClientError> {
         let query = offset_query::Query::Place(place.into());
         Ok(self.list_offsets(topic, partitions, query).await?.into_iter().map(offset_of).collect())
+    }
+
+    /// Returns the last stable offset and the high watermark of each partition, in request order. They differ while a
+    /// transaction is open. [`OffsetPlace::Latest`] finds only the first. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Admin::offsets`].
+    pub async fn log_ends(
+        &self,
+        topic: &str,
+        partitions: &[PartitionIndex],
+    ) -> Result<Vec<LogEnds>, ClientError> {
+        let query = offset_query::Query::Place(OffsetPlace::Latest.into());
+        Ok(self.list_offsets(topic, partitions, query).await?.iter().map(FoundOffset::log_ends).collect())
     }
 
     /// For each partition, in request order, returns the offset of the first record whose timestamp is

@@ -209,7 +209,7 @@ impl Consumer {
         self.assignment.lag()
     }
 
-    /// Asks the leaders for the exact high watermarks of the assigned partitions.
+    /// Asks the leaders for the last stable offsets of the assigned partitions.
     pub(crate) fn end_offsets(
         &self,
     ) -> impl Future<Output = Result<Vec<(PartitionIndex, Offset)>, ClientError>> + use<> {

@@ -258,7 +258,8 @@ pub use highwater_proto::v1;
 pub use highwater_records::{Compression, Header, Record};
 /// Offsets, ids, clocks, randomness and the cluster's error codes.
 pub use highwater_types::{
-    Clock, ClusterId, ErrorCode, NodeId, Offset, PartitionIndex, Random, SystemClock, SystemRandom, TimestampMs,
+    Clock, ClusterId, ErrorCode, HighWatermark, LastStableOffset, LogEnds, NodeId, Offset, PartitionIndex,
+    Random, SystemClock, SystemRandom, TimestampMs,
 };
 
 /// Compiles the README's examples and runs those that need no server.

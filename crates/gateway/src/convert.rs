@@ -182,10 +182,12 @@ pub(crate) fn produced(produced: &Produced) -> v1::ProduceResponse {
 /// Converts fetched batches for a response.
 pub(crate) fn batches(fetched: Fetched) -> v1::RecordData {
     v1::RecordData {
+        // Clients compare their position with this field to see whether they have reached the end.
+        high_watermark: fetched.readable_end().0,
+        held_back: fetched.held_back(),
         batches: fetched.batches,
         records: Vec::new(),
         next_offset: fetched.next_offset.0,
-        high_watermark: fetched.high_watermark.0,
         log_start_offset: fetched.log_start.0,
         high_watermark_is_exact: fetched.high_watermark_is_exact,
         leader_epoch: write_epoch(fetched.leader_epoch),

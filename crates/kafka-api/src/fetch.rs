@@ -135,8 +135,8 @@ impl Handler {
             Ok((fetched, follower)) => PartitionData {
                 partition_index,
                 preferred_read_replica: follower.map_or(-1, |node| self.options.ids.broker(node)),
-                high_watermark: fetched.high_watermark.0,
-                last_stable_offset: fetched.last_stable_offset.0,
+                high_watermark: fetched.high_watermark.offset().0,
+                last_stable_offset: fetched.last_stable_offset.offset().0,
                 log_start_offset: fetched.log_start.0,
                 aborted_transactions: (request.isolation_level == READ_COMMITTED).then(|| {
                     fetched

@@ -73,7 +73,7 @@ impl Partition {
             && let Some(end) =
                 when_to_compact::next_goal(&self.files(), clean_below.max(watermarks.log_start()), &config, now)
         {
-            goals.clean_below = end.min(self.last_stable_offset()).max(goals.clean_below);
+            goals.clean_below = end.min(self.last_stable_offset().offset()).max(goals.clean_below);
         }
         if now.0.saturating_sub(goals.marked_at.0) >= config.delete_retention_ms {
             goals.drop_tombstones_below = goals.mark;
@@ -111,7 +111,7 @@ impl Partition {
             return Err(PartitionError::NotCompacted);
         }
         self.inner.serving_status()?;
-        let mut end = self.last_stable_offset();
+        let mut end = self.last_stable_offset().offset();
         if config.min_compaction_lag_ms > 0 {
             let since = self.inner.clock.now().0.saturating_sub(config.min_compaction_lag_ms);
             end = self

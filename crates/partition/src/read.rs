@@ -10,7 +10,7 @@ use bytes::Bytes;
 use highwater_archive::{Download, Read};
 use highwater_storage::segment::LogSlices;
 use highwater_types::limits::FETCH_BYTES_MAX;
-use highwater_types::{LeaderEpoch, Offset, ProducerId, TimestampMs, mutant};
+use highwater_types::{HighWatermark, LastStableOffset, LeaderEpoch, Offset, ProducerId, TimestampMs, mutant};
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::PartitionError;
@@ -33,9 +33,9 @@ pub struct Fetched {
     /// no batches.
     pub next_offset: Offset,
     /// First offset not yet committed by Raft, as far as this replica knows.
-    pub high_watermark: Offset,
+    pub high_watermark: HighWatermark,
     /// See [`Partition::last_stable_offset`].
-    pub last_stable_offset: Offset,
+    pub last_stable_offset: LastStableOffset,
     /// For [`Isolation::Committed`]: from each of these offsets on, the producer's batches are aborted up to its next marker.
     pub aborted: Vec<(Offset, ProducerId)>,
     /// Whether the high watermark is exact. Only a serving leader can guarantee this, because a follower's high
@@ -51,6 +51,17 @@ impl Fetched {
     /// Returns the total size of all batches in bytes.
     pub fn size_bytes(&self) -> usize {
         self.batches.iter().map(Bytes::len).sum()
+    }
+
+    /// Returns where the log ends for this reader of committed records. One that has started behind an open transaction
+    /// is at its end too.
+    pub fn readable_end(&self) -> Offset {
+        self.last_stable_offset.offset().max(self.next_offset).min(self.high_watermark.offset())
+    }
+
+    /// Returns how many offsets an open transaction keeps from this reader.
+    pub fn held_back(&self) -> u64 {
+        self.high_watermark.offset().0.abs_diff(self.readable_end().0)
     }
 }
 
@@ -127,14 +138,14 @@ impl<R: Replica> Partition<R> {
         let high_watermark_is_exact = self.check_readable(source, offset)?;
         let watermarks = self.inner.watermarks();
         let (high_watermark, last_stable_offset) =
-            (watermarks.high_watermark(), self.stable_within(watermarks));
-        let below = if isolation == Isolation::Uncommitted { high_watermark } else { last_stable_offset };
+            (HighWatermark(watermarks.high_watermark()), self.stable_within(watermarks));
+        let below = isolation.end(last_stable_offset, high_watermark);
         let mut fetched = Fetched {
             batches: Vec::new(),
             has_gaps: false,
             is_downloading: false,
             next_offset: offset,
-            high_watermark: if isolation == Isolation::Filtered { below } else { high_watermark },
+            high_watermark,
             last_stable_offset,
             aborted: Vec::new(),
             high_watermark_is_exact,
@@ -153,7 +164,7 @@ impl<R: Replica> Partition<R> {
                 (slices.slices, slices.next_offset, has_gaps);
             match self.inner.applied.first_open() {
                 // A read that begins in a gap may end in records that have just been committed.
-                None => fetched.last_stable_offset = below.max(slices.next_offset),
+                None => fetched.last_stable_offset = LastStableOffset(below.max(slices.next_offset)),
                 Some(_) if isolation == Isolation::Uncommitted => {}
                 // Boxed, because every fetch would otherwise carry this future.
                 Some(_) => Box::pin(self.isolate(isolation, offset, dropped_below, &mut fetched)).await?,
@@ -165,7 +176,7 @@ impl<R: Replica> Partition<R> {
             self.check_readable(source, offset)?;
             return Err(error);
         }
-        fetched.high_watermark = fetched.high_watermark.max(fetched.next_offset);
+        fetched.high_watermark = fetched.high_watermark.max(HighWatermark(fetched.next_offset));
         Ok(fetched)
     }
 
@@ -315,11 +326,7 @@ impl<R: Replica> Partition<R> {
         let registration = self.inner.applied.waiters.register(Arc::clone(waiter));
         // Check after registering, so that no wake-up is missed in between.
         let watermarks = self.inner.watermarks();
-        let end = if isolation == Isolation::Uncommitted {
-            watermarks.high_watermark()
-        } else {
-            self.stable_within(watermarks)
-        };
+        let end = isolation.end(self.stable_within(watermarks), HighWatermark(watermarks.high_watermark()));
         if self.check_readable(source, from).is_err() {
             waiter.wake();
         } else if end > from {
@@ -381,7 +388,7 @@ impl<R: Replica> Partition<R> {
             OffsetQuery::LatestTiered => Ok(uploaded(1)),
             OffsetQuery::EarliestPendingUpload => Ok(uploaded(0)),
             OffsetQuery::Latest => Ok(Some((high_watermark, TimestampMs::NONE))),
-            OffsetQuery::LastStable => Ok(Some((self.stable_within(watermarks), TimestampMs::NONE))),
+            OffsetQuery::LastStable => Ok(Some((self.stable_within(watermarks).offset(), TimestampMs::NONE))),
             OffsetQuery::AtTime(time) => replica.offset_for_time(time, log_start, high_watermark),
             OffsetQuery::MaxTimestamp => match replica.max_timestamp()? {
                 Some((offset, time)) if offset < log_start => {

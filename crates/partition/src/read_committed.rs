@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_records::{Batch, TransactionScan, split_compacted_batches};
-use highwater_types::Offset;
+use highwater_types::{HighWatermark, LastStableOffset, Offset};
 use tokio::time::{Instant, timeout_at};
 
 use crate::replica::Replica;
@@ -25,9 +25,19 @@ pub enum Isolation {
     Uncommitted,
     /// The log below the last stable offset. The reader skips markers, and the batches in [`Fetched::aborted`].
     Committed,
-    /// The same without these batches, for a reader that knows nothing of transactions. For it, the last stable offset is the
-    /// high watermark, and [`Fetched::next_offset`] can advance without any batch.
+    /// The same without these batches, for a reader that knows nothing of transactions. For it,
+    /// [`Fetched::next_offset`] can advance without any batch.
     Filtered,
+}
+
+impl Isolation {
+    /// Returns the first offset that such a reader cannot get yet.
+    pub fn end(self, last_stable: LastStableOffset, high_watermark: HighWatermark) -> Offset {
+        match self {
+            Self::Uncommitted => high_watermark.offset(),
+            Self::Committed | Self::Filtered => last_stable.offset(),
+        }
+    }
 }
 
 impl<R: Replica> Partition<R> {
@@ -42,8 +52,8 @@ impl<R: Replica> Partition<R> {
         let mut batches = parse(offset, &fetched.batches)?;
         let count = batches.len();
         // A read of the history does not stop at the last stable offset.
-        batches.retain(|batch| batch.base_offset() < fetched.last_stable_offset);
-        fetched.next_offset = fetched.next_offset.min(fetched.last_stable_offset);
+        batches.retain(|batch| batch.base_offset() < fetched.last_stable_offset.offset());
+        fetched.next_offset = fetched.next_offset.min(fetched.last_stable_offset.offset());
         let (end, mut scan) = (fetched.next_offset, TransactionScan::default());
         batches.iter().for_each(|batch| scan.add(batch, end));
         if !scan.is_decided() {
@@ -72,6 +82,11 @@ impl<R: Replica> Partition<R> {
         }
         if batches.len() < count {
             (fetched.batches, fetched.has_gaps) = (batches.into_iter().map(Batch::into_bytes).collect(), true);
+        }
+        // Compaction has removed all that was left before an open transaction. Kafka's consumers advance only by batches.
+        if isolation == Isolation::Committed && fetched.batches.is_empty() && offset < end {
+            let last = Offset(end.0 - 1);
+            fetched.batches.push(Batch::placeholder().stamp(last, self.leader_epoch_at(last)).to_bytes());
         }
         Ok(())
     }

@@ -1,6 +1,9 @@
 //! The partition as a participant of transactions. The caller talks to their coordinators.
 
-use highwater_types::{Marker, Offset, ProducerEpoch, ProducerId, TransactionNumber, mutant};
+use highwater_types::{
+    HighWatermark, LastStableOffset, LogEnds, Marker, Offset, ProducerEpoch, ProducerId, TransactionNumber,
+    mutant,
+};
 use tokio::time::Instant;
 
 use crate::append::{NewAppend, Work};
@@ -10,16 +13,26 @@ use crate::{OpenTransaction, Partition, PartitionError};
 impl<R: Replica> Partition<R> {
     /// Returns the first offset of the oldest open transaction, or else the high watermark. The markers of all records below it
     /// are readable.
-    pub fn last_stable_offset(&self) -> Offset {
+    pub fn last_stable_offset(&self) -> LastStableOffset {
         self.stable_within(self.inner.watermarks())
     }
 
+    /// Returns the ends of the log, as far as this replica knows.
+    pub fn log_ends(&self) -> LogEnds {
+        let watermarks = self.inner.watermarks();
+        LogEnds::new(
+            self.stable_within(watermarks),
+            HighWatermark(watermarks.high_watermark()),
+            self.records_end(),
+        )
+    }
+
     /// The watermarks must be read first: a transaction counts as open before they include its first batch.
-    pub(crate) fn stable_within(&self, watermarks: highwater_storage::Watermarks) -> Offset {
+    pub(crate) fn stable_within(&self, watermarks: highwater_storage::Watermarks) -> LastStableOffset {
         let first_open = self.inner.applied.first_open().filter(|_| !mutant!(OpenRecordsRead));
-        first_open.map_or(watermarks.high_watermark(), |first| {
+        LastStableOffset(first_open.map_or(watermarks.high_watermark(), |first| {
             first.clamp(watermarks.log_start(), watermarks.high_watermark())
-        })
+        }))
     }
 
     /// Returns the offset after which there are only markers, aborted records and open ones. `None` without transactions.

@@ -6,6 +6,7 @@
 
 mod error_detail;
 mod grpc_status_code;
+mod log_ends;
 mod released_traits;
 mod unary;
 

@@ -29,6 +29,18 @@ impl Batch {
         Self::assemble(header, &plain.bytes[field::RECORDS..])
     }
 
+    /// Builds a batch that takes one offset and means nothing: the commit marker of no producer. Every reader of
+    /// committed records can skip a marker, which is not true of a batch without records.
+    pub fn placeholder() -> Self {
+        let marker = Marker {
+            producer: ProducerId::NONE,
+            epoch: ProducerEpoch(-1),
+            number: TransactionNumber(0),
+            is_commit: true,
+        };
+        Self::of_marker(marker, TimestampMs(0))
+    }
+
     /// Turns a batch of a committed transaction into one that needs no marker. Does not verify the old checksum.
     #[must_use]
     pub fn without_transaction(self) -> Self {

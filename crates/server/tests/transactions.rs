@@ -3,19 +3,25 @@
 use std::time::Duration;
 
 use highwater_client::{
-    Client, ClientError, GroupConsumerConfig, PartitionIndex, ProducerRecord, Transaction, TransactionConfig,
-    TransactionalProducer, v1,
+    Client, ClientError, GroupConsumerConfig, Offset, PartitionIndex, ProducerRecord, TopicPartition,
+    Transaction, TransactionConfig, TransactionalProducer, v1,
 };
+use highwater_kafka::Api;
+use highwater_kafka::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use highwater_records::split_compacted_batches;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
 use tokio::time::sleep;
 
+use crate::support::kafka_client::KafkaClient;
 use crate::support::share_member::Member;
 use crate::support::work_queues::{Taker, body, create, queues};
 use crate::support::{self, TestNode, busy_upkeep, contents, soon, until_healthy, with_kafka};
 
 const TOPICS: [&str; 2] = ["orders", "invoices"];
 const ID: &str = "checkout";
+const READ_UNCOMMITTED: i8 = 0;
+const READ_COMMITTED: i8 = 1;
 
 struct Scene {
     nodes: Vec<TestNode>,
@@ -151,6 +157,79 @@ async fn an_open_transaction_holds_readers_back_until_it_is_dropped() {
     scene.until_read(&["first", "second"]).await;
     write(&mut producer, "third").await.commit().await.unwrap();
     scene.until_read(&["first", "second", "third"]).await;
+}
+
+#[tokio::test]
+async fn records_behind_an_open_transaction_count_as_lag_and_a_reset_can_skip_them() {
+    let scene = Scene::new(1, &[]).await;
+    let (mut producer, mut other) = (scene.producer(ID).await, scene.producer("other").await);
+    let _open = write(&mut producer, "open").await;
+    write(&mut other, "behind").await.commit().await.unwrap();
+    // This waits for the markers.
+    scene.producer("other").await;
+
+    let admin = scene.client.admin();
+    for (offset, lag) in [(0, 3), (3, 0)] {
+        let reset = [(TopicPartition::new(TOPICS[0], PartitionIndex(0)), Offset(offset))];
+        admin.reset_offsets("readers", &reset).await.unwrap().remove(0).unwrap();
+        let described = admin.describe_group("readers", true).await.unwrap().partitions.remove(0);
+        assert_eq!((described.lag, described.high_watermark), (Some(lag), Some(Offset(3))));
+
+        let fetched = scene.nodes[0].log().await.fetch(support::fetch(TOPICS[0], 0, offset)).await.unwrap();
+        let data = support::data(fetched.into_inner().results.remove(0)).unwrap();
+        assert_eq!((data.next_offset, data.high_watermark), (offset, offset), "the reader is at its end");
+        assert_eq!(data.held_back, lag);
+    }
+}
+
+#[tokio::test]
+async fn the_age_of_the_next_record_is_found_behind_aborted_records_and_markers() {
+    let scene = Scene::new(1, &[]).await;
+    let mut producer = scene.producer(ID).await;
+    write(&mut producer, "aborted").await.abort().await.unwrap();
+    write(&mut producer, "next").await.commit().await.unwrap();
+    scene.until_read(&["next"]).await;
+
+    let timestamp = scene.client.admin().timestamp_at(TOPICS[0], PartitionIndex(0), Offset(0)).await;
+
+    assert!(timestamp.unwrap().is_some());
+}
+
+#[tokio::test]
+async fn a_kafka_consumer_reaches_an_open_transaction_after_compaction_has_removed_the_marker_before_it() {
+    let scene = Scene::new(1, &[("cleanup.policy", "compact"), ("delete.retention.ms", "0")]).await;
+    let mut producer = scene.producer(ID).await;
+    write(&mut producer, "committed").await.commit().await.unwrap();
+    let _open = write(&mut producer, "open").await;
+    scene.compact().await;
+    let mut kafka = KafkaClient::connect(&scene.nodes[0]).await;
+
+    soon("the marker is removed", async {
+        while position_after_marker(&mut kafka, READ_UNCOMMITTED).await != Some(Offset(3)) {
+            sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+
+    soon("the consumer reaches the last stable offset", async {
+        while position_after_marker(&mut kafka, READ_COMMITTED).await != Some(Offset(2)) {
+            sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+}
+
+/// Fetches from offset 1, and returns the offset after the first batch.
+async fn position_after_marker(kafka: &mut KafkaClient, isolation_level: i8) -> Option<Offset> {
+    let partitions =
+        vec![FetchPartition { fetch_offset: 1, partition_max_bytes: 1 << 20, ..Default::default() }];
+    let topics = vec![FetchTopic { topic: TOPICS[0].into(), partitions, ..Default::default() }];
+    let request = FetchRequest { isolation_level, topics, ..Default::default() };
+    let fetched: FetchResponse = kafka.call_version(Api::Fetch, 12, &request).await;
+    let bytes = fetched.responses[0].partitions[0].records.as_ref()?.0.first()?.clone();
+    let batch = split_compacted_batches(bytes).next()?.unwrap();
+    batch.verify().unwrap();
+    Some(batch.next_offset())
 }
 
 #[tokio::test]

@@ -14,6 +14,7 @@ mod gather;
 pub mod histogram;
 pub mod ids;
 pub mod limits;
+mod log_ends;
 pub mod mutant;
 pub mod position;
 pub mod producer;
@@ -33,6 +34,7 @@ pub use histogram::{Distribution, Histogram};
 pub use ids::{
     ClusterId, Incarnation, NodeId, PartitionId, PartitionIndex, ProcessEpoch, RaftGroupId, TopicId, draw_uuid,
 };
+pub use log_ends::{HighWatermark, LastStableOffset, LogEnds};
 pub use position::{FilePosition, LeaderEpoch, Offset, RaftIndex, Term};
 pub use producer::{ProducerEpoch, ProducerId, Sequence};
 pub use random::{Random, RandomRng, SystemRandom};

@@ -164,11 +164,7 @@ impl Partitions {
                 Ok(fetched) => {
                     pass.bytes += fetched.size_bytes();
                     // More records exist than fit within the size limits, so there is no need to wait.
-                    let end = if request.isolation == Isolation::Uncommitted {
-                        fetched.high_watermark
-                    } else {
-                        fetched.last_stable_offset
-                    };
+                    let end = request.isolation.end(fetched.last_stable_offset, fetched.high_watermark);
                     let has_more = fetched.next_offset < end && !fetched.is_downloading;
                     pass.is_final |= has_more;
                     // A batch did not fit into the response. Each further partition would read and verify one in vain.

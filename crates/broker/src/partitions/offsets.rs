@@ -55,7 +55,7 @@ impl Partitions {
 
     /// Returns the last stable offset of a partition according to this node's replica, like [`Partitions::log_start`].
     pub fn last_stable_offset(&self, topic: &TopicRef, index: PartitionIndex) -> Option<Offset> {
-        self.route(topic, index).ok().map(|route| route.partition.last_stable_offset())
+        self.route(topic, index).ok().map(|route| route.partition.last_stable_offset().offset())
     }
 
     /// Estimates the total size of some records in this node's replica, in bytes. Returns 0 if it has no replica.
@@ -76,12 +76,20 @@ impl Partitions {
     ) -> Result<FoundOffset, BrokerError> {
         let found = route.partition.find_offset(query).await.map_err(|error| self.explain(&error, route))?;
         let has_time = |time: &TimestampMs| *time != TimestampMs::NONE;
-        let (partition, is_stable_end) = (&route.partition, query == OffsetQuery::LastStable);
+        let partition = &route.partition;
+        if query == OffsetQuery::LastStable {
+            // All ends come from one look. An append between two looks would seem to be an open transaction.
+            let ends = partition.log_ends();
+            return Ok(FoundOffset {
+                leader_epoch: Some(partition.term().into()),
+                ends: Some(ends),
+                offset: Some(ends.last_stable.offset()),
+                timestamp: None,
+            });
+        }
         Ok(FoundOffset {
-            leader_epoch: found.map(|(offset, _)| {
-                if is_stable_end { partition.term().into() } else { partition.leader_epoch_at(offset) }
-            }),
-            records_end: is_stable_end.then(|| partition.records_end()).flatten(),
+            leader_epoch: found.map(|(offset, _)| partition.leader_epoch_at(offset)),
+            ends: None,
             offset: found.map(|(offset, _)| offset),
             timestamp: found.map(|(_, time)| time).filter(has_time),
         })

@@ -112,7 +112,8 @@ impl Partitions {
         let offset = match self.find_offset(route, query).await?.offset {
             Some(offset) => offset,
             None => {
-                let latest = self.find_offset(route, OffsetQuery::LastStable).await?;
+                // The records behind an open transaction are older than the requested time too.
+                let latest = self.find_offset(route, OffsetQuery::Latest).await?;
                 latest.offset.unwrap_or(Offset::ZERO)
             }
         };

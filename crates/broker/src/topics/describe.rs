@@ -87,9 +87,11 @@ impl Topics {
             }
             None => {
                 let described = route.partition.describe();
+                let ends = route.partition.log_ends();
                 Some(Ok(PartitionOffsets {
                     log_start: described.watermarks.log_start(),
-                    high_watermark: described.watermarks.high_watermark(),
+                    high_watermark: ends.high_watermark.offset(),
+                    held_back: ends.held_back(),
                     size_bytes: described.size_bytes,
                 }))
             }

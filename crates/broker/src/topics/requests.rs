@@ -126,6 +126,8 @@ pub struct PartitionOffsets {
     pub log_start: Offset,
     /// First offset that is not committed yet.
     pub high_watermark: Offset,
+    /// Number of offsets below it that cannot be read until an open transaction ends.
+    pub held_back: u64,
     /// Size of the segments, in bytes.
     pub size_bytes: u64,
 }

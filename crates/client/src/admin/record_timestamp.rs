@@ -10,9 +10,14 @@ use super::{Admin, call_leaders};
 use crate::connections::Server;
 use crate::error::ClientError;
 
+/// Limits the search through markers and aborted records.
+const FETCHES_MAX: u32 = 20;
+const FETCH_BYTES_MAX: u32 = 1 << 20;
+
 impl Admin {
     /// Returns the timestamp of the first record at or after `offset`, or `None` if there is no such record
-    /// yet or the record has no timestamp. Reads a single batch from the partition leader. Cancel-safe.
+    /// yet or the record has no timestamp. Reads from the partition leader, and gives up after some megabytes of
+    /// aborted records. Cancel-safe.
     ///
     /// # Errors
     /// Returns an error if the leader rejects the request, for example with `OFFSET_OUT_OF_RANGE`, if it is
@@ -23,6 +28,28 @@ impl Admin {
         partition: PartitionIndex,
         offset: Offset,
     ) -> Result<Option<TimestampMs>, ClientError> {
+        let mut offset = offset;
+        for attempt in 0..FETCHES_MAX {
+            // The first batch usually has the record, so the fetches start small.
+            let data = self
+                .fetch_at(topic, partition, offset, 16_u32.saturating_pow(attempt).min(FETCH_BYTES_MAX))
+                .await?;
+            if !data.batches.is_empty() || data.next_offset <= offset.0 {
+                let corrupt = |source| ClientError::CorruptBatch { partition: partition.0, offset, source };
+                return first_timestamp(data, offset).map_err(corrupt);
+            }
+            offset = Offset(data.next_offset);
+        }
+        Ok(None)
+    }
+
+    async fn fetch_at(
+        &self,
+        topic: &str,
+        partition: PartitionIndex,
+        offset: Offset,
+        max_bytes: u32,
+    ) -> Result<RecordData, ClientError> {
         let topic = self.cluster.topic(topic).await?;
         let asked = FetchPartition {
             topic: topic.name.to_string(),
@@ -34,7 +61,7 @@ impl Admin {
         // A fetch always returns the first batch in full, regardless of `max_bytes`.
         let request = FetchRequest {
             partitions: vec![asked],
-            max_bytes: 1,
+            max_bytes,
             format: RecordFormat::Batches.into(),
             ..FetchRequest::default()
         };
@@ -51,12 +78,7 @@ impl Admin {
             }
         };
         let mut outcomes = call_leaders(&self.cluster, &topic, vec![(partition, offset)], true, call).await?;
-        let data = outcomes.pop().ok_or_else(|| self.protocol("no result for a partition"))??;
-        first_timestamp(data, offset).map_err(|source| ClientError::CorruptBatch {
-            partition: partition.0,
-            offset,
-            source,
-        })
+        outcomes.pop().ok_or_else(|| self.protocol("no result for a partition"))?
     }
 }
 

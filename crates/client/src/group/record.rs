@@ -38,7 +38,8 @@ pub struct PartitionLag {
     pub partition: TopicPartition,
     /// Offset of the next record to return. `None` until the cluster has reported the start offset.
     pub position: Option<Offset>,
-    /// Last reported high watermark (first offset not yet replicated to a majority) of the partition.
+    /// Last reported end of what the consumer can read: the high watermark, unless a transaction is open.
+    /// [`Admin::log_ends`](crate::Admin::log_ends) tells what waits behind that.
     pub high_watermark: Option<Offset>,
     /// Number of offsets between `position` and `high_watermark`.
     pub lag: Option<u64>,

@@ -138,7 +138,8 @@ fn parse(query: v1::OffsetQuery) -> Result<OffsetLookup, BrokerError> {
 fn render(found: FoundOffset) -> v1::FoundOffset {
     v1::FoundOffset {
         offset: found.offset.map(|offset| offset.0),
-        records_end: found.records_end.map(|offset| offset.0),
+        records_end: found.ends.and_then(|ends| ends.records_end).map(|offset| offset.0),
+        high_watermark: found.ends.map(|ends| ends.high_watermark.offset().0),
         timestamp_ms: found.timestamp.map(|time| time.0),
         leader_epoch: found.leader_epoch.and_then(convert::write_epoch),
     }

@@ -168,7 +168,8 @@ fn decode(
         batches: Vec::new(),
         records,
         next_offset: next_offset.0,
-        high_watermark: fetched.high_watermark.0,
+        high_watermark: fetched.readable_end().0,
+        held_back: fetched.held_back(),
         log_start_offset: fetched.log_start.0,
         high_watermark_is_exact: fetched.high_watermark_is_exact,
         leader_epoch: super::write_epoch(fetched.leader_epoch),
@@ -240,7 +241,7 @@ fn damaged(error: RecordsError) -> BrokerError {
 #[cfg(test)]
 mod tests {
     use highwater_records::BatchBuilder;
-    use highwater_types::LeaderEpoch;
+    use highwater_types::{HighWatermark, LastStableOffset, LeaderEpoch};
 
     use super::*;
 
@@ -256,10 +257,10 @@ mod tests {
             is_downloading: false,
             has_gaps: false,
             aborted: Vec::new(),
-            last_stable_offset: Offset(first + count),
+            last_stable_offset: LastStableOffset(Offset(first + count)),
             batches: vec![stamped.to_bytes()],
             next_offset: Offset(first + count),
-            high_watermark: Offset(first + count),
+            high_watermark: HighWatermark(Offset(first + count)),
             high_watermark_is_exact: true,
             log_start: Offset(0),
             leader_epoch: LeaderEpoch(1),

@@ -28,6 +28,7 @@ fn partition(partition: PartitionDescription) -> v1::PartitionDescription {
             let offsets = v1::PartitionOffsets {
                 log_start_offset: offsets.log_start.0,
                 high_watermark: offsets.high_watermark.0,
+                held_back: offsets.held_back,
                 size_bytes: offsets.size_bytes,
             };
             (Some(offsets), None)

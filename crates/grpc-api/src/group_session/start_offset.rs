@@ -140,22 +140,24 @@ fn place(
     results: &[v1::OffsetResult],
 ) -> Result<StartOffset, BrokerError> {
     let found = results.iter().map(|result| match &result.result {
-        Some(v1::offset_result::Result::Found(found)) => Ok(found.offset.map(Offset)),
+        Some(v1::offset_result::Result::Found(found)) => Ok(*found),
         Some(v1::offset_result::Result::Error(error)) => Err(from_detail(error.clone())),
         None => Err(missing_result()),
     });
     let found = found.collect::<Result<Vec<_>, _>>()?;
-    let (Some(Some(first)), Some(Some(end))) = (found.first(), found.get(1)) else {
+    let offset_at = |place: usize| found.get(place).and_then(|found| found.offset).map(Offset);
+    let (Some(first), Some(ends)) = (offset_at(0), found.get(1).map(v1::FoundOffset::log_ends)) else {
         return Err(missing_result());
     };
+    let end = ends.high_watermark.offset();
     let wanted = committed.unwrap_or(match position {
-        StartAt::Earliest => *first,
-        StartAt::Latest => *end,
+        StartAt::Earliest => first,
+        StartAt::Latest => ends.last_stable.offset(),
         StartAt::Offset(offset) => offset,
-        StartAt::Time(_) => found.get(2).copied().flatten().unwrap_or(*end),
+        StartAt::Time(_) => offset_at(2).unwrap_or(end),
     });
     let lost = committed.map_or(0, |committed| first.0 - committed.0);
-    Ok(StartOffset { offset: wanted.min(*end).max(*first), lost_records: u64::try_from(lost).unwrap_or(0) })
+    Ok(StartOffset { offset: wanted.min(end).max(first), lost_records: u64::try_from(lost).unwrap_or(0) })
 }
 
 #[cfg(test)]
@@ -193,6 +195,17 @@ mod tests {
         for (committed, start, lost_records) in [(15, 15, 0), (3, 10, 7), (20, 20, 0), (99, 20, 0)] {
             let found = place(Some(Offset(committed)), StartAt::Latest, &bounds).expect("there are bounds");
             assert_eq!(found, StartOffset { offset: Offset(start), lost_records }, "{committed}");
+        }
+    }
+
+    #[test]
+    fn an_open_transaction_does_not_rewind_a_committed_offset() {
+        let latest = v1::FoundOffset { offset: Some(12), high_watermark: Some(20), ..Default::default() };
+        let mut bounds = listed(&[Some(10)]);
+        bounds.push(v1::OffsetResult { partition: 0, result: Some(v1::offset_result::Result::Found(latest)) });
+        for (committed, start) in [(Some(Offset(18)), 18), (None, 12)] {
+            let found = place(committed, StartAt::Latest, &bounds).expect("there are bounds");
+            assert_eq!(found.offset, Offset(start));
         }
     }
 

@@ -51,3 +51,32 @@ fn the_transaction_of_a_killed_producer_is_named_and_can_be_aborted() {
     wait_for("it has ended", || json(&["transaction", "describe", id])["state"] == "aborted");
     assert_eq!((node.stdout(READ).as_str(), json(&["transaction", "list"])), ("held back\n", json!([])));
 }
+
+#[test]
+fn a_reset_and_a_deletion_reach_behind_an_open_transaction_and_warn_of_it() {
+    let (_folder, node) = started();
+    let json = |args: &[&str]| {
+        serde_json::from_str::<Value>(&node.stdout(&[args, &["--output", "json"]].concat())).unwrap()
+    };
+    node.stdout(&["topic", "create", "t", "--partitions", "1"]);
+    let mut producer = node.command(&["produce", "t", "--atomic"]).stdin(Stdio::piped()).spawn().unwrap();
+    producer.stdin.as_mut().unwrap().write_all(b"open\n").unwrap();
+    wait_for("the record is stored", || json(&["partition", "describe", "t-0"])["high_watermark"] == 1);
+    producer.kill().unwrap();
+    producer.wait().unwrap();
+    assert!(node.feed(&["produce", "t"], b"held back\n").status.success());
+
+    let commands: [&[&str]; 4] = [
+        READ,
+        &["topic", "describe", "t"],
+        &["group", "reset", "g", "--topic", "t", "--to", "latest", "--execute"],
+        &["topic", "delete-records", "t", "--before", "end", "--yes"],
+    ];
+    for command in commands {
+        let output = node.run(command);
+        assert!(output.status.success() && stderr(&output).contains("transaction"), "{output:?}");
+    }
+
+    assert_eq!(json(&["group", "describe", "g"])["partitions"][0]["committed_offset"], 2);
+    assert_eq!(json(&["partition", "describe", "t-0"])["log_start_offset"], 2);
+}

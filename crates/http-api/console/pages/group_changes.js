@@ -7,7 +7,7 @@ import { href } from "../location.js";
 import { callout, choice, field, table } from "../widgets.js";
 
 /** @import { Change } from "../change.js" */
-/** @typedef {{topic: string, topic_id: string, partition: number, from?: bigint, to: bigint}} Step */
+/** @typedef {{topic: string, topic_id: string, partition: number, from?: bigint, to: bigint, stable: bigint}} Step */
 
 /** @param {Api.DescribeGroupResponse} described @returns {Change} */
 export const deleteGroup = ({ group, partitions }) => ({
@@ -41,7 +41,11 @@ export function resetOffsets({ group, partitions }) {
       const chosen = described.partitions.filter((of) => !partition || of.partition === Number(partition));
       if (!chosen.length) throw new api.Failure(400, `Topic ${topic} has no partition ${partition}`);
       steps = await plan({ ...described, partitions: chosen }, committed, to.trim());
-      return div("stack", now.members.length > 0 && callout("warn", "Stop the consumers of this group first"), preview(steps));
+      return div("stack",
+        now.members.length > 0 && callout("warn", "Stop the consumers of this group first"),
+        steps.some(({ to, stable }) => to > stable) && callout("warn", "This skips records of an open transaction",
+          "If it commits, the group may get only a part of it."),
+        preview(steps));
     },
     async run() {
       const offsets = steps.map(({ topic, topic_id, partition, to }) => ({ topic, topic_id, partition, offset: String(to) }));
@@ -77,7 +81,8 @@ async function plan({ name: topic, topic_id, partitions }, committed, position) 
     if (time) to = BigInt(atTime[index].found?.offset ?? end);
     else if (/\d/.test(position)) to = BigInt(position) + base;
     if (!time && /^\d/.test(position) && to > end) throw new api.Failure(400, `Partition ${partition} ends at offset ${end}`);
-    return { topic, topic_id, partition, from, to: to < first ? first : to > end ? end : to };
+    const stable = end - BigInt(offsets.held_back);
+    return { topic, topic_id, partition, from, stable, to: to < first ? first : to > end ? end : to };
   });
 }
 

@@ -101,7 +101,6 @@ async function diagnose({ group, state, members, partitions }, history) {
   const passed = partitions.filter((of) => Number(of.committed_offset) < Number(of.log_start_offset));
   const unread = lagging.filter(({ member_id }) => !member_id);
   const [away, slow] = [members.find(({ is_away }) => is_away), members.find(({ giving_up }) => giving_up?.topics.length)];
-  // The records behind an open transaction do not count as lag.
   const blocker = await Promise.race([
     blockingTransaction(partitions).catch((error) => void api.asFailure(error)),
     /** @type {Promise<undefined>} */ (new Promise((resolve) => setTimeout(resolve, TRANSACTIONS_TIMEOUT_MS))),

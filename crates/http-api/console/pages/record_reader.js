@@ -21,6 +21,7 @@ export class RecordReader {
   records = [];
   scanned = 0;
   remaining = 0;
+  heldBack = 0;
   dropped = 0;
   isAtEnd = false;
   problem = "";
@@ -82,6 +83,7 @@ export class RecordReader {
     }
     [this.#cursor, this.isAtEnd, this.problem] = [page.cursor, page.is_at_end, page.errors[0]?.message ?? ""];
     [this.scanned, this.remaining] = [this.scanned + Number(page.scanned), Number(page.remaining)];
+    this.heldBack = Number(page.held_back);
   }
 
   /** @param {number} ms */

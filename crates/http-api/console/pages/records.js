@@ -42,7 +42,7 @@ export function recordsTab({ name, partitions: all }, query, left) {
     // Rows that stay are not moved, so they keep the focus and a selection.
     earlier.forEach((element, record) => rows.has(record) || element.remove());
     [...rows.values()].forEach((element, index) => element.parentNode || list.insertBefore(element, list.children[index]));
-    update(status, statusBar(reader, Boolean(search)), reader.problem && callout("bad", reader.problem));
+    update(status, statusBar(reader, Boolean(search)), reader.problem && callout("bad", reader.problem), heldBackNotice(reader));
     update(end, isNew && mode === "newest" && !shown.length ? noRecords(name) : ending(reader));
   });
   left.addEventListener("abort", () => reader.stop());
@@ -94,12 +94,18 @@ function statusBar(reader, isSearch) {
 }
 
 /** @param {RecordReader} reader */
+function heldBackNotice({ heldBack }) {
+  return heldBack > 0 && callout("warn", `An open transaction holds back ${counted(heldBack, "offset")}`,
+    ["Their records cannot be shown or searched until it ends. ", h("a", { href: href(["transactions"]) }, "See what is open")]);
+}
+
+/** @param {RecordReader} reader */
 function ending(reader) {
   const { records, running, mode, isAtEnd } = reader;
   if (records.length) return mode === "forward" && !running && !isAtEnd && h("footer", {}, button("More records", () => reader.start()));
   if (!isAtEnd) return div("empty", running ? "Reading…" : "Nothing so far.");
   if (mode === "live") return div("empty", "New records will appear here.");
-  if (mode === "forward") return div("empty", "No record matches.");
+  if (mode === "forward") return div("empty", reader.heldBack ? "Nothing found before the open transaction." : "No record matches.");
   return div("empty", "The last offsets have no committed record. ", h("a", { href: withQuery({ from: 0 }) }, "Read from the start"));
 }
 

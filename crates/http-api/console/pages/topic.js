@@ -67,6 +67,7 @@ async function summary({ name, partitions, replication_factor }) {
       ["Replicas", ({ replicas, error }) => span("list", replicas.map(replica), error?.message)],
       ["First offset", ({ offsets }) => count(offsets?.log_start_offset), "number"],
       ["Next offset", ({ offsets }) => count(offsets?.high_watermark), "number"],
+      ["Held back", ({ offsets }) => count(offsets?.held_back), "number"],
       ["Size", ({ offsets }) => bytes(offsets?.size_bytes), "number"],
     ])),
   ];

@@ -54,17 +54,22 @@ impl Cursor {
         let mut cursor = Self { topic_id, has_all_partitions, partitions, offsets: Vec::new() };
         cursor.check_size()?;
         let firsts = cursor.look_up(caller, topic, Query::Place(v1::OffsetPlace::Earliest.into())).await?;
-        let ends = cursor.look_up(caller, topic, Query::Place(v1::OffsetPlace::Latest.into())).await?;
+        let latest = cursor.look_up(caller, topic, Query::Place(v1::OffsetPlace::Latest.into())).await?;
+        let ends: Vec<_> = latest.iter().map(v1::FoundOffset::log_ends).collect();
         let wanted = match start {
             Start::Offset(offset) => vec![offset; ends.len()],
-            Start::BeforeEnd(count) => ends.iter().map(|end| end - count).collect(),
-            Start::TimeMs(time) => cursor.look_up(caller, topic, Query::TimestampMs(time)).await?,
+            Start::BeforeEnd(0) => ends.iter().map(|ends| ends.last_stable.offset().0).collect(),
+            Start::BeforeEnd(count) => ends.iter().map(|ends| ends.readable_records_end().0 - count).collect(),
+            Start::TimeMs(time) => {
+                let found = cursor.look_up(caller, topic, Query::TimestampMs(time)).await?;
+                found.iter().map(|found| found.offset.unwrap_or(i64::MAX)).collect()
+            }
         };
         cursor.offsets = wanted
             .into_iter()
             .zip(firsts)
             .zip(ends)
-            .map(|((wanted, first), end)| wanted.min(end).max(first))
+            .map(|((wanted, first), ends)| wanted.min(ends.high_watermark.offset().0).max(first.offset()))
             .collect();
         Ok(cursor)
     }
@@ -111,8 +116,13 @@ impl Cursor {
         }
     }
 
-    /// Returns an offset for each partition, which is `i64::MAX` if no record matches.
-    async fn look_up(&self, caller: &Caller, topic: &str, query: Query) -> Result<Vec<i64>, Failure> {
+    /// Returns an answer for each partition.
+    async fn look_up(
+        &self,
+        caller: &Caller,
+        topic: &str,
+        query: Query,
+    ) -> Result<Vec<v1::FoundOffset>, Failure> {
         let queries = self
             .partitions
             .iter()
@@ -122,7 +132,7 @@ impl Cursor {
             v1::ListOffsetsRequest { topic: topic.to_owned(), topic_id: self.topic_id.clone(), queries };
         let results = caller.log().list_offsets(request).await?.into_inner().results;
         let offset = |result: v1::OffsetResult| match result.result.ok_or_else(Failure::incomplete_response)? {
-            Lookup::Found(found) => Ok(found.offset.unwrap_or(i64::MAX)),
+            Lookup::Found(found) => Ok(found),
             Lookup::Error(error) => Err(error.into()),
         };
         results.into_iter().map(offset).collect()

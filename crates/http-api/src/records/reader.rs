@@ -128,7 +128,7 @@ impl Reader {
 
     /// Returns whether the cursor has advanced.
     async fn add(&mut self, draft: &mut Draft, results: Vec<v1::FetchResult>) -> bool {
-        (draft.page.remaining, draft.page.errors) = (0, Vec::new());
+        (draft.page.remaining, draft.page.held_back, draft.page.errors) = (0, 0, Vec::new());
         let mut served = 0;
         for (turn, v1::FetchResult { partition, result, .. }) in results.into_iter().enumerate() {
             assert_eq!(partition, self.cursor.partitions[turn], "results are in the order of the request");
@@ -139,6 +139,7 @@ impl Reader {
                     if next > self.cursor.offsets[turn] {
                         (self.cursor.offsets[turn], served) = (next, turn + 1);
                     }
+                    draft.page.held_back += data.held_back;
                     draft.page.remaining +=
                         u64::try_from(data.high_watermark.saturating_sub(self.cursor.offsets[turn]))
                             .unwrap_or(0);

@@ -64,6 +64,6 @@ impl Handler {
 fn ends_the_wait(outcome: &PartitionRead) -> bool {
     !outcome.as_ref().is_ok_and(|(fetched, _)| {
         fetched.is_downloading
-            || fetched.batches.is_empty() && fetched.next_offset >= fetched.last_stable_offset
+            || fetched.batches.is_empty() && fetched.next_offset >= fetched.last_stable_offset.offset()
     })
 }

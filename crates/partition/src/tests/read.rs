@@ -27,7 +27,7 @@ async fn a_fetch_returns_whole_batches_below_the_high_watermark() {
 
     let all = scenario.partition.fetch(Offset(0), 1 << 20).await.unwrap();
     assert_eq!((all.batches.len(), all.next_offset), (3, Offset(6)));
-    assert_eq!((all.log_start, all.high_watermark), (Offset(0), Offset(6)));
+    assert_eq!((all.log_start, all.high_watermark.offset()), (Offset(0), Offset(6)));
     assert!(all.high_watermark_is_exact);
     // A fetch from the middle of a batch returns the whole batch, even if the batch exceeds the limit.
     let one = scenario.partition.fetch(Offset(3), 1).await.unwrap();

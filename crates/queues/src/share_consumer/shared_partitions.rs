@@ -251,7 +251,7 @@ async fn report_growth(context: &ShareContext, mut logs: Vec<(TopicRef, Partitio
         let Ok(fetched) = context.broker.partitions().fetch(fetch).await else { return };
         for ((_, log), outcome) in logs.iter_mut().zip(fetched) {
             let Ok(fetched) = outcome.result else { return };
-            (log.start, log.end) = (fetched.log_start, fetched.high_watermark);
+            (log.start, log.end) = (fetched.log_start, fetched.last_stable_offset.offset());
             log.epoch = Some(fetched.leader_epoch);
             context.report(*log).await;
         }

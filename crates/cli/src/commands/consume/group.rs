@@ -12,7 +12,6 @@ use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
-use highwater_client::v1::OffsetPlace;
 use highwater_client::{
     Client, ClientError, CommitMode, GroupConsumer, GroupConsumerConfig, OffsetCommit, StartPosition,
     TopicPartition,
@@ -192,13 +191,13 @@ async fn check_start(topic: &str, start: StartPosition, group: &str, client: &Cl
     let (admin, partitions) = (client.admin(), selected_partitions(topic, &[], client).await?);
     let named: Vec<_> = partitions.iter().map(|partition| TopicPartition::new(topic, *partition)).collect();
     let committed = admin.fetch_offsets(group, &named).await?;
-    let ends = admin.offsets(topic, &partitions, OffsetPlace::Latest).await?;
+    let ends = admin.log_ends(topic, &partitions).await?;
     let begun =
         partitions.into_iter().zip(ends).zip(committed).filter(|(_, committed)| committed.offset.is_none());
     check_offset_within_log(
         topic,
         offset,
-        begun.map(|((partition, end), _)| (partition, end.unwrap_or_default())),
+        begun.map(|((partition, end), _)| (partition, end.high_watermark.offset())),
     )
 }
 

@@ -9,7 +9,7 @@ use highwater_types::{Offset, PartitionIndex};
 use super::ConsumeArgs;
 use crate::args::{check_offset_within_log, position};
 use crate::error::CliError;
-use crate::output::say;
+use crate::output::{say, warn_of_held_back};
 
 /// Value of `--from`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,11 +70,13 @@ pub(super) async fn end_offsets(
         return Ok(None);
     }
     let admin = client.admin();
-    let ends = admin.offsets(&args.topic, partitions, OffsetPlace::Latest).await?;
-    let ends: Vec<Offset> = ends.into_iter().map(Option::unwrap_or_default).collect();
+    let ends = admin.log_ends(&args.topic, partitions).await?;
     for offset in typed_offsets.into_iter().flatten() {
-        check_offset_within_log(&args.topic, offset, partitions.iter().copied().zip(ends.iter().copied()))?;
+        let high_watermarks = ends.iter().map(|ends| ends.high_watermark.offset());
+        check_offset_within_log(&args.topic, offset, partitions.iter().copied().zip(high_watermarks))?;
     }
+    warn_of_held_back(ends.iter().map(|ends| ends.held_back()).sum());
+    let ends: Vec<Offset> = ends.iter().map(|ends| ends.last_stable.offset()).collect();
     let ends = match args.to {
         None if !args.until_end => return Ok(None),
         None | Some(StartPosition::Latest) => ends,
@@ -108,9 +110,11 @@ pub(super) async fn start_positions(
         }
     };
     let starts = client.admin().offsets(&args.topic, partitions, OffsetPlace::Earliest).await?;
-    let ends = client.admin().offsets(&args.topic, partitions, OffsetPlace::Latest).await?;
-    let bounds =
-        starts.into_iter().zip(ends).map(|(start, end)| (start.unwrap_or_default(), end.unwrap_or_default()));
+    let ends = client.admin().log_ends(&args.topic, partitions).await?;
+    let bounds = starts
+        .into_iter()
+        .zip(ends)
+        .map(|(start, end)| (start.unwrap_or_default(), end.readable_records_end()));
     let offsets = bounds.map(|(start, end)| Offset(end.0.saturating_sub(records)).max(start));
     Ok((StartPosition::Latest, partitions.iter().copied().zip(offsets).collect()))
 }

@@ -9,7 +9,7 @@ use highwater_broker::BrokerError;
 use highwater_proto::v1;
 use highwater_proto::v1::offset_query::Query;
 use highwater_proto::v1::offset_result::Result as Found;
-use highwater_types::{ErrorCode, Gather as _, limits};
+use highwater_types::{ErrorCode, Gather as _, LogEnds, Offset, limits};
 use tokio::time::timeout;
 
 use crate::Session;
@@ -137,9 +137,9 @@ pub(super) fn add_lag(partition: &mut v1::GroupPartition, bounds: &BTreeMap<Topi
     match bounds.get(&(partition.topic_id.clone(), partition.partition)) {
         Some(Ok((start, end))) => {
             partition.log_start_offset = Some(start.offset());
-            partition.high_watermark = Some(end.offset());
-            let records_end = end.records_end.unwrap_or(i64::MAX).min(end.offset());
-            partition.lag = Some(lag(partition.committed_offset, start.offset(), records_end));
+            let ends = end.log_ends();
+            partition.high_watermark = Some(ends.high_watermark.offset().0);
+            partition.lag = Some(lag(partition.committed_offset, start.offset(), ends));
         }
         Some(Err(error)) => partition.error = Some(*error.clone()),
         None => {}
@@ -155,9 +155,9 @@ fn found(result: &v1::OffsetResult) -> Result<v1::FoundOffset, Box<v1::ErrorDeta
 }
 
 /// Returns the number of records in the log that the group has not committed yet.
-fn lag(committed: Option<i64>, start: i64, end: i64) -> u64 {
+fn lag(committed: Option<i64>, start: i64, ends: LogEnds) -> u64 {
     let from = committed.map_or(start, |committed| committed.max(start));
-    u64::try_from(end - from).unwrap_or(0)
+    ends.lag(Offset(from))
 }
 
 #[cfg(test)]
@@ -166,9 +166,16 @@ mod tests {
 
     #[test]
     fn the_lag_counts_existing_records_that_are_not_committed() {
-        assert_eq!(lag(None, 10, 25), 15, "nothing is committed");
-        assert_eq!(lag(Some(20), 10, 25), 5);
-        assert_eq!(lag(Some(5), 10, 25), 15, "retention took what was not read");
-        assert_eq!(lag(Some(30), 10, 25), 0, "what was reset beyond the end");
+        let ends = v1::FoundOffset { offset: Some(25), ..Default::default() }.log_ends();
+        assert_eq!(lag(None, 10, ends), 15, "nothing is committed");
+        assert_eq!(lag(Some(20), 10, ends), 5);
+        assert_eq!(lag(Some(5), 10, ends), 15, "retention took what was not read");
+        assert_eq!(lag(Some(30), 10, ends), 0, "what was reset beyond the end");
+    }
+
+    #[test]
+    fn records_behind_an_open_transaction_count_although_an_older_leader_sends_no_high_watermark() {
+        let found = v1::FoundOffset { offset: Some(1), records_end: Some(9), ..Default::default() };
+        assert_eq!(lag(Some(1), 0, found.log_ends()), 8);
     }
 }

@@ -211,7 +211,10 @@ impl Session {
 fn refusal(reset: &v1::OffsetReset, end: v1::OffsetResult) -> Option<v1::ErrorDetail> {
     match end.result? {
         offset_result::Result::Found(found) => {
-            let end = found.offset.filter(|end| reset.offset > *end)?;
+            let end = found.log_ends().high_watermark.offset().0;
+            if reset.offset <= end {
+                return None;
+            }
             let message = format!(
                 "offset {} is beyond the end of the log, which is {end}; the group's offset stays as it is",
                 reset.offset

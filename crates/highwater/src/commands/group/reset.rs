@@ -110,16 +110,19 @@ async fn changes(
     let partitions = selected_partitions(topic, &args.partitions, client).await?;
     let admin = client.admin();
     let starts = admin.offsets(topic, &partitions, OffsetPlace::Earliest).await?;
-    let ends = admin.offsets(topic, &partitions, OffsetPlace::Latest).await?;
+    let ends = admin.log_ends(topic, &partitions).await?;
     if let ResetTarget::At(StartPosition::Offset(offset)) = args.to {
-        let ends = ends.iter().map(|end| end.unwrap_or_default());
+        let ends = ends.iter().map(|end| end.high_watermark.offset());
         check_offset_within_log(topic, offset, partitions.iter().copied().zip(ends))?;
     }
     let at_time = match args.to {
         ResetTarget::At(StartPosition::Time(time)) => admin.offsets_for_time(topic, &partitions, time).await?,
         _ => vec![None; partitions.len()],
     };
-    let bounds = starts.into_iter().zip(ends).map(|(start, end)| (or_zero(start), or_zero(end)));
+    let bounds = starts
+        .into_iter()
+        .zip(&ends)
+        .map(|(start, end)| (start.unwrap_or_default().0, end.high_watermark.offset().0));
     let changes = partitions.iter().zip(bounds).zip(at_time).map(|((partition, (start, end)), at_time)| {
         let from = committed.get(&(topic.to_owned(), partition.0)).copied();
         let wanted = match args.to {
@@ -133,7 +136,18 @@ async fn changes(
         let name = PartitionName { topic: topic.to_owned(), partition: partition.0 };
         OffsetChange::new(name, from, wanted, (start, end))
     });
-    Ok(changes.collect())
+    let changes: Vec<_> = changes.collect();
+    for (change, ends) in changes.iter().zip(&ends) {
+        if change.to_offset.is_some_and(|to| ends.held_back_below(Offset(to)) > 0) {
+            say(&format!(
+                "warning: this skips records of a transaction that is open in {topic}-{} from offset {} on; \
+                 if it commits, the group may get only a part of it",
+                change.partition,
+                ends.last_stable.offset()
+            ));
+        }
+    }
+    Ok(changes)
 }
 
 async fn execute(plan: &ResetPlan, client: &Client) -> Result<(), CliError> {
@@ -149,8 +163,4 @@ async fn execute(plan: &ResetPlan, client: &Client) -> Result<(), CliError> {
     }
     let outcomes = client.admin().reset_offsets(&plan.group, &offsets).await?;
     check_outcomes("set", outcomes)
-}
-
-fn or_zero(offset: Option<Offset>) -> i64 {
-    offset.unwrap_or_default().0
 }

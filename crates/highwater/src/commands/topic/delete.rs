@@ -54,8 +54,10 @@ fn contents(topic: &v1::TopicDescription) -> String {
     let known: Vec<_> = topic.partitions.iter().filter_map(|partition| partition.offsets).collect();
     let records =
         known.iter().map(|offsets| (offsets.high_watermark - offsets.log_start_offset).unsigned_abs()).sum();
+    let has_open = known.iter().any(|offsets| offsets.held_back > 0);
+    let transaction = if has_open { ", and an open transaction" } else { "" };
     format!(
-        "  {}: {} with {}{} ({})",
+        "  {}: {} with {}{} ({}){transaction}",
         topic.name,
         counted(topic.partitions.len() as u64, "partition"),
         if known.len() < topic.partitions.len() { "at least " } else { "" },

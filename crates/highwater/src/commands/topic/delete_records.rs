@@ -5,9 +5,9 @@ use clap::Args;
 use highwater_cli::args::{OutputFormat, check_offset_within_log, position, selected_partitions};
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
-use highwater_cli::output::{Table, counted, print_json, print_text};
+use highwater_cli::output::{Table, counted, print_json, print_text, say};
 use highwater_client::v1::{self, DeleteRecordsPartition, OffsetPlace, delete_records_result};
-use highwater_client::{Client, ClientError, StartPosition};
+use highwater_client::{Client, ClientError, Offset, StartPosition};
 use serde::Serialize;
 
 use crate::confirm::confirm;
@@ -76,27 +76,41 @@ async fn plan(args: &DeleteRecordsArgs, client: &Client) -> Result<Vec<LogStartC
     let partitions = selected_partitions(&args.name, &args.partitions, client).await?;
     let admin = client.admin();
     let starts = admin.offsets(&args.name, &partitions, OffsetPlace::Earliest).await?;
-    let ends = admin.offsets(&args.name, &partitions, OffsetPlace::Latest).await?;
+    let ends = admin.log_ends(&args.name, &partitions).await?;
     if let StartPosition::Offset(offset) = args.before {
-        let ends = ends.iter().map(|end| end.unwrap_or_default());
+        let ends = ends.iter().map(|end| end.high_watermark.offset());
         check_offset_within_log(&args.name, offset, partitions.iter().copied().zip(ends))?;
     }
     let wanted = match args.before {
         StartPosition::Earliest => starts.clone(),
-        StartPosition::Latest => ends.clone(),
+        StartPosition::Latest => ends.iter().map(|end| Some(end.high_watermark.offset())).collect(),
         StartPosition::Offset(offset) => vec![Some(offset); partitions.len()],
         // `None` means that all records in the partition are older than `time`.
         StartPosition::Time(time) => admin.offsets_for_time(&args.name, &partitions, time).await?,
     };
-    let bounds =
-        starts.into_iter().zip(ends).map(|(start, end)| (start.unwrap_or_default(), end.unwrap_or_default()));
+    let bounds = starts
+        .into_iter()
+        .zip(&ends)
+        .map(|(start, end)| (start.unwrap_or_default(), end.high_watermark.offset()));
     let changes =
         partitions.iter().zip(bounds).zip(wanted).map(|((partition, (start, end)), wanted)| LogStartChange {
             partition: partition.0,
             previous_log_start_offset: start.0,
             log_start_offset: wanted.unwrap_or(end).min(end).max(start).0,
         });
-    Ok(changes.collect())
+    let changes: Vec<_> = changes.collect();
+    for (change, ends) in changes.iter().zip(&ends) {
+        if ends.held_back_below(Offset(change.log_start_offset)) > 0 {
+            say(&format!(
+                "warning: a transaction is open in {}-{} from offset {} on; \
+                 this deletes records that its readers could not read yet",
+                args.name,
+                change.partition,
+                ends.last_stable.offset()
+            ));
+        }
+    }
+    Ok(changes)
 }
 
 /// Deletes the records and stores the resulting log start offsets in `changes`. If partitions report errors,
@@ -133,8 +147,7 @@ async fn delete(
 }
 
 impl LogStartChange {
-    /// Returns the number of records to delete. This is the difference between the new and the old log start
-    /// offset, because offsets have no gaps.
+    /// Returns the number of offsets to delete. With compaction or transactions, they hold fewer records.
     fn deleted_records(&self) -> i64 {
         self.log_start_offset - self.previous_log_start_offset
     }
@@ -164,8 +177,6 @@ fn parse_before(text: &str) -> Result<StartPosition, String> {
 
 #[cfg(test)]
 mod tests {
-    use highwater_types::Offset;
-
     use super::*;
 
     #[test]

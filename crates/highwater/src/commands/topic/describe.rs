@@ -2,7 +2,7 @@
 
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
-use highwater_cli::output::{Screen, bytes, escaped, print_json, print_text, say};
+use highwater_cli::output::{Screen, bytes, escaped, print_json, print_text, say, warn_of_held_back};
 use highwater_client::{Client, ClientError, PartitionIndex, v1};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -16,6 +16,7 @@ pub(super) async fn run(name: &str, client: &Client, format: OutputFormat) -> Re
         say(&format!("warning: the state of compaction is unknown: {error}"));
         None
     });
+    warn_of_held_back(topic.partitions.iter().filter_map(|partition| Some(partition.offsets?.held_back)).sum());
     match format {
         OutputFormat::Json => print_json(&topic_json(&topic, &partitions, compaction.as_ref())),
         OutputFormat::Table => print_text(

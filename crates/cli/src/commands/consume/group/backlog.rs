@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_client::v1::OffsetPlace;
-use highwater_client::{Admin, ClientError, StartPosition, TopicPartition};
+use highwater_client::{Admin, ClientError, LogEnds, StartPosition, TopicPartition};
 use highwater_types::{Offset, PartitionIndex};
 use tokio::time::sleep;
 
 use super::rebalance_reporter::PrintedOffsets;
+use crate::output::warn_of_held_back;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -35,18 +36,24 @@ impl Backlog {
     ) -> Result<Self, ClientError> {
         let described = admin.describe_topic(&topic, false).await?;
         let partitions: Vec<_> = described.partitions.iter().map(|of| PartitionIndex(of.partition)).collect();
-        let latest = admin.offsets(&topic, &partitions, OffsetPlace::Latest).await?;
+        let latest = admin.log_ends(&topic, &partitions).await?;
+        warn_of_held_back(latest.iter().map(|ends| ends.held_back()).sum());
         let starts = match start {
             StartPosition::Earliest => vec![None; partitions.len()],
-            StartPosition::Latest => latest.clone(),
+            StartPosition::Latest => latest.iter().map(|ends| Some(ends.last_stable.offset())).collect(),
             StartPosition::Offset(offset) => vec![Some(offset); partitions.len()],
             StartPosition::Time(time) => {
                 let found = admin.offsets_for_time(&topic, &partitions, time).await?;
-                found.into_iter().zip(&latest).map(|(found, end)| found.or(*end)).collect()
+                found
+                    .into_iter()
+                    .zip(&latest)
+                    .map(|(found, ends)| found.or(Some(ends.high_watermark.offset())))
+                    .collect()
             }
         };
         let starts: BTreeMap<_, _> = partitions.iter().copied().zip(starts).collect();
-        let ends = partitions.into_iter().zip(latest.into_iter().map(Option::unwrap_or_default)).collect();
+        // Other members may never commit the markers after the last record.
+        let ends = partitions.into_iter().zip(latest.into_iter().map(LogEnds::readable_records_end)).collect();
         let mut backlog = Self { admin, group, topic, ends };
         backlog.remove_committed(&starts).await?;
         Ok(backlog)
