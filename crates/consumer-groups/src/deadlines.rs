@@ -71,6 +71,11 @@ impl<K: Ord + Clone> Deadlines<K> {
         }
     }
 
+    /// Returns the deadline for an action.
+    pub(crate) fn get(&self, due: &K) -> Option<Uptime> {
+        self.times.get(due).copied()
+    }
+
     /// Returns the earliest deadline.
     pub(crate) fn next(&self) -> Option<Uptime> {
         self.by_time.first().map(|(at, _)| *at)

@@ -46,7 +46,7 @@ impl DecisionBuilder<'_> {
             // The consumer may be joining again because it missed a response. Give its records back to the
             // group, except for those listed in this request.
             let mut given = dispatcher.remove(consumer, None);
-            dispatcher.join(found, request);
+            dispatcher.join(found, request, self.now);
             dispatcher.note_use(consumer, self.now.uptime);
             given.retain(|(partition, offset)| !dispatcher.holds(consumer, *partition, *offset));
             self.give_back(group, given, Duration::ZERO);

@@ -181,8 +181,8 @@ impl Dispatcher {
     }
 
     /// Adds a consumer. The consumer keeps the records that it reports as held, unless another consumer holds
-    /// them by now.
-    pub(crate) fn join(&mut self, group: &ShareGroup, request: &ShareJoin) {
+    /// them by now, or they wait for the end of a delay.
+    pub(crate) fn join(&mut self, group: &ShareGroup, request: &ShareJoin, now: Now) {
         let id = &request.consumer;
         self.joins += 1;
         self.consumers.insert(
@@ -214,8 +214,20 @@ impl Dispatcher {
             };
             let end = offsets.end.min(ledger.reach()).min(ledger.kept_since(*epoch));
             let out = offsets.start.max(ledger.floor())..end;
-            for open in ledger.finished().missing_in(out) {
-                claimed += deliveries.claim(ledger, id, open);
+            // Somebody has returned a delayed record since this consumer got it. A claim would end that delay.
+            let is_delayed = |offset: &Offset| match deliveries.delayed.get(offset) {
+                Some(ready_at) => ready_at > now.uptime,
+                // A new coordinator has not scheduled the delays in the ledger yet.
+                None if self.is_claiming => ledger
+                    .returned()
+                    .get(offset)
+                    .is_some_and(|returned| !returned.remaining(now.wall).is_zero()),
+                None => false,
+            };
+            let open = ledger.finished().gaps_in(out).flat_map(|open| open.start.0..open.end.0).map(Offset);
+            let kept: Vec<Offset> = open.filter(|offset| !is_delayed(offset)).collect();
+            for offset in kept {
+                claimed += deliveries.claim(ledger, id, offset..offset.next());
             }
         }
         self.change_held(id, |held| held + claimed);

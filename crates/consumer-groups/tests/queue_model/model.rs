@@ -87,14 +87,20 @@ impl Model {
         session: Session,
         claimed: &BTreeSet<Offset>,
         now: Duration,
+        wall_ms: i64,
     ) {
         for (offset, record) in self.records.iter_mut().enumerate() {
             let is_claimed = claimed.contains(&Offset(offset as i64));
+            let is_delayed_in_ledger =
+                self.claims_until.is_some() && !record.delay.is_zero() && record.ready_wall_ms > wall_ms;
             match record.place {
-                Place::Held { by, .. } if by == consumer && !is_claimed => record.lose(now),
+                Place::Returned { until } if until > now => {}
+                Place::Held { by, .. } if by == consumer && (!is_claimed || is_delayed_in_ledger) => {
+                    record.lose(now)
+                }
                 Place::Held { by, .. } if by != consumer => {}
                 Place::Finished => {}
-                _ if is_claimed => {
+                _ if is_claimed && !is_delayed_in_ledger => {
                     (record.place, record.is_unclaimed) = (Place::Held { by: consumer, was_sent: true }, false);
                 }
                 _ => {}

@@ -168,7 +168,7 @@ impl World {
         };
         let joined = self.cluster.coordinator.join_share(self.cluster.now(), &self.topics, &request);
         let session = Session { capacity: 3, until: self.cluster.uptime + SESSION_TIMEOUT };
-        self.model.join(consumer, session, &held, self.cluster.uptime);
+        self.model.join(consumer, session, &held, self.cluster.uptime, self.cluster.now().wall.0);
         self.compare(&joined, Some(consumer));
         self.consumers[consumer].has_joined = self.receive(consumer, joined.answer.unwrap());
     }
