@@ -296,6 +296,11 @@ impl Queues {
         with_topic(&image, image.routing().queue_of_topic(topic)?)
     }
 
+    /// Returns whether compaction removes records from the topic that stores a queue's messages.
+    pub fn is_compacted(&self, topic: TopicId) -> bool {
+        self.cluster.image().topic(topic).is_some_and(|topic| topic.config.cleanup_policy.compacts())
+    }
+
     /// Returns the maximum size of a batch in the topic that stores a queue's messages, or 0 if the topic does not exist.
     pub fn batch_bytes_max(&self, topic: TopicId) -> usize {
         let image = self.cluster.image();

@@ -45,8 +45,8 @@ use crate::ids::{GroupName, MemberId};
 use crate::record::GroupRecord;
 use crate::request::{CommitRequest, HeartbeatRequest, JoinRequest, LeaveRequest, OffsetCommit};
 use crate::share::{
-    Dispatcher, PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareJoin, ShareRank, ShareSettle,
-    ShareTake, ShareWithdraw, Unfinished, Withdrawn, upkeep_member,
+    CheckedOffsets, Dispatcher, PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareJoin, ShareRank,
+    ShareSettle, ShareTake, ShareWithdraw, Unfinished, Withdrawn, upkeep_member,
 };
 use crate::state::GroupsState;
 use crate::time::{Now, Uptime};
@@ -382,6 +382,20 @@ impl Coordinator {
         let mut builder = DecisionBuilder::new(self, now, topics);
         let answer = builder.withdraw(request);
         builder.finish_for_member(&request.group, &upkeep_member(), answer)
+    }
+
+    /// Finishes offsets of a queue that have no message. Returns the offset to check next.
+    pub fn finish_gaps(
+        &mut self,
+        now: Now,
+        topics: &dyn TopicCatalog,
+        group: &GroupName,
+        log: PartitionLog,
+        checked: &CheckedOffsets,
+    ) -> Decision<Option<Offset>> {
+        let mut builder = DecisionBuilder::new(self, now, topics);
+        let answer = builder.finish_gaps(group, log, checked);
+        builder.finish(answer)
     }
 
     /// Sets the priorities of new records in a queue. Returns the offset of the next record whose priority is needed.

@@ -52,6 +52,26 @@ pub struct PartitionLog {
     pub end: Offset,
     /// Leader epoch in which the log had this start and end. `None` if the partition's leader runs an earlier version.
     pub epoch: Option<LeaderEpoch>,
+    /// Whether some of these offsets may have no message.
+    pub gaps: Gaps,
+}
+
+/// Whether a log has offsets without a message: markers, aborted records, and what compaction has removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Gaps {
+    /// Each offset has a message.
+    Absent,
+    /// Only reading the log can tell.
+    Possible,
+}
+
+/// A part of a log that was read to find its gaps.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct CheckedOffsets {
+    /// The offsets that were read.
+    pub offsets: Range<Offset>,
+    /// Those without a message, in ascending order.
+    pub gaps: Vec<Range<Offset>>,
 }
 
 /// Consecutive records that were delivered to a consumer.
@@ -253,6 +273,9 @@ pub struct ShareBacklog {
     pub waiting: u64,
     /// Number of records that consumers hold.
     pub held: u64,
+    /// Upper bound of the confirmed messages that wait for an open transaction to end. 0 if there are none. The
+    /// partition's leader knows this, and the coordinator leaves it at 0.
+    pub blocked: u64,
     /// Number of consumers in the group, without those with [`ShareJoin::keeps_queue`] and those that want no more
     /// records.
     pub consumers: usize,
@@ -275,8 +298,9 @@ impl ShareBacklog {
         self.had_consumers && self.consumers == 0 && !self.awaits_consumers
     }
 
-    /// Returns whether the group has consumers, or may have some. A group with records that a client holds counts too.
+    /// Returns whether the group has consumers, or may have some. A group with records that a client holds counts too,
+    /// and so does one with messages that no consumer could receive yet.
     pub fn is_used(&self) -> bool {
-        self.consumers > 0 || self.held > 0 || self.awaits_consumers
+        self.consumers > 0 || self.held > 0 || self.blocked > 0 || self.awaits_consumers
     }
 }

@@ -1,7 +1,7 @@
 //! Consumers of a share group that get more records than fit into one response.
 
 use highwater_consumer_groups::share::{
-    DeliveredRecords, Outcome, PartitionLog, QueueRules, ShareJoin, ShareSettle, ShareTake, ShareWithdraw,
+    DeliveredRecords, Gaps, Outcome, PartitionLog, QueueRules, ShareJoin, ShareSettle, ShareTake, ShareWithdraw,
 };
 use highwater_consumer_groups::{GroupName, GroupsConfig, MemberId, Wake};
 use highwater_types::Offset;
@@ -36,6 +36,7 @@ fn queue(records: i64) -> (Topics, PartitionLog) {
         start: Offset(0),
         end: Offset(records),
         epoch: None,
+        gaps: Gaps::Absent,
     };
     (topics, log)
 }
@@ -90,7 +91,11 @@ fn the_pending_request_of_a_consumer_is_woken_if_the_response_to_its_report_is_f
     topics.put("q", 1);
     let (partition, mut cluster) = (topics.partition("q:0"), Cluster::new(GroupsConfig::default()));
     let (group, consumer) = (GroupName::new("q").unwrap(), MemberId::new("a").unwrap());
-    let join = join("a", 1, PartitionLog { partition, start: Offset(0), end: Offset(5000), epoch: None });
+    let join = join(
+        "a",
+        1,
+        PartitionLog { partition, start: Offset(0), end: Offset(5000), epoch: None, gaps: Gaps::Absent },
+    );
     let joined = cluster.coordinator.join_share(cluster.now(), &topics, &join);
     assert_eq!(joined.answer.unwrap().len(), 1);
 

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_consumer_groups::share::{
-    DeliveredRecords, Outcome, PartitionLog, QueueRules, ShareDelivery, ShareJoin, ShareRank, ShareSettle,
-    ShareTake, ShareWithdraw, upkeep_member,
+    DeliveredRecords, Gaps, Outcome, PartitionLog, QueueRules, ShareDelivery, ShareJoin, ShareRank,
+    ShareSettle, ShareTake, ShareWithdraw, upkeep_member,
 };
 use highwater_consumer_groups::{Decision, GroupName, GroupsConfig, GroupsError, MemberId, Uptime};
 use highwater_types::{LeaderEpoch, Offset, PartitionId};
@@ -79,7 +79,7 @@ impl World {
 
     fn log(&self) -> Vec<PartitionLog> {
         let (partition, epoch) = (self.partition, self.epochs.last().map(|(epoch, _)| *epoch));
-        vec![PartitionLog { partition, start: Offset(0), end: Offset(self.log_end), epoch }]
+        vec![PartitionLog { partition, start: Offset(0), end: Offset(self.log_end), epoch, gaps: Gaps::Absent }]
     }
 
     /// Returns where the records of a leader epoch end in the log.

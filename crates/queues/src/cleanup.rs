@@ -9,14 +9,13 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use highwater_broker::{Broker, BrokerError, QueueOnTopic};
 use highwater_consumer_groups::share::PartitionLog;
 use highwater_gateway::calls::delete_records::delete_records;
-use highwater_gateway::forward::{Forwarding, Origin};
+use highwater_gateway::forward::Origin;
 use highwater_proto::v1;
 use highwater_types::{Gather as _, Offset, PartitionId, TopicId, mutant};
 use tokio::time::{Instant, sleep};
 
 use crate::QueueTopic;
 use crate::coordinator_calls::CoordinatorCalls;
-use crate::queue_log::find_ends;
 use crate::stragglers::evacuate::evacuate;
 
 /// Interval between maintenance rounds.
@@ -50,7 +49,7 @@ struct Seen {
 }
 
 /// Maintains the queues until the future is dropped.
-pub(crate) async fn run(broker: Arc<Broker>, forwarding: Forwarding, calls: CoordinatorCalls) {
+pub(crate) async fn run(broker: Arc<Broker>, calls: CoordinatorCalls) {
     let (mut changes, mut led_changes) = (broker.queues().watch(), broker.partitions().watch_led());
     let (mut led, mut queues): (BTreeSet<PartitionId>, BTreeMap<TopicId, LedQueue>) = Default::default();
     changes.mark_changed();
@@ -75,7 +74,7 @@ pub(crate) async fn run(broker: Arc<Broker>, forwarding: Forwarding, calls: Coor
         let now = Instant::now();
         for LedQueue { queue, seen } in queues.values_mut() {
             if seen.as_ref().is_none_or(|seen| seen.next_look <= now) {
-                match look(&broker, &forwarding, &calls, queue, seen.take()).await {
+                match look(&broker, &calls, queue, seen.take()).await {
                     Ok(next) => *seen = Some(next),
                     // The queue has no leader or coordinator at the moment. The next round tries again.
                     Err(error) => {
@@ -89,14 +88,12 @@ pub(crate) async fn run(broker: Arc<Broker>, forwarding: Forwarding, calls: Coor
 
 async fn look(
     broker: &Broker,
-    forwarding: &Forwarding,
     calls: &CoordinatorCalls,
     queue: &QueueOnTopic,
     before: Option<Seen>,
 ) -> Result<Seen, BrokerError> {
     let topic = QueueTopic::from(queue.clone());
-    let log = find_ends(broker, forwarding, &topic).await?;
-    let backlog = calls.count(&topic.name, log, None).await?;
+    let (log, backlog) = calls.measure(&topic, None).await?;
     // A topic that was not created for the queue keeps its records, because other applications may need them.
     let has_shrunk = match backlog.floor.filter(|_| queue.queue.owns_topic) {
         Some(floor) => delete_finished(calls, &topic, log, floor).await?,

@@ -21,8 +21,9 @@ use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, TopicName};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
+use crate::QueueTopic;
 use crate::coordinator_service::share_groups as messages;
-use crate::queue_log::end_of_epoch;
+use crate::queue_log::{Extent, end_of_epoch, find_extent};
 
 type Client = ShareGroupServiceClient<Channel>;
 
@@ -73,12 +74,25 @@ impl CoordinatorCalls {
 
     async fn send_join(&self, request: ShareJoin) -> Result<Vec<ShareDelivery>, BrokerError> {
         let Some(coordinator) = self.coordinator_elsewhere(&request.group).await? else {
-            return self.broker.groups().join_share(request).await;
+            return self.join_here(request).await;
         };
         let partition = request.logs.first().map(|log| log.partition);
         let call = |mut client: Client, request| async move { client.join(request).await };
         let joined = self.call(&coordinator, Duration::ZERO, messages::write_join(request), call).await?;
         Ok(messages::read_deliveries(partition, joined))
+    }
+
+    /// Adds a consumer to a group that this node coordinates.
+    pub(crate) async fn join_here(&self, request: ShareJoin) -> Result<Vec<ShareDelivery>, BrokerError> {
+        // A new consumer must not get messages above the queue's limit. One that holds messages must claim them quickly.
+        if let Some(log) = request.logs.first()
+            && request.held.is_empty()
+            && let Some(found) = self.broker.queues().queue_of_topic(log.partition.topic)
+            && found.queue.properties.options.messages_max.is_some()
+        {
+            self.finish_gaps(&request.group, *log).await;
+        }
+        self.broker.groups().join_share(request).await
     }
 
     /// Returns the next records for a consumer. Waits up to `wait_max` while there are none.
@@ -140,6 +154,17 @@ impl CoordinatorCalls {
         self.call(&coordinator, Duration::ZERO, request, call).await.map(|v1::LeaveResponse {}| ())
     }
 
+    /// Returns the current start and end of a queue's log, and counts its messages like [`CoordinatorCalls::count`].
+    pub(crate) async fn measure(
+        &self,
+        queue: &QueueTopic,
+        asker: Option<MemberId>,
+    ) -> Result<(PartitionLog, ShareBacklog), BrokerError> {
+        let Extent { log, blocked } = find_extent(&self.broker, &self.forwarding, queue).await?;
+        let backlog = self.count(&queue.name, log, asker).await?;
+        Ok((log, ShareBacklog { blocked, ..backlog }))
+    }
+
     /// Counts the records and consumers of a queue. `asker` is set if a member of the queue's share group asks for this.
     /// Counting then does not wake it.
     pub(crate) async fn count(
@@ -160,7 +185,7 @@ impl CoordinatorCalls {
     ) -> Result<ShareBacklog, BrokerError> {
         // Only the upkeep is an asker, and it runs on the coordinator's node.
         let Some(coordinator) = self.coordinator_elsewhere(group).await? else {
-            return self.broker.groups().backlog(group.clone(), vec![log], asker).await;
+            return self.count_here(group, log, asker).await;
         };
         let group = group.as_str().to_owned();
         let request = v1::CountRequest { group, log: Some(messages::write_log(log)) };
@@ -169,12 +194,24 @@ impl CoordinatorCalls {
         Ok(ShareBacklog {
             waiting: counted.waiting,
             held: counted.held,
+            blocked: 0,
             consumers: counted.consumers as usize,
             floor: counted.floor.map(Offset),
             unused: counted.unused_ms.map(Duration::from_millis),
             had_consumers: counted.had_consumers,
             awaits_consumers: counted.awaits_consumers,
         })
+    }
+
+    /// Counts the messages and consumers of a queue that this node coordinates.
+    pub(crate) async fn count_here(
+        &self,
+        group: &GroupName,
+        log: PartitionLog,
+        asker: Option<MemberId>,
+    ) -> Result<ShareBacklog, BrokerError> {
+        self.finish_gaps(group, log).await;
+        self.broker.groups().backlog(group.clone(), vec![log], asker).await
     }
 
     /// Describes the consumers of a queue, and the records that they hold or have returned.
@@ -201,12 +238,18 @@ impl CoordinatorCalls {
 
     async fn send_purge(&self, group: &GroupName, log: PartitionLog) -> Result<u64, BrokerError> {
         let Some(coordinator) = self.coordinator_elsewhere(group).await? else {
-            return self.broker.groups().purge(group.clone(), vec![log]).await;
+            return self.purge_here(group, log).await;
         };
         let group = group.as_str().to_owned();
         let request = v1::PurgeRequest { group, log: Some(messages::write_log(log)) };
         let call = |mut client: Client, request| async move { client.purge(request).await };
         Ok(self.call(&coordinator, Duration::ZERO, request, call).await?.purged)
+    }
+
+    /// Purges a queue that this node coordinates.
+    pub(crate) async fn purge_here(&self, group: &GroupName, log: PartitionLog) -> Result<u64, BrokerError> {
+        self.finish_gaps(group, log).await;
+        self.broker.groups().purge(group.clone(), vec![log]).await
     }
 
     /// Returns the unfinished records of a group within a range, and where their copies are. If the coordinator runs a version

@@ -2,10 +2,9 @@
 
 pub(crate) mod share_groups;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_broker::{Broker, BrokerError};
+use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::PartitionLog;
 use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_gateway::convert::broker_error::status;
@@ -19,22 +18,24 @@ use self::share_groups::{
     read_copies, read_join, read_list_unfinished, read_log, read_settle, read_take, read_take_in_settle,
     write_deliveries, write_description, write_unfinished,
 };
+use crate::QueueEngine;
+use crate::coordinator_calls::CoordinatorCalls;
 
 /// Adds the service to those that a node offers to the other nodes.
-pub fn add_coordinator_service(routes: Routes, broker: Arc<Broker>) -> Routes {
+pub fn add_coordinator_service(routes: Routes, engine: &QueueEngine) -> Routes {
     // A consumer lists all records that it holds when it joins a new coordinator.
-    let service = ShareGroupServiceServer::new(ShareGroups(broker));
+    let service = ShareGroupServiceServer::new(ShareGroups(engine.0.calls.clone()));
     routes.add_service(service.max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX))
 }
 
 /// Implements the `ShareGroupService`.
-struct ShareGroups(Arc<Broker>);
+struct ShareGroups(CoordinatorCalls);
 
 #[tonic::async_trait]
 impl ShareGroupService for ShareGroups {
     async fn join(&self, request: Request<v1::JoinRequest>) -> Result<Response<v1::Deliveries>, Status> {
         let join = read_join(request.into_inner()).map_err(status)?;
-        let joined = self.0.groups().join_share(join).await.map_err(status)?;
+        let joined = self.0.join_here(join).await.map_err(status)?;
         Ok(Response::new(write_deliveries(&joined)))
     }
 
@@ -42,7 +43,7 @@ impl ShareGroupService for ShareGroups {
         let request = request.into_inner();
         let wait_max = Duration::from_millis(u64::from(request.max_wait_ms));
         let take = read_take(&request).map_err(status)?;
-        let taken = self.0.groups().take(take, wait_max).await.map_err(status)?;
+        let taken = self.0.broker.groups().take(take, wait_max).await.map_err(status)?;
         Ok(Response::new(write_deliveries(&taken)))
     }
 
@@ -54,8 +55,8 @@ impl ShareGroupService for ShareGroups {
         let take = read_take_in_settle(&request).map_err(status)?;
         let settle = read_settle(request).map_err(status)?;
         let taken = match take {
-            Some(take) => self.0.groups().settle_and_take(settle, take).await,
-            None => self.0.groups().settle(settle).await.map(|()| Vec::new()),
+            Some(take) => self.0.broker.groups().settle_and_take(settle, take).await,
+            None => self.0.broker.groups().settle(settle).await.map(|()| Vec::new()),
         };
         let v1::Deliveries { records } = write_deliveries(&taken.map_err(status)?);
         Ok(Response::new(v1::SettleResponse { records }))
@@ -65,14 +66,14 @@ impl ShareGroupService for ShareGroups {
         let v1::LeaveRequest { group, consumer, received } = request.into_inner();
         let member = GroupName::new(&group).and_then(|group| Ok((group, MemberId::new(&consumer)?)));
         let (group, consumer) = member.map_err(|error| status(error.into()))?;
-        self.0.groups().leave_share(group, consumer, received).await.map_err(status)?;
+        self.0.broker.groups().leave_share(group, consumer, received).await.map_err(status)?;
         Ok(Response::new(v1::LeaveResponse {}))
     }
 
     async fn count(&self, request: Request<v1::CountRequest>) -> Result<Response<v1::CountResponse>, Status> {
         let v1::CountRequest { group, log } = request.into_inner();
         let (group, log) = group_and_log(&group, log).map_err(status)?;
-        let counted = self.0.groups().backlog(group, vec![log], None).await.map_err(status)?;
+        let counted = self.0.count_here(&group, log, None).await.map_err(status)?;
         Ok(Response::new(v1::CountResponse {
             waiting: counted.waiting,
             held: counted.held,
@@ -87,7 +88,7 @@ impl ShareGroupService for ShareGroups {
     async fn purge(&self, request: Request<v1::PurgeRequest>) -> Result<Response<v1::PurgeResponse>, Status> {
         let v1::PurgeRequest { group, log } = request.into_inner();
         let (group, log) = group_and_log(&group, log).map_err(status)?;
-        let purged = self.0.groups().purge(group, vec![log]).await.map_err(status)?;
+        let purged = self.0.purge_here(&group, log).await.map_err(status)?;
         Ok(Response::new(v1::PurgeResponse { purged }))
     }
 
@@ -97,7 +98,7 @@ impl ShareGroupService for ShareGroups {
     ) -> Result<Response<v1::DescribeResponse>, Status> {
         let v1::DescribeRequest { group, log } = request.into_inner();
         let (group, log) = group_and_log(&group, log).map_err(status)?;
-        let described = self.0.groups().describe_shared_log(group, log).await.map_err(status)?;
+        let described = self.0.broker.groups().describe_shared_log(group, log).await.map_err(status)?;
         Ok(Response::new(write_description(described)))
     }
 
@@ -108,7 +109,7 @@ impl ShareGroupService for ShareGroups {
         let v1::LogGrewRequest { group, log, ended } = request.into_inner();
         let (group, log) = group_and_log(&group, log).map_err(status)?;
         let ended = ended.map(|ended| (LeaderEpoch(ended.epoch), Offset(ended.end)));
-        let unknown = self.0.groups().log_grew(group, log, ended).await.map_err(status)?;
+        let unknown = self.0.broker.groups().log_grew(group, log, ended).await.map_err(status)?;
         Ok(Response::new(v1::LogGrewResponse { ended_epoch: unknown.map(|epoch| epoch.0) }))
     }
 
@@ -117,7 +118,7 @@ impl ShareGroupService for ShareGroups {
         request: Request<v1::ListUnfinishedRequest>,
     ) -> Result<Response<v1::ListUnfinishedResponse>, Status> {
         let (group, partition, offsets) = read_list_unfinished(request.get_ref()).map_err(status)?;
-        let unfinished = self.0.groups().unfinished(group, partition, offsets).await.map_err(status)?;
+        let unfinished = self.0.broker.groups().unfinished(group, partition, offsets).await.map_err(status)?;
         Ok(Response::new(write_unfinished(&unfinished)))
     }
 
@@ -126,7 +127,7 @@ impl ShareGroupService for ShareGroups {
         request: Request<v1::StoreCopiesRequest>,
     ) -> Result<Response<v1::StoreCopiesResponse>, Status> {
         let copies = read_copies(request.into_inner()).map_err(status)?;
-        self.0.groups().store_copies(copies).await.map_err(status)?;
+        self.0.broker.groups().store_copies(copies).await.map_err(status)?;
         Ok(Response::new(v1::StoreCopiesResponse {}))
     }
 }

@@ -25,7 +25,7 @@ use crate::consumer::{Consumer, ConsumerOptions, Message};
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::growth_reports::GrowthReports;
 use crate::length_limit::{LengthLimit, Reservation, rejects_messages};
-use crate::offset_gaps::measure_each;
+use crate::offset_gaps::{MEASURED_OFFSETS_MAX, measure_each};
 use crate::oldest_messages::OldestMessages;
 use crate::publisher::{PublishResults, Publisher};
 use crate::queue_log::{self, QueueLog, read_records};
@@ -86,7 +86,7 @@ impl QueueEngine {
         stopping: CancellationToken,
     ) -> Self {
         let calls = CoordinatorCalls::new(Arc::clone(&broker), forwarding.clone());
-        let cleanup = cleanup::run(Arc::clone(&broker), forwarding.clone(), calls.clone());
+        let cleanup = cleanup::run(Arc::clone(&broker), calls.clone());
         tokio::spawn(stopping.clone().run_until_cancelled_owned(cleanup));
         tokio::spawn(stopping.clone().run_until_cancelled_owned(stragglers::compact::run(calls.clone())));
         let shared = Arc::new(Shared {
@@ -385,6 +385,7 @@ impl QueueEngine {
     ) -> Result<(), BrokerError> {
         let log = self.find_ends(queue).await?;
         let (group, groups) = (GroupName::new(queue.name.as_str())?, self.0.broker.groups());
+        self.0.calls.finish_gaps(&group, log).await;
         let (mut first, mut priorities) = (log.end, Vec::new());
         loop {
             let request = ShareRank { group: group.clone(), log, first, priorities };
@@ -398,10 +399,13 @@ impl QueueEngine {
                 }
                 records => records?,
             };
-            if records.is_empty() {
-                return Ok(());
-            }
             (first, priorities) = (next, measure_each(next, records, &priority));
+            if priorities.is_empty() {
+                // The log ends in a gap. Consumers wait until each offset has a priority.
+                let checked = self.0.calls.check_from(queue, log, next).await?;
+                let Some(gap) = checked.gaps.first().filter(|gap| gap.start == next) else { return Ok(()) };
+                priorities = (gap.start.0..gap.end.0).take(MEASURED_OFFSETS_MAX).map(|_| 0).collect();
+            }
         }
     }
 
@@ -441,10 +445,7 @@ impl QueueEngine {
     ) -> Result<(PartitionLog, ShareBacklog), BrokerError> {
         let (shared, asker) = (&*self.0, &asker);
         // A client's connection must survive a change of coordinator.
-        let measure = move || async move {
-            let log = queue_log::find_ends(&shared.broker, &shared.forwarding, queue).await?;
-            Ok((log, shared.calls.count(&queue.name, log, asker.clone()).await?))
-        };
+        let measure = move || shared.calls.measure(queue, asker.clone());
         retry(LEADER_TIMEOUT, measure).await
     }
 

@@ -83,13 +83,15 @@ impl LengthLimit {
             if let Some(place) = self.take(bytes) {
                 return Ok(Some(place));
             }
-            let (waiting, waiting_bytes) = match options.bytes_max {
+            let (backlog, waiting_bytes) = match options.bytes_max {
                 Some(_) => {
-                    let waiting = sizes.update(engine, queue, None).await?.waiting;
-                    (waiting, sizes.total_of(waiting))
+                    let backlog = sizes.update(engine, queue, None).await?;
+                    (backlog, sizes.total_of(backlog.waiting))
                 }
-                None => (engine.count(queue).await?.waiting, 0),
+                None => (engine.count(queue).await?, 0),
             };
+            // Otherwise, the queue would have no limit while a transaction is open.
+            let waiting = backlog.waiting + backlog.blocked;
             {
                 let mut left = self.left.lock();
                 let share = |max: Option<u64>, used: u64| {

@@ -30,6 +30,7 @@ mod delayed;
 mod deliverer;
 mod engine;
 mod expiry;
+mod gap_check;
 mod growth_reports;
 mod inspect;
 mod length_limit;

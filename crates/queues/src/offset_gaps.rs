@@ -1,5 +1,6 @@
 //! Handles the offsets without a message: markers, aborted records, and what compaction has removed. A coordinator knows only
-//! the ends of a log, and delivers such offsets like any other. The node that finds a gap finishes all of it at once.
+//! the ends of a log, so it delivers such offsets unless `gap_check` was faster. The node that then finds a gap finishes
+//! all of it at once.
 
 use std::ops::Range;
 
@@ -11,7 +12,7 @@ use highwater_types::Offset;
 /// Each gap takes a place in the group's ledger until the records before it are finished.
 const GAPS_MAX: usize = 1000;
 /// A single gap can span billions of offsets.
-const MEASURED_OFFSETS_MAX: usize = 1 << 16;
+pub(crate) const MEASURED_OFFSETS_MAX: usize = 1 << 16;
 
 /// Returns the first gaps in what a fetch of these offsets has returned.
 pub(crate) fn gaps(offsets: Range<Offset>, batches: &[Bytes]) -> Vec<Range<Offset>> {

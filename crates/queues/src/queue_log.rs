@@ -11,7 +11,7 @@ use bytes::Bytes;
 use highwater_broker::{Broker, BrokerError, LeaderHint, OutboundBudget};
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{
-    DeliveredRecords, Outcome, PartitionLog, ShareDelivery, ShareSettle, upkeep_member,
+    DeliveredRecords, Gaps, Outcome, PartitionLog, ShareDelivery, ShareSettle, upkeep_member,
 };
 use highwater_gateway::calls::fetch::fetch_from;
 use highwater_gateway::calls::list_offsets::list_offsets;
@@ -83,6 +83,7 @@ impl State {
     fn note_epoch(&mut self, epoch: Option<LeaderEpoch>) -> bool {
         if epoch > self.epoch {
             self.epoch = epoch;
+            self.gap = Range::default();
             self.recent.clear();
         }
         // Earlier versions do not report the epoch.
@@ -282,7 +283,9 @@ impl Reader {
             let read = source.read(before.end, std::mem::replace(&mut wait, FETCH_WAIT)).await;
             let ends = match read {
                 Ok(Read { records, log_start, next, epoch }) => {
-                    let ends = PartitionLog { start: log_start, end: next, epoch, ..before };
+                    let is_gapless = before.end.plus(records.len() as i64) == next;
+                    let gaps = if is_gapless { before.gaps } else { Gaps::Possible };
+                    let ends = PartitionLog { start: log_start, end: next, epoch, gaps, ..before };
                     let mut state = state.lock();
                     // No new messages are arriving, so free the memory of the old ones.
                     if records.is_empty() {
@@ -478,6 +481,23 @@ pub(crate) async fn find_ends(
     forwarding: &Forwarding,
     queue: &QueueTopic,
 ) -> Result<PartitionLog, BrokerError> {
+    Ok(find_extent(broker, forwarding, queue).await?.log)
+}
+
+/// What the leader of a queue knows about its log.
+pub(crate) struct Extent {
+    /// The part that consumers can read. It ends at the first open transaction.
+    pub(crate) log: PartitionLog,
+    /// Number of further offsets up to the last confirmed message.
+    pub(crate) blocked: u64,
+}
+
+/// Like [`find_ends`], but also looks behind open transactions.
+pub(crate) async fn find_extent(
+    broker: &Broker,
+    forwarding: &Forwarding,
+    queue: &QueueTopic,
+) -> Result<Extent, BrokerError> {
     let query = |place: v1::OffsetPlace| v1::OffsetQuery {
         partition: queue.partition.0,
         query: Some(v1::offset_query::Query::Place(place.into())),
@@ -490,12 +510,17 @@ pub(crate) async fn find_ends(
     let listed = list_offsets(broker, forwarding, Origin::Client, request).await?;
     let mut results = listed.results.into_iter();
     let (start, end) = (found(results.next())?, found(results.next())?);
-    Ok(PartitionLog {
+    // Only a partition that has had a transaction reports the end of its records.
+    let may_have_gaps = end.records_end.is_some() || broker.queues().is_compacted(queue.id);
+    let log = PartitionLog {
         partition: queue.partition_id(),
         start: Offset(start.offset.unwrap_or_default()),
         end: Offset(end.offset.unwrap_or_default()),
         epoch: end.leader_epoch.map(read_epoch).transpose()?,
-    })
+        gaps: if may_have_gaps { Gaps::Possible } else { Gaps::Absent },
+    };
+    let blocked = u64::try_from(end.records_end.unwrap_or_default() - log.end.0).unwrap_or_default();
+    Ok(Extent { log, blocked })
 }
 
 fn found(result: Option<v1::OffsetResult>) -> Result<v1::FoundOffset, BrokerError> {

@@ -172,7 +172,10 @@ impl QueueSession {
     pub fn delete_if_abandoned<'a>(&'a self, queue: &'a QueueGrant<to::Consume>) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             if queue.queue().properties.is_auto_delete
-                && self.count(queue).await.is_ok_and(|backlog| backlog.has_lost_consumers())
+                && self
+                    .count(queue)
+                    .await
+                    .is_ok_and(|backlog| backlog.has_lost_consumers() && backlog.blocked == 0)
                 && let Err(error) = self.broker.queues().delete_queue(queue.queue()).await
             {
                 tracing::debug!(queue = %queue.queue().name, %error, "an auto-delete queue is not deleted yet");

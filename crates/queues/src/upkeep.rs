@@ -26,6 +26,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::dead_letters::DeadLetters;
 use crate::death_header::Death;
 use crate::expiry::expires_at;
+use crate::gap_check::GapCheck;
 use crate::message::{read_record, read_stored};
 use crate::{MessageSizes, OldestMessage, QueueEngine, QueueTopic, Withdrawal};
 
@@ -178,6 +179,7 @@ impl QueueUpkeep {
             // The log may have lost its end, and contain other messages there.
             (self.epoch, self.expired, self.oldest) = (log.epoch, None, None);
         }
+        let gap_check = self.engine.0.calls.finish_gaps(&self.group, log).await;
         let waiting_max = self.waiting_max().await?;
         let (withdrawal, oldest) =
             self.engine.withdraw(&self.topic, log, self.expired.take(), waiting_max).await?;
@@ -196,6 +198,7 @@ impl QueueUpkeep {
         self.expired = self.expired_from(oldest).await?;
         Ok(match self.expired {
             Some(_) => NextLook::AtOnce,
+            None if gap_check == GapCheck::OutOfTime => NextLook::AtOnce,
             None => NextLook::After(self.time_to_expiry().map_or(LOOK_AFTER, |time| time.min(LOOK_AFTER))),
         })
     }

@@ -92,7 +92,7 @@ impl FrontEnds {
             bootstrap,
             stopping: stopping.clone(),
         };
-        let for_nodes = add_coordinator_service(cluster.into_routes(), Arc::clone(broker));
+        let for_nodes = add_coordinator_service(cluster.into_routes(), engine);
         let (stats, stopping) = (Arc::clone(grpc_stats), stopping.clone());
         let backends = Backends {
             gateway: gateway.clone(),

@@ -62,6 +62,7 @@ mod queue_log_loss;
 mod queue_rules;
 mod queue_service;
 mod queue_stragglers;
+mod queue_transactions;
 mod quotas;
 mod reflection_and_health;
 mod replica_placed_again;

@@ -330,6 +330,9 @@ pub const SHARE_REPORTED_OUTCOMES_MAX: usize = 65_536;
 /// Maximum number of waiting records per partition that the coordinator of a queue sorts by priority. Later ones have to
 /// wait until some of these are delivered, whatever their priority.
 pub const SHARE_RANKED_RECORDS_MAX: usize = 262_144;
+/// Number of finished ranges in a queue's ledger at which the search for offsets without a message pauses. Leaves room
+/// for the ranges that consumers add.
+pub const SHARE_GAPS_MAX: usize = SHARE_WINDOW_RECORDS / 4;
 /// The coordinator of a share group logs an upper bound on the offsets delivered so far, and raises it by this
 /// many records at a time. After a failover, all unacknowledged records below the bound are marked as
 /// redelivered, although up to this many of them were never received by a consumer.

@@ -153,8 +153,8 @@ impl Channel {
             true => queues.count_with_all_consumers(&queue).await?,
             false => queues.count(&queue).await?,
         };
-        let obstacle = match (delete.if_unused && backlog.consumers > 0, delete.if_empty && backlog.waiting > 0)
-        {
+        let has_messages = backlog.waiting > 0 || backlog.blocked > 0;
+        let obstacle = match (delete.if_unused && backlog.consumers > 0, delete.if_empty && has_messages) {
             (true, _) => Some("in use"),
             (_, true) => Some("not empty"),
             _ => None,

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use highwater_consensus::RaftGroup;
 use highwater_consumer_groups::share::{
-    PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareDescription, ShareJoin, ShareRank,
-    ShareSettle, ShareTake, ShareWithdraw, Unfinished, Withdrawn, upkeep_member,
+    CheckedOffsets, PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareDescription, ShareJoin,
+    ShareRank, ShareSettle, ShareTake, ShareWithdraw, Unfinished, Withdrawn, upkeep_member,
 };
 use highwater_consumer_groups::{Coordinator, Decision, GroupName, GroupsError, MemberId, Now, TopicCatalog};
 use highwater_group_coordinator::{CoordinatorError, HeartbeatWakeup, Shard};
@@ -132,6 +132,23 @@ impl ConsumerGroups {
     pub async fn withdraw(&self, request: ShareWithdraw) -> Result<Withdrawn, BrokerError> {
         let shard = self.share_shard(&request.group).await?;
         self.decide(&shard, move |coordinator, now, topics| coordinator.withdraw(now, topics, &request)).await
+    }
+
+    /// Finishes offsets without a message in a queue that this node coordinates. Returns the offset to check next.
+    ///
+    /// # Errors
+    /// Returns an error if another node coordinates the queue, or if its log has a new leader.
+    pub async fn finish_gaps(
+        &self,
+        group: GroupName,
+        log: PartitionLog,
+        checked: CheckedOffsets,
+    ) -> Result<Option<Offset>, BrokerError> {
+        let shard = self.share_shard(&group).await?;
+        self.decide(&shard, move |coordinator, now, topics| {
+            coordinator.finish_gaps(now, topics, &group, log, &checked)
+        })
+        .await
     }
 
     /// Sets the priorities of new records in a queue that this node coordinates, so that they can be delivered. Returns

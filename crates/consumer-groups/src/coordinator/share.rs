@@ -1,6 +1,7 @@
 //! Handles share group requests: join, take, settle, leave.
 
 mod copies;
+mod gaps;
 mod lost_records;
 mod reset;
 
@@ -289,17 +290,27 @@ impl DecisionBuilder<'_> {
     }
 
     fn withdraw_above(&mut self, group: &GroupName, queue: PartitionId, rules: QueueRules, waiting_max: u64) {
-        let Coordinator { state, shares, .. } = &mut *self.coordinator;
-        let ledger = state.share_group(group).and_then(|found| found.ledger(queue));
-        if let (Some(ledger), Some(dispatcher)) = (ledger, shares.get(group)) {
-            // A new record counts only once its priority is known, because a consumer may receive it then.
-            let unranked = if rules.has_priorities { dispatcher.unranked(queue) } else { 0 };
-            let waiting = dispatcher.waiting(queue, ledger).saturating_sub(unranked);
-            let excess = waiting.saturating_sub(waiting_max).min(withdrawn_at_once(rules) as u64);
-            if excess > 0 {
-                let oldest = dispatcher.oldest(queue, ledger, excess);
-                self.withdraw_records(group, rules, oldest);
-            }
+        let Some((dispatcher, ledger)) = self.coordinator.shares.get(group).zip(self.ledger(group, queue))
+        else {
+            return;
+        };
+        let possible_excess = dispatcher.waiting(queue, ledger).saturating_sub(waiting_max);
+        if possible_excess == 0 {
+            return;
+        }
+        // A new record counts only once its priority is known, because a consumer may receive it then.
+        let unranked = dispatcher.first_unranked(queue).filter(|_| rules.has_priorities);
+        // An offset that may have no message must not push one out.
+        let unchecked = dispatcher.first_unchecked(queue, ledger);
+        let first_uncounted = unranked.into_iter().chain(unchecked).min();
+        let uncounted = first_uncounted.map_or(0, |first| dispatcher.waiting_from(queue, ledger, first));
+        let excess = possible_excess.saturating_sub(uncounted).min(withdrawn_at_once(rules) as u64);
+        if excess > 0 {
+            let oldest = dispatcher.oldest(queue, ledger, excess);
+            self.withdraw_records(group, rules, oldest);
+        }
+        if unchecked.is_some() {
+            self.wake(group, upkeep_member());
         }
     }
 

@@ -17,7 +17,7 @@ use self::deliveries::Deliveries;
 use self::holdings::Holder;
 use super::free_consumers::{FreeConsumers, Turn};
 use super::ledger::{Ledger, ShareGroup};
-use super::{DeliveredRecords, PartitionLog, QueueRules, ShareDelivery, ShareJoin};
+use super::{DeliveredRecords, Gaps, PartitionLog, QueueRules, ShareDelivery, ShareJoin};
 use crate::ids::MemberId;
 use crate::time::{Now, Uptime};
 
@@ -346,6 +346,9 @@ impl Dispatcher {
         let deliveries = self.partitions.entry(log.partition).or_insert_with(|| Deliveries::take_over(ledger));
         if !ledger.is_outdated(log) {
             deliveries.log_end = deliveries.log_end.max(log.end);
+            if log.gaps == Gaps::Absent {
+                deliveries.checked_end = deliveries.checked_end.max(log.end);
+            }
         }
     }
 
@@ -445,12 +448,6 @@ impl Dispatcher {
     /// Returns the first record of a partition whose priority is needed.
     pub(crate) fn first_unranked(&self, partition: PartitionId) -> Option<Offset> {
         self.partitions.get(&partition).filter(|_| !self.is_claiming)?.first_unranked()
-    }
-
-    /// Counts the new records of a partition whose priorities are needed.
-    pub(crate) fn unranked(&self, partition: PartitionId) -> u64 {
-        let found = self.first_unranked(partition).zip(self.partitions.get(&partition));
-        found.map_or(0, |(first, deliveries)| deliveries.log_end.0.abs_diff(first.0))
     }
 
     /// Sets the priorities of consecutive records, beginning with `first`.

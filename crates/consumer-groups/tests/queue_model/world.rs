@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_consumer_groups::share::{
-    DeliveredRecords, Outcome, PartitionLog, ShareDelivery, ShareJoin, ShareSettle, ShareTake,
+    DeliveredRecords, Gaps, Outcome, PartitionLog, ShareDelivery, ShareJoin, ShareSettle, ShareTake,
 };
 use highwater_consumer_groups::{Decision, GroupName, GroupsConfig, MemberId, Uptime, Wake};
 use highwater_types::{Offset, PartitionId};
@@ -133,7 +133,7 @@ impl World {
 
     fn log(&self) -> PartitionLog {
         let end = Offset(self.model.records.len() as i64);
-        PartitionLog { partition: self.partition, start: Offset(0), end, epoch: None }
+        PartitionLog { partition: self.partition, start: Offset(0), end, epoch: None, gaps: Gaps::Absent }
     }
 
     fn delivered(&self, offset: Offset) -> DeliveredRecords {

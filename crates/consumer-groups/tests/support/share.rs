@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use highwater_consumer_groups::share::{
-    DeliveredRecords, EpochStart, LedgerChange, Outcome, PartitionLog, RecordCopy, ShareCopies, ShareDelivery,
-    ShareJoin, ShareRank, ShareSettle, ShareTake, ShareWithdraw,
+    DeliveredRecords, EpochStart, Gaps, LedgerChange, Outcome, PartitionLog, RecordCopy, ShareCopies,
+    ShareDelivery, ShareJoin, ShareRank, ShareSettle, ShareTake, ShareWithdraw,
 };
 use highwater_consumer_groups::{Decision, MemberId};
 use highwater_types::{LeaderEpoch, Offset, PartitionId};
@@ -129,7 +129,13 @@ impl Script {
 
     fn logs(&self, words: &Words<'_>, logs: &[&str]) -> Vec<PartitionLog> {
         let epoch = words.leader_epoch("epoch");
-        let log = |(partition, Range { start, end })| PartitionLog { partition, start, end, epoch };
+        let log = |(partition, Range { start, end })| PartitionLog {
+            partition,
+            start,
+            end,
+            epoch,
+            gaps: Gaps::Absent,
+        };
         self.ranges(logs).into_iter().map(log).collect()
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::{
-    DeliveredRecords, HeldRecord, Outcome, PartitionLog, RecordCopy, ReturnedRecord, ShareConsumer,
+    DeliveredRecords, Gaps, HeldRecord, Outcome, PartitionLog, RecordCopy, ReturnedRecord, ShareConsumer,
     ShareCopies, ShareDelivery, ShareDescription, ShareJoin, ShareSettle, ShareTake, Unfinished,
 };
 use highwater_consumer_groups::{GroupName, MemberId};
@@ -13,13 +13,14 @@ use highwater_proto::internal::v1;
 use highwater_types::{LeaderEpoch, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId};
 
 pub(crate) fn write_log(log: PartitionLog) -> v1::SharedLog {
-    let PartitionLog { partition, start, end, epoch } = log;
+    let PartitionLog { partition, start, end, epoch, gaps } = log;
     v1::SharedLog {
         topic_id: partition.topic.0.as_bytes().to_vec().into(),
         partition: partition.index.0,
         start: start.0,
         end: end.0,
         epoch: epoch.map(|epoch| epoch.0),
+        gapless: gaps == Gaps::Absent,
     }
 }
 
@@ -27,7 +28,8 @@ pub(crate) fn read_log(log: Option<v1::SharedLog>) -> Result<PartitionLog, Broke
     let log = log.ok_or_else(|| BrokerError::invalid_request("the field 'log' is not set"))?;
     let partition = read_partition(&log.topic_id, log.partition)?;
     let epoch = log.epoch.map(LeaderEpoch);
-    Ok(PartitionLog { partition, start: Offset(log.start), end: Offset(log.end), epoch })
+    let gaps = if log.gapless { Gaps::Absent } else { Gaps::Possible };
+    Ok(PartitionLog { partition, start: Offset(log.start), end: Offset(log.end), epoch, gaps })
 }
 
 fn read_partition(topic: &[u8], partition: u32) -> Result<PartitionId, BrokerError> {

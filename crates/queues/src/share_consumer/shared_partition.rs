@@ -15,7 +15,7 @@ use bytes::Bytes;
 use highwater_broker::{BrokerError, Fetch, FetchPartition, Isolation, OffsetLookup, OffsetQuery, TopicRef};
 use highwater_consumer_groups::MemberId;
 use highwater_consumer_groups::share::{
-    DeliveredRecords, Outcome, PartitionLog, ShareDelivery, ShareJoin, ShareSettle, ShareTake,
+    DeliveredRecords, Gaps, Outcome, PartitionLog, ShareDelivery, ShareJoin, ShareSettle, ShareTake,
 };
 use highwater_gateway::access::Rights;
 use highwater_gateway::to;
@@ -125,7 +125,13 @@ impl SharedPartition {
     pub(super) fn new(partition: PartitionId, random: &dyn Random, place: OwnedSemaphorePermit) -> Self {
         Self {
             topic: String::new(),
-            log: PartitionLog { partition, start: Offset(0), end: Offset(0), epoch: None },
+            log: PartitionLog {
+                partition,
+                start: Offset(0),
+                end: Offset(0),
+                epoch: None,
+                gaps: Gaps::Possible,
+            },
             is_fetched: true,
             error: None,
             consumer: MemberId::draw(random),

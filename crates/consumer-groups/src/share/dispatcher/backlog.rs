@@ -33,6 +33,24 @@ impl Dispatcher {
         deliveries.map_or(0, |deliveries| deliveries.waiting(ledger))
     }
 
+    /// Counts the waiting records of a partition from an offset on.
+    pub(crate) fn waiting_from(&self, partition: PartitionId, ledger: &Ledger, first: Offset) -> u64 {
+        let ranges = self.waiting_in(partition, ledger, first..Offset(i64::MAX));
+        ranges.map(|range| range.end.0.abs_diff(range.start.0)).sum()
+    }
+
+    /// Returns the first unfinished offset of a partition that may have no message.
+    pub(crate) fn first_unchecked(&self, partition: PartitionId, ledger: &Ledger) -> Option<Offset> {
+        self.partitions.get(&partition)?.first_unchecked(ledger)
+    }
+
+    /// Notes that the gaps below `end` are finished.
+    pub(crate) fn note_checked(&mut self, partition: PartitionId, end: Offset) {
+        if let Some(deliveries) = self.partitions.get_mut(&partition) {
+            deliveries.checked_end = deliveries.checked_end.max(end);
+        }
+    }
+
     /// Returns the oldest waiting records of a partition, at most `count`.
     pub(crate) fn oldest(
         &self,
@@ -113,6 +131,7 @@ impl Dispatcher {
         let mut backlog = ShareBacklog {
             waiting: 0,
             held: 0,
+            blocked: 0,
             consumers: self.consumers(),
             floor,
             unused,

@@ -20,6 +20,8 @@ pub(super) struct Deliveries {
     pub(super) log_start: Offset,
     /// End of the committed records (exclusive), as last reported.
     pub(super) log_end: Offset,
+    /// The gaps below this offset are finished, so each unfinished offset there has a message.
+    pub(super) checked_end: Offset,
     /// All records below this offset are finished, were returned, or have been delivered by this coordinator.
     pub(super) next: Offset,
     /// Records below this offset may have been delivered by an earlier coordinator.
@@ -39,6 +41,7 @@ impl Deliveries {
         Self {
             log_start: ledger.floor(),
             log_end: ledger.floor(),
+            checked_end: ledger.floor(),
             next: ledger.reach(),
             redelivered_below: ledger.reach(),
             held: Holdings::new(ledger),
@@ -51,12 +54,19 @@ impl Deliveries {
     pub(super) fn forget_from(&mut self, ledger: &Ledger, first: Offset) {
         self.log_start = self.log_start.min(first);
         self.log_end = self.log_end.min(first);
+        self.checked_end = self.checked_end.min(first);
         self.next = self.next.min(first);
         self.redelivered_below = self.redelivered_below.min(first);
         drop(self.ready.split_off(&first));
         ledger.returned().range(first..).for_each(|(offset, _)| self.delayed.clear(*offset));
         self.ranking.forget_from(first);
         self.held.forget_from(first);
+    }
+
+    /// Returns the first unfinished offset that may have no message.
+    pub(super) fn first_unchecked(&self, ledger: &Ledger) -> Option<Offset> {
+        let first = self.checked_end.max(self.log_start).max(ledger.floor());
+        ledger.finished().gaps_in(first..self.log_end).next().map(|unfinished| unfinished.start)
     }
 
     /// Returns the first record whose priority is needed.
