@@ -9,7 +9,7 @@
 //! | [`supervise_partitions`] | members of the Raft groups led by this node |
 //! | [`balance_leaders`] | leadership transfers to other nodes |
 //! | [`wake_readers`] | long polls on leaders that have lost their quorum |
-//! | [`periodic_maintenance`] | retention and data removal; uses [`remove_deleted_topics`] and [`remove_replicas`] |
+//! | [`periodic_maintenance`] | retention and data removal; uses [`remove_deleted_topics`], [`remove_replicas`] and [`erase_journal`] |
 //! | [`schedule_compaction`], [`cleaner`] | log compaction |
 //! | [`watch_disk`] | a full disk, and the space that is reserved for it |
 //! | [`watch_machine`] | stalls of the workers, and the log lines about a disk, clock or link that half works |
@@ -28,6 +28,7 @@ mod connect_to_nodes;
 mod delete_exclusive_queues;
 mod disk_failure;
 mod drain_nodes;
+mod erase_journal;
 mod find_nodes;
 mod periodic_maintenance;
 mod raise_feature_level;

@@ -4,13 +4,16 @@ use std::time::Duration;
 
 use highwater_client::{Client, PartitionIndex, ProducerConfig, ProducerRecord, v1};
 use highwater_server::NodeConfig;
+use highwater_storage::layout;
 use highwater_types::NodeId;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
 use crate::support::share_member::Member;
 use crate::support::work_queues::{Taker, create, queues};
-use crate::support::{self, TestNode, busy_upkeep, contents, log_files, soon, until_healthy, with_kafka};
+use crate::support::{
+    self, TestNode, busy_upkeep, contents, log_files, soon, until, until_healthy, with_kafka,
+};
 
 const TOPIC: &str = "users";
 const PARTITION: PartitionIndex = PartitionIndex(0);
@@ -166,7 +169,7 @@ async fn with_both_policies_retention_deletes_compacted_records_and_their_files(
     };
     assert_eq!(files(), 3);
     scene.set("retention.ms", "1").await;
-    support::until("the files are deleted", || files() == 0).await;
+    until("the files are deleted", || files() == 0).await;
     assert_eq!(soon("the table is read", scene.client.table(TOPIC)).await.unwrap().records().len(), 0);
 }
 
@@ -212,4 +215,23 @@ async fn a_damaged_segment_that_the_others_have_compacted_is_replaced_by_their_r
     scene.nodes.push(start(3, directory, Vec::new()).await);
     scene.erase().await;
     scene.read_from(3).await;
+}
+
+#[tokio::test]
+async fn a_deleted_topic_leaves_the_journal_even_if_the_node_stops_in_between() {
+    let mut scene = Scene::new(1, &[("file.delete.delay.ms", "0")]).await;
+    let node = scene.nodes.remove(0);
+    let data = node.directory.path().join("data");
+    let files = data.join(layout::TOPICS).join(&scene.topic_id);
+    until("the topic has files", || files.exists()).await;
+    let request = v1::DeleteTopicRequest { topic: TOPIC.to_owned(), topic_id: String::new() };
+    scene.client.admin().delete_topic(request).await.unwrap();
+    until("its files are deleted", || !files.exists()).await;
+
+    let node = start(1, node.stop().await, Vec::new()).await;
+    until("the journal is erased", || !data.join(layout::ERASURE_DUE).exists()).await;
+    let directory = node.stop().await;
+    for (file, bytes) in contents(directory.path()) {
+        assert!(!String::from_utf8_lossy(&bytes).contains("a secret"), "{}", file.display());
+    }
 }

@@ -50,6 +50,16 @@ impl Checkpoints {
         blocking(&**store.disk(), move || reserve::release_if_short(&*disk, &journal)).await.unwrap_or(false)
     }
 
+    /// Deletes all journal files with applied records. After a failure, returns the reason for the operator.
+    pub(super) async fn erase_journal(&self) -> Result<(), String> {
+        let store = self.replicas.host().store();
+        store.erase_journal().await.map_err(|error| error.to_string())?;
+        match self.take().await && store.is_journal_erased() {
+            true => Ok(()),
+            false => Err("no checkpoint has freed the journal yet".to_owned()),
+        }
+    }
+
     /// Takes a checkpoint. Returns true on success.
     pub(super) async fn take(&self) -> bool {
         let mut taken = self.replicas.host().checkpoint().await;

@@ -175,12 +175,7 @@ impl Cleaner {
         if due.is_empty() {
             return;
         }
-        let store = self.replicas.host().store();
-        let failure = match store.erase_journal().await {
-            Ok(()) if self.checkpoints.take().await && store.is_journal_erased() => None,
-            Ok(()) => Some("no checkpoint has freed the journal yet".to_owned()),
-            Err(error) => Some(error.to_string()),
-        };
+        let failure = self.checkpoints.erase_journal().await.err();
         if let Some(reason) = &failure {
             tracing::warn!(
                 reason,

@@ -12,6 +12,7 @@ use highwater_types::{Clock, Offset, PartitionId, RestorePointId, TimestampMs, l
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::Checkpoints;
+use super::erase_journal::JournalErasure;
 use super::remove_deleted_topics::remove_deleted_topics;
 use super::remove_replicas::ReplicaRemoval;
 use crate::cluster::Cluster;
@@ -24,6 +25,7 @@ pub(super) struct Maintenance {
     clock: Arc<dyn Clock>,
     checkpoints: Checkpoints,
     removal: ReplicaRemoval,
+    erasure: JournalErasure,
     /// The log starts for which a checkpoint was taken. If a segment cannot be freed yet, this avoids another one in each
     /// round.
     checkpointed: BTreeMap<PartitionId, Offset>,
@@ -39,8 +41,18 @@ impl Maintenance {
         checkpoints: Checkpoints,
     ) -> Self {
         let removal = ReplicaRemoval::new(Arc::clone(&cluster), Arc::clone(&replicas));
+        let erasure = JournalErasure::new(Arc::clone(replicas.host().store().disk()), checkpoints.clone());
         let newest_point = cluster.image().backup().newest;
-        Self { cluster, replicas, clock, checkpoints, removal, checkpointed: BTreeMap::new(), newest_point }
+        Self {
+            cluster,
+            replicas,
+            clock,
+            checkpoints,
+            removal,
+            erasure,
+            checkpointed: BTreeMap::new(),
+            newest_point,
+        }
     }
 
     /// Runs maintenance rounds at intervals of `every`.
@@ -77,8 +89,9 @@ impl Maintenance {
         if !has_failed && self.replicas.awaits_checkpoint() {
             self.checkpoints.take().await;
         }
-        remove_deleted_topics(&self.cluster, &self.replicas, self.expiry_time()).await;
-        self.removal.remove_moved_replicas().await;
+        remove_deleted_topics(&self.cluster, &self.replicas, self.expiry_time(), &mut self.erasure).await;
+        self.removal.remove_moved_replicas(&mut self.erasure).await;
+        self.erasure.erase_if_due().await;
     }
 
     /// Until the nodes agree on the time, nothing is old (R24). Limits on size still apply.

@@ -7,6 +7,7 @@ use highwater_types::TimestampMs;
 use highwater_types::dynamic_settings::DISK_NEARLY_FULL;
 use highwater_types::limits::RESTORABLE_PARTITIONS_MAX;
 
+use super::erase_journal::JournalErasure;
 use crate::cluster::Cluster;
 use crate::replicas::LocalReplicas;
 
@@ -17,7 +18,12 @@ const CONCURRENT_REMOVALS: usize = 32;
 
 /// Removes the data of deleted topics after their grace period, and reports the removal to the metadata
 /// group (R10).
-pub(super) async fn remove_deleted_topics(cluster: &Cluster, replicas: &LocalReplicas, now: TimestampMs) {
+pub(super) async fn remove_deleted_topics(
+    cluster: &Cluster,
+    replicas: &LocalReplicas,
+    now: TimestampMs,
+    erasure: &mut JournalErasure,
+) {
     end_grace_periods(cluster, replicas, now).await;
     let node = cluster.node();
     let image = cluster.image();
@@ -25,6 +31,9 @@ pub(super) async fn remove_deleted_topics(cluster: &Cluster, replicas: &LocalRep
         tombstone.restorable.is_none() && tombstone.data_kept_until <= now && tombstone.holders.contains(&node)
     });
     let removals: Vec<_> = due.map(|tombstone| remove(cluster, replicas, tombstone, now)).collect();
+    if !removals.is_empty() {
+        erasure.schedule().await;
+    }
     stream::iter(removals).buffer_unordered(CONCURRENT_REMOVALS).collect::<()>().await;
 }
 

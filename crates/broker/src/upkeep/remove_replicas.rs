@@ -20,6 +20,7 @@ use std::sync::Arc;
 use futures_util::{StreamExt as _, stream};
 use highwater_types::{Gather as _, PartitionId, RaftGroupId, limits};
 
+use super::erase_journal::JournalErasure;
 use crate::cluster::Cluster;
 use crate::replicas::LocalReplicas;
 
@@ -35,12 +36,13 @@ impl ReplicaRemoval {
     }
 
     /// Removes all replicas that have moved to other nodes.
-    pub(super) async fn remove_moved_replicas(&self) {
+    pub(super) async fn remove_moved_replicas(&self, erasure: &mut JournalErasure) {
         // The local metadata may be stale after a restart. Refresh it first. Otherwise, a replica that has been
         // assigned to this node again would be stopped by mistake.
         if self.moved_replicas().is_empty() || !self.refresh().await {
             return;
         }
+        erasure.schedule().await;
         let moved = stream::iter(self.moved_replicas());
         let retired = moved.map(|id| async move { self.retire(id).await.then_some(id) });
         let retired: Vec<Option<PartitionId>> =

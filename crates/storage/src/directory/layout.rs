@@ -35,6 +35,8 @@ pub const PEERS: &str = "peers";
 pub const TIME: &str = "time";
 /// Empty file that marks the data as an old copy. It is in [`CHECKPOINT`], so that it is set aside with the data.
 pub const OLD_COPY: &str = "checkpoint/old-copy";
+/// Empty file that exists while the journal may contain records of removed replicas.
+pub const ERASURE_DUE: &str = "checkpoint/erasure-due";
 /// Unix socket that accepts administrative requests from this machine.
 pub const ADMIN_SOCKET: &str = "admin.sock";
 
