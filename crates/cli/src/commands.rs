@@ -2,4 +2,5 @@
 
 pub mod bench;
 pub mod consume;
+pub mod delete_keys;
 pub mod produce;

@@ -106,6 +106,13 @@ async fn produce(args: ProduceArgs, client: &Client, format: OutputFormat) -> Re
     // Fail immediately if the topic does not exist or no server responds. Later errors are retried.
     let topic = client.admin().describe_topic(&args.topic, false).await?;
     args.record_options.check_partition(&topic)?;
+    if args.record_options.can_miss_keys(&topic) && !args.quiet {
+        say(&format!(
+            "warning: a tombstone goes to the partition that murmur2 chooses, and misses values that are in another one, \
+             such as those from librdkafka; `highwater topic erase {}` finds keys in all partitions",
+            topic.name
+        ));
+    }
     let config = ProducerConfig {
         delivery_timeout: args.delivery_timeout,
         compression: args.compression,

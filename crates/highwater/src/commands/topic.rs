@@ -8,7 +8,9 @@ mod create;
 mod delete;
 mod delete_records;
 mod describe;
+mod erase;
 mod list;
+mod remaining_copies;
 mod undelete;
 
 use clap::Subcommand;
@@ -43,6 +45,8 @@ pub(crate) enum TopicCommand {
     },
     /// Compact a topic now, and erase superseded and deleted values from all files
     Compact(compact::CompactArgs),
+    /// Erase keys from all partitions and files of a compacted topic, and name the copies that remain
+    Erase(erase::EraseArgs),
     /// Permanently delete the oldest records
     DeleteRecords(delete_records::DeleteRecordsArgs),
     /// Delete topics and all their records. On a terminal, shows what they contain and asks
@@ -61,6 +65,7 @@ pub(crate) async fn run(command: TopicCommand, client: &Client, format: OutputFo
         TopicCommand::Alter(args) => alter::run(args, client, format).await,
         TopicCommand::AddPartitions { name, total } => add_partitions::run(name, total, client, format).await,
         TopicCommand::Compact(args) => compact::run(args, client, format).await,
+        TopicCommand::Erase(args) => erase::run(args, client, format).await,
         TopicCommand::DeleteRecords(args) => delete_records::run(args, client, format).await,
         TopicCommand::Delete(args) => delete::run(args, client, format).await,
         TopicCommand::Undelete(args) => undelete::run(args, client, format).await,

@@ -198,6 +198,7 @@ impl Reader {
             }
             let record = match self.format {
                 InputFormat::Json if line.trim_ascii().is_empty() => continue,
+                InputFormat::Lines if self.record_options.skips(&line) => continue,
                 InputFormat::Json => json_record::parse(&line).map_err(|error| error.to_string()),
                 InputFormat::Lines | InputFormat::Raw => self.record_options.parse_line(line),
             };

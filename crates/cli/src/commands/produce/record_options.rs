@@ -11,7 +11,7 @@ pub(crate) struct RecordOptions {
     /// Split each line at this separator into a key and a value; \t is a tab
     #[arg(long, short = 'K', value_name = "TEXT", value_parser = parse_separator)]
     key_separator: Option<String>,
-    /// Treat each line as a key, and delete it from a compacted topic
+    /// Treat each line as a key, and delete it from one partition of a compacted topic. See also `topic erase`
     #[arg(long, conflicts_with_all = ["key_separator", "key", "format"])]
     tombstones: bool,
     /// Use this key for records without one, including lines that do not contain the key separator
@@ -28,6 +28,16 @@ pub(crate) struct RecordOptions {
 impl RecordOptions {
     pub(super) fn has_separator(&self) -> bool {
         self.key_separator.is_some()
+    }
+
+    /// An empty line is a value, but in a list of keys it is only a gap.
+    pub(super) fn skips(&self, line: &[u8]) -> bool {
+        self.tombstones && line.is_empty()
+    }
+
+    /// Returns whether tombstones may go to other partitions than the values of their keys.
+    pub(super) fn can_miss_keys(&self, topic: &TopicDescription) -> bool {
+        self.tombstones && self.partition.is_none() && topic.partitions.len() > 1
     }
 
     /// Returns an error if the partition given with `--partition` does not exist.
