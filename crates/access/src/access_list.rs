@@ -78,29 +78,48 @@ impl AccessList {
             || (has(Permission::Allow, |pattern| *pattern == Pattern::Any) && !has(Permission::Deny, |_| true))
     }
 
-    /// Returns whether a client of a node without logins is allowed to perform an operation.
-    pub fn allows_anonymous(&self, host: Option<IpAddr>, operation: Operation, resource: Resource<'_>) -> bool {
-        let mut denials = self.anonymous_denials(host);
+    /// Returns whether a client of a node without logins is allowed to perform an operation. `claimed` is the user that
+    /// the client says it is.
+    pub fn allows_anonymous(
+        &self,
+        claimed: Option<&str>,
+        host: Option<IpAddr>,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        let mut denials = self.anonymous_denials(claimed, host);
         !denials.any(|rule| rule.is_about(operation, resource) && rule.pattern.matches(resource.name))
     }
 
     /// Like [`Self::allows_all`], for a client of a node without logins.
-    pub fn allows_anonymous_all(&self, host: Option<IpAddr>, operation: Operation, of: Resource<'_>) -> bool {
-        !self.anonymous_denials(host).any(|rule| rule.is_about(operation, of))
+    pub fn allows_anonymous_all(
+        &self,
+        claimed: Option<&str>,
+        host: Option<IpAddr>,
+        operation: Operation,
+        of: Resource<'_>,
+    ) -> bool {
+        !self.anonymous_denials(claimed, host).any(|rule| rule.is_about(operation, of))
     }
 
     /// Returns whether any rule applies to a client of a node without logins.
-    pub fn restricts_anonymous(&self, host: Option<IpAddr>) -> bool {
-        self.anonymous_denials(host).next().is_some()
+    pub fn restricts_anonymous(&self, claimed: Option<&str>, host: Option<IpAddr>) -> bool {
+        self.anonymous_denials(claimed, host).next().is_some()
     }
 
-    /// Returns the rules that apply to a client of a node without logins: those that deny [`ANONYMOUS`] or everyone
-    /// an operation on topics or groups.
+    /// Returns the rules that apply to a client of a node without logins: those that deny [`ANONYMOUS`], everyone or
+    /// the claimed user an operation on topics or groups. A claim only takes rights away, so it needs no proof.
     ///
     /// Allow rules do not apply, so that clients keep working while an administrator prepares their logins. Rules for
     /// the cluster itself do not apply, because they could lock out the administrator, who is anonymous too.
-    fn anonymous_denials(&self, host: Option<IpAddr>) -> impl Iterator<Item = &AccessRule> {
-        self.rules_for(ANONYMOUS, host)
+    fn anonymous_denials(
+        &self,
+        claimed: Option<&str>,
+        host: Option<IpAddr>,
+    ) -> impl Iterator<Item = &AccessRule> {
+        let users = claimed.filter(|user| *user != ADMIN).into_iter().chain([ANONYMOUS]);
+        users
+            .flat_map(move |user| self.rules_for(user, host))
             .filter(|rule| rule.permission == Permission::Deny && rule.kind != ResourceKind::Cluster)
     }
 
@@ -207,16 +226,18 @@ mod tests {
                 ..rule("*", Operation::All, Permission::Deny, Pattern::Any)
             },
         ]);
-        assert!(!list.restricts_anonymous(None));
-        assert!(list.allows_anonymous(None, Operation::Alter, Resource::CLUSTER));
+        assert!(!list.restricts_anonymous(None, None));
+        assert!(list.restricts_anonymous(Some("ada"), None));
+        assert!(list.allows_anonymous(None, None, Operation::Alter, Resource::CLUSTER));
 
         let address = Some([10, 0, 0, 1].into());
         list.add(rule("*", Operation::Delete, Permission::Deny, orders()));
         list.add(AccessRule { host: address, ..rule(ANONYMOUS, Operation::Read, Permission::Deny, orders()) });
-        let allows = |host, operation, name| list.allows_anonymous(host, operation, Resource::topic(name));
+        let allows =
+            |host, operation, name| list.allows_anonymous(None, host, operation, Resource::topic(name));
         assert!(!allows(None, Operation::Delete, "orders") && allows(None, Operation::Delete, "clicks"));
         assert!(!allows(address, Operation::Read, "orders") && allows(None, Operation::Read, "orders"));
-        let allows_all = |operation| list.allows_anonymous_all(None, operation, Resource::topic(""));
+        let allows_all = |operation| list.allows_anonymous_all(None, None, operation, Resource::topic(""));
         assert!(allows_all(Operation::Write) && !allows_all(Operation::Delete));
     }
 

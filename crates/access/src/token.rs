@@ -11,6 +11,8 @@ mod ring_verifier;
 
 use std::collections::BTreeMap;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use highwater_types::TimestampMs;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, KeyAlgorithm};
@@ -167,6 +169,13 @@ impl TokenRules {
         }
         // Without an id, a key that the node does not know yet may have signed the token.
         Err(if header.kid.is_some() { TokenError::WrongSignature } else { TokenError::UnknownKey })
+    }
+
+    /// Returns the user that a token names. Checks nothing, so the result must never give a client any right.
+    pub fn claimed_user(&self, token: &str) -> Option<String> {
+        let payload = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
+        let claims: Value = serde_json::from_slice(&payload).ok()?;
+        claims.get(&self.user_claim)?.as_str().map(str::to_owned)
     }
 
     fn user_of(&self, claims: &Claims, now: TimestampMs) -> Result<TokenUser, TokenError> {

@@ -215,7 +215,8 @@ async fn check_secret(
     host: Option<IpAddr>,
 ) -> Result<Principal, BrokerError> {
     if access.login() == Login::NotRequired {
-        return Ok(Principal::Nobody);
+        let claimed = access.user_claimed_by(secret).unwrap_or_else(|| user.to_owned());
+        return Ok(Principal::Anonymous { claimed: Some(claimed) });
     }
     match access.accepts_tokens() && is_token(secret) {
         true => access.check_token(secret, host).await,

@@ -7,6 +7,7 @@
 //! If the node has certificates, clients must log in. If it has none, every client may do everything that no rule
 //! denies, so the node listens only on loopback addresses. The `insecure` setting lifts both restrictions.
 
+mod authorization;
 mod https_get;
 mod identity_provider;
 mod login_stats;
@@ -21,8 +22,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use highwater_access::{Mechanism, ScramCredential, ScramError, ScramExchange, TokenError};
 use highwater_broker::{Broker, BrokerError};
 use highwater_tls::{CertificateOwner, PeerOwner};
@@ -32,6 +31,7 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
+use self::authorization::Authorization;
 use self::identity_provider::IdentityProvider;
 use self::logins::Logins;
 use crate::quotas::Quotas;
@@ -58,7 +58,7 @@ pub(crate) const RANDOM_BYTES: usize = 16;
 pub enum Login {
     /// The node has certificates.
     Required,
-    /// Every client counts as the anonymous user.
+    /// Every client counts as the anonymous user. If it logs in anyway, the deny rules of its user apply too.
     NotRequired,
 }
 
@@ -135,6 +135,27 @@ impl Access {
         self.rights(principal, host.map(|host| host.ip().to_canonical()))
     }
 
+    /// Returns the rights of a gRPC or HTTP client without checking its authorization header. A node that requires no
+    /// login serves the client even if the header is wrong.
+    pub fn claimed_rights(
+        &self,
+        header: Option<&HeaderValue>,
+        owner: &PeerOwner,
+        peer: Option<SocketAddr>,
+    ) -> Rights {
+        let claimed = match header.and_then(Authorization::parse) {
+            Some(Authorization::Password { user, .. }) => Some(user),
+            Some(Authorization::Token(token)) => self.user_claimed_by(token),
+            None => return self.rights_of(owner, peer),
+        };
+        self.rights(Principal::Anonymous { claimed }, peer.map(|peer| peer.ip().to_canonical()))
+    }
+
+    /// Returns the user that a token names, without checking the token.
+    pub fn user_claimed_by(&self, token: &str) -> Option<String> {
+        self.identity_provider.as_ref()?.rules.claimed_user(token)
+    }
+
     /// Returns the rights of a principal that connects from `host`.
     pub fn rights(&self, principal: Principal, host: Option<IpAddr>) -> Rights {
         self.limited(principal, host, false)
@@ -147,7 +168,8 @@ impl Access {
 
     fn limited(&self, principal: Principal, host: Option<IpAddr>, is_forwarded: bool) -> Rights {
         let principal = match self.login {
-            Login::NotRequired => Principal::Anonymous,
+            Login::NotRequired => Principal::Anonymous { claimed: principal.claimed_user().map(str::to_owned) },
+            Login::Required if matches!(principal, Principal::Anonymous { .. }) => Principal::Nobody,
             Login::Required => principal,
         };
         Rights::limited(Arc::clone(&self.broker), principal, host, is_forwarded)
@@ -259,16 +281,12 @@ impl Access {
             let message = "the authorization header must be 'Basic', with user and password in base64, or 'Bearer', with a token";
             BrokerError::new(ErrorCode::Unauthenticated, message)
         };
-        if let Some(token) = header.as_bytes().strip_prefix(b"Bearer ") {
-            let token = str::from_utf8(token.trim_ascii()).map_err(|_| malformed())?;
-            return self.check_token(token, host).await;
+        match Authorization::parse(header).ok_or_else(malformed)? {
+            Authorization::Token(token) => self.check_token(token, host).await,
+            Authorization::Password { user, password } => {
+                self.check_password(&user, &password, host).await.map(Principal::PasswordUser)
+            }
         }
-        let encoded = header.as_bytes().strip_prefix(b"Basic ").ok_or_else(malformed)?;
-        let decoded =
-            STANDARD.decode(encoded.trim_ascii()).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-        let decoded = decoded.ok_or_else(malformed)?;
-        let (user, password) = decoded.split_once(':').ok_or_else(malformed)?;
-        self.check_password(user, password, host).await.map(Principal::PasswordUser)
     }
 
     /// Handles the first message of a SCRAM login.

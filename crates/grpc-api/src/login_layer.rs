@@ -131,7 +131,7 @@ impl LoginLayer {
         let is_of_node = connection.is_some_and(|connection| connection.entrance == Entrance::Nodes);
         let rights = match (&self.access, connection) {
             (Some(access), Some(connection)) if connection.entrance == Entrance::Clients => {
-                access.rights_of(&connection.owner, connection.peer)
+                access.claimed_rights(request.headers().get(AUTHORIZATION), &connection.owner, connection.peer)
             }
             // If the call was forwarded, the first node has checked it. The Unix socket gives full access.
             _ => Rights::of_node(),

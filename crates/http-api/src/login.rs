@@ -33,7 +33,10 @@ impl HttpApi {
                 connection.logins.set_user(rights.user());
                 rights
             }
-            _ => access.rights_of(&connection.owner, connection.peer),
+            (Login::NotRequired, header, _) => {
+                access.claimed_rights(header, &connection.owner, connection.peer)
+            }
+            (Login::Required, None, None) => access.rights_of(&connection.owner, connection.peer),
         };
         // A token can expire while its connection stays open. HTTP clients renew theirs after 401, not after 503.
         rights.check_login().map_err(|error| Failure::new(ErrorCode::Unauthenticated, error.message))?;

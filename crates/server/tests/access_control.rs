@@ -34,6 +34,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 use tracing_subscriber::filter::LevelFilter;
 
+use crate::support::amqp_client::AmqpClient;
 use crate::support::captured_log::CapturedLog;
 use crate::support::kafka_client::KafkaClient;
 use crate::support::own_process::passed_in_own_process;
@@ -498,6 +499,50 @@ async fn a_grpc_client_logs_in_with_user_and_password() {
     assert_eq!(produce("Bearer Y2xlcms6czNjcmV0OndvcmQ=").await, Code::Unauthenticated);
     node.allow("clerk", v1::AccessOperation::Write, v1::ResourceKind::Topic, "orders").await;
     assert_eq!(produce("Basic Y2xlcms6czNjcmV0OndvcmQ=").await, Code::InvalidArgument);
+}
+
+#[tokio::test]
+async fn a_deny_rule_applies_to_a_user_who_logs_in_although_the_node_is_insecure() {
+    let node = SecureNode::start_with(&["clerk"], |config| {
+        config.insecure = true;
+        config.http_api = true;
+        config.amqp = Some(([127, 0, 0, 1], 0).into());
+    })
+    .await;
+    node.node.create("orders", 1, &[]).await;
+    node.set_password("clerk", "s3cret:word").await;
+    node.deny("clerk", v1::ResourceKind::Topic, "orders").await;
+    let header = "Basic Y2xlcms6czNjcmV0OndvcmQ=";
+
+    let denied = Some(Code::PermissionDenied);
+    for (client, header, expected) in
+        [(CLERK, None, denied), (Client::Stranger, Some(header), denied), (Client::Stranger, None, None)]
+    {
+        let mut request =
+            Request::new(v1::DescribeTopicsRequest { names: vec!["orders".to_owned()], ..Default::default() });
+        if let Some(header) = header {
+            request.metadata_mut().insert("authorization", header.parse().expect("text"));
+        }
+        let described = AdminServiceClient::new(node.channel(client).await).describe_topics(request).await;
+        assert_eq!(described.err().map(|status| status.code()), expected, "{client:?} with {header:?}");
+    }
+
+    let mut kafka = KafkaClient::connect_as(&node, Client::Stranger).await;
+    assert_eq!(log_in(&mut kafka, "clerk", "s3cret:word").await, 0);
+    assert_eq!(metadata(&mut kafka, "orders").await, Kafka::TopicAuthorizationFailed.code());
+
+    let mut amqp = AmqpClient::connect_as(&node, Client::Stranger).await;
+    amqp.log_in("PLAIN", b"\0clerk\0s3cret:word").await.expect("the password is right");
+    amqp.open_channel(1).await;
+    assert_eq!(amqp.consume("orders", 0).await, Err(403));
+
+    let address = node.node.node.http_address();
+    let mut stream = TcpStream::connect(address).await.expect("the node listens");
+    let head = format!("GET /v1/topics/orders HTTP/1.0\r\nhost: {address}\r\nauthorization: {header}\r\n\r\n");
+    stream.write_all(head.as_bytes()).await.expect("sent");
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await.expect("text");
+    assert!(answer.contains("user clerk has no right"), "{answer}");
 }
 
 /// Returns the number of successful logins with a password that the node has checked.

@@ -51,7 +51,7 @@ impl Default for OidcConfig {
 /// The identity provider whose tokens are accepted.
 pub(super) struct IdentityProvider {
     config: OidcConfig,
-    rules: TokenRules,
+    pub(super) rules: TokenRules,
     clock: Arc<dyn Clock>,
     keys: watch::Sender<KnownKeys>,
     /// Wakes the task that fetches the keys.

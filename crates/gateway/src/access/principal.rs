@@ -10,7 +10,10 @@ pub enum Principal {
     /// The client has not logged in, although it has to.
     Nobody,
     /// Any client of a node that requires no login.
-    Anonymous,
+    Anonymous {
+        /// The user that the client says it is. The node may not have checked this, so only deny rules apply.
+        claimed: Option<String>,
+    },
     /// The administrator of this machine, who uses the socket in the data directory.
     LocalAdministrator,
     /// A user with a certificate.
@@ -46,7 +49,15 @@ impl Principal {
             | Self::PasswordUser(PasswordLogin { user, .. })
             | Self::TokenUser(TokenUser { user, .. }) => Some(user),
             Self::LocalAdministrator => Some(ADMIN),
-            Self::Nobody | Self::Anonymous => None,
+            Self::Nobody | Self::Anonymous { .. } => None,
+        }
+    }
+
+    /// Returns the user that the client says it is, whether or not it has proved this.
+    pub(super) fn claimed_user(&self) -> Option<&str> {
+        match self {
+            Self::Anonymous { claimed } => claimed.as_deref(),
+            proven => proven.user(),
         }
     }
 
@@ -62,7 +73,7 @@ impl Principal {
     pub(super) fn is_valid(&self, records: &AccessRecords, now: impl FnOnce() -> TimestampMs) -> bool {
         match self {
             Self::Nobody => false,
-            Self::Anonymous | Self::LocalAdministrator => true,
+            Self::Anonymous { .. } | Self::LocalAdministrator => true,
             Self::CertifiedUser(CertificateLogin { user, issued_at }) => {
                 let revoked = records.revocations.get(user);
                 issued_at.zip(revoked).is_none_or(|(issued_at, revoked_before)| issued_at >= *revoked_before)

@@ -49,6 +49,10 @@ impl Rights {
         self.0.as_ref()?.principal.user()
     }
 
+    fn claimed_user(&self) -> Option<&str> {
+        self.0.as_ref()?.principal.claimed_user()
+    }
+
     /// Returns the client's IP address, if its rights can depend on it.
     pub(crate) fn host(&self) -> Option<IpAddr> {
         self.0.as_ref()?.host
@@ -77,7 +81,7 @@ impl Rights {
             Principal::CertifiedUser(_) => {
                 (ErrorCode::Unauthenticated, "the certificate was revoked: log in with a new one")
             }
-            Principal::Nobody | Principal::Anonymous | Principal::LocalAdministrator => (
+            Principal::Nobody | Principal::Anonymous { .. } | Principal::LocalAdministrator => (
                 ErrorCode::Unauthenticated,
                 "this cluster serves only clients that log in, with a certificate, a password or a token",
             ),
@@ -115,7 +119,10 @@ impl Rights {
             Some(user) => {
                 limited.is_valid(&records) && records.rules.allows(user, limited.host, operation, resource)
             }
-            None => limited.is_anonymous() && records.rules.allows_anonymous(limited.host, operation, resource),
+            None => {
+                limited.is_anonymous()
+                    && records.rules.allows_anonymous(self.claimed_user(), limited.host, operation, resource)
+            }
         }
     }
 
@@ -142,7 +149,10 @@ impl Rights {
         let (records, host, topics) = (limited.records(), limited.host, Resource::topic(""));
         match self.user() {
             Some(user) => limited.is_valid(&records) && records.rules.allows_all(user, host, operation, topics),
-            None => limited.is_anonymous() && records.rules.allows_anonymous_all(host, operation, topics),
+            None => {
+                limited.is_anonymous()
+                    && records.rules.allows_anonymous_all(self.claimed_user(), host, operation, topics)
+            }
         }
     }
 
@@ -151,13 +161,13 @@ impl Rights {
         if let Err(error) = self.check_login() {
             return BrokerError { denied: Some(kind), ..error };
         }
-        let user = self.user().unwrap_or(ANONYMOUS);
+        let user = self.claimed_user().unwrap_or(ANONYMOUS);
         tracing::info!(target: AUDIT, user, host = ?self.host(), to = %what, "access denied");
         self.denial(kind, what)
     }
 
     pub(super) fn denial(&self, kind: ResourceKind, what: &dyn fmt::Display) -> BrokerError {
-        let message = format!("user {} has no right to {what}", self.user().unwrap_or(ANONYMOUS));
+        let message = format!("user {} has no right to {what}", self.claimed_user().unwrap_or(ANONYMOUS));
         BrokerError { denied: Some(kind), ..BrokerError::new(ErrorCode::AccessDenied, message) }
     }
 
@@ -177,7 +187,8 @@ impl Rights {
     /// cluster has no logins and no rule restricts the client.
     pub(crate) fn is_unrestricted(&self) -> bool {
         let Some(limited) = &self.0 else { return true };
-        limited.is_anonymous() && !limited.records().rules.restricts_anonymous(limited.host)
+        limited.is_anonymous()
+            && !limited.records().rules.restricts_anonymous(self.claimed_user(), limited.host)
     }
 
     /// Returns whether the client has full access.
@@ -192,7 +203,7 @@ impl Limited {
     }
 
     fn is_anonymous(&self) -> bool {
-        self.principal == Principal::Anonymous
+        matches!(self.principal, Principal::Anonymous { .. })
     }
 
     fn is_valid(&self, records: &AccessRecords) -> bool {

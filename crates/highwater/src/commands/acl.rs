@@ -28,7 +28,7 @@ pub(crate) enum AclCommand {
 #[command(group(ArgGroup::new("resource").required(true)))]
 pub(crate) struct RuleArgs {
     /// Name of the user, or * for everyone. In a cluster without logins, all clients are the user ANONYMOUS, and only
-    /// deny rules for topics and groups apply
+    /// deny rules for topics and groups apply, including those of a user who logs in anyway
     user: String,
     /// Operation to allow or deny
     operation: Operation,

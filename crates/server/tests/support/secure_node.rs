@@ -169,6 +169,20 @@ impl SecureNode {
         self.access().await.change_access_rules(request).await.expect("the administrator may do it");
     }
 
+    /// Denies a user all operations on a topic or group.
+    pub(crate) async fn deny(&self, user: &str, resource: v1::ResourceKind, name: &str) {
+        let rule = v1::AccessRule {
+            user: user.to_owned(),
+            operation: v1::AccessOperation::All.into(),
+            resource: resource.into(),
+            name: name.to_owned(),
+            deny: true,
+            ..Default::default()
+        };
+        let request = v1::ChangeAccessRulesRequest { add: vec![rule], remove: Vec::new() };
+        self.access().await.change_access_rules(request).await.expect("the administrator may do it");
+    }
+
     /// Creates a user, or changes the password of an existing one.
     pub(crate) async fn set_password(&self, user: &str, password: &str) {
         let request = v1::SetUserRequest { name: user.to_owned(), password: password.to_owned() };
