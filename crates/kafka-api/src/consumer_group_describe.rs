@@ -54,17 +54,23 @@ impl Handler {
                 "the group uses the classic protocol".to_owned(),
             ));
         }
+        let members: Vec<Member> = group.members().map(|member| self.describe_member(call, member)).collect();
+        // Kafka refuses the whole group instead of showing a part of its assignment.
+        if members.iter().any(|member| has_hidden_partitions(call, member)) {
+            let reason = "the group reads topics that the user has no right to describe";
+            return Err(Rejection::new(Kafka::TopicAuthorizationFailed, reason));
+        }
         Ok(DescribedGroup {
             group_state: consumer_state(group.phase()).to_owned(),
             group_epoch: wire_index(group.epoch().0),
             assignment_epoch: wire_index(group.assignment_epoch().0),
             assignor_name: group.assignor().name().to_owned(),
-            members: group.members().map(|member| self.describe_member(member)).collect(),
+            members,
             ..Default::default()
         })
     }
 
-    fn describe_member(&self, member: &GroupMember) -> Member {
+    fn describe_member(&self, call: &Call, member: &GroupMember) -> Member {
         let GroupMember { description, target, current, .. } = member;
         Member {
             member_id: description.member.as_str().to_owned(),
@@ -76,6 +82,7 @@ impl Handler {
             subscribed_topic_names: description
                 .subscription
                 .names()
+                .filter(|name| call.session.rights().lists_topic(name.as_str()))
                 .map(|name| name.as_str().to_owned())
                 .collect(),
             subscribed_topic_regex: None,
@@ -96,4 +103,10 @@ impl Handler {
         });
         Assignment { topic_partitions: topics.collect() }
     }
+}
+
+fn has_hidden_partitions(call: &Call, member: &Member) -> bool {
+    let mut topics =
+        member.assignment.topic_partitions.iter().chain(&member.target_assignment.topic_partitions);
+    topics.any(|topic| !call.session.rights().lists_topic(&topic.topic_name))
 }

@@ -91,7 +91,7 @@ impl Handler {
             group_instance_id: member.description.instance.as_ref().map(|id| id.as_str().to_owned()),
             client_id: member.description.client_id.clone(),
             client_host: format!("/{}", member.description.client_host),
-            ..if is_stable { self.assignment_of(group, member) } else { DescribedGroupMember::default() }
+            ..if is_stable { self.assignment_of(call, group, member) } else { DescribedGroupMember::default() }
         });
         Ok(DescribedGroup {
             group_state: classic_state(*phase).to_owned(),
@@ -104,23 +104,30 @@ impl Handler {
 
     /// Returns a member's metadata and assignment. If the member uses the consumer protocol, both are
     /// converted to the classic format, because older tools can describe the group only with
-    /// `DescribeGroups`.
-    fn assignment_of(&self, group: &Group, member: &Member) -> DescribedGroupMember {
-        if let (Some(classic), Some(generation)) = (&member.description.classic, group.generation()) {
+    /// `DescribeGroups`. The bytes of a classic member are encoded anew only to leave out topics that the client may
+    /// not see.
+    fn assignment_of(&self, call: &Call, group: &Group, member: &Member) -> DescribedGroupMember {
+        let is_visible = |name: &TopicName| call.session.rights().lists_topic(name.as_str());
+        let subscription = &member.description.subscription;
+        let held = member.current.assignment();
+        let named = held.iter().chain(group.classic_partitions(member)).filter_map(|partition| {
+            let name = self.gateway.cluster().topic_name(partition.topic)?;
+            Some((TopicName::new(&name).ok()?, partition.index))
+        });
+        let (named, hidden): (Vec<_>, Vec<_>) = named.partition(|(name, _)| is_visible(name));
+        if let (Some(classic), Some(generation)) = (&member.description.classic, group.generation())
+            && hidden.is_empty()
+            && subscription.names().all(is_visible)
+        {
             return DescribedGroupMember {
                 member_metadata: classic.metadata(&generation.protocol),
                 member_assignment: member.classic_assignment.clone(),
                 ..Default::default()
             };
         }
-        let held = member.current.assignment();
-        let named = held.iter().filter_map(|partition| {
-            let name = self.gateway.cluster().topic_name(partition.topic)?;
-            Some((TopicName::new(&name).ok()?, partition.index))
-        });
-        let named: Vec<_> = named.collect();
+        let topics: Vec<_> = subscription.names().filter(|name| is_visible(name)).collect();
         DescribedGroupMember {
-            member_metadata: encode_subscription(member.description.subscription.names()),
+            member_metadata: encode_subscription(topics.into_iter()),
             member_assignment: encode_assignment(named.iter().map(|(name, index)| (name, *index))),
             ..Default::default()
         }

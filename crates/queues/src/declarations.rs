@@ -4,7 +4,7 @@ use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, QueueError, QueueOnTopic};
 use highwater_gateway::to;
 use highwater_routing::{
-    Binding, DEFAULT_EXCHANGE, Destination, ExchangeProperties, QueueOptions, QueueProperties,
+    Binding, DEFAULT_EXCHANGE, Destination, ExchangeProperties, QueueOptions, QueueProperties, RoutingError,
 };
 
 use crate::rights::check_found_queue;
@@ -30,7 +30,11 @@ impl QueueSession {
             if let Some(alternate) = &properties.alternate {
                 self.check_next_exchange(alternate, None)?;
             }
-            self.broker.queues().declare_exchange(name, properties).await
+            self.broker
+                .queues()
+                .declare_exchange(name, properties)
+                .await
+                .map_err(|error| self.hide_target(error))
         })
     }
 
@@ -93,7 +97,8 @@ impl QueueSession {
         name: &str,
         properties: QueueProperties,
     ) -> Result<(QueueOnTopic, bool), QueueError> {
-        let (declared, is_new) = self.broker.queues().declare_queue(name, properties).await?;
+        let declared = self.broker.queues().declare_queue(name, properties).await;
+        let (declared, is_new) = declared.map_err(|error| self.hide_target(error))?;
         if !is_new {
             check_found_queue(self.rights(), to::CreateTopic, &declared)?;
         }
@@ -110,6 +115,22 @@ impl QueueSession {
             (DEFAULT_EXCHANGE, None) => self.rights().require_all_writes(),
             (exchange, _) => self.rights().require(to::Produce, exchange),
         }
+    }
+
+    /// The error for a conflicting declaration shows the current value, which can name another exchange or queue.
+    fn hide_target(&self, mut error: QueueError) -> QueueError {
+        if let QueueError::Routing(RoutingError::Different { property, current, .. }) = &mut error {
+            let is_visible = match (*property, current.as_str()) {
+                (_, DEFAULT_EXCHANGE | "none") => true,
+                ("alternate-exchange" | "x-dead-letter-exchange", name) => self.rights().lists_topic(name),
+                ("x-dead-letter-routing-key", name) => self.lists_queue(name),
+                _ => true,
+            };
+            if !is_visible {
+                "(hidden)".clone_into(current);
+            }
+        }
+        error
     }
 
     fn check_binding(&self, binding: &Binding) -> Result<(), BrokerError> {

@@ -30,6 +30,7 @@ mod group_consumer;
 mod group_session;
 mod groups;
 mod half_working_links;
+mod hidden_names;
 mod hung_client;
 mod hung_leader;
 mod inbound_memory;

@@ -18,8 +18,15 @@ impl Session {
             return Ok(());
         }
         let by_id = convert::topic_id(id).ok().and_then(|id| self.broker.cluster().topic_name(id));
-        // The id takes precedence over the name. If the id is unknown, the request fails later anyway.
-        self.rights.require(action, by_id.as_deref().unwrap_or(name))
+        if let Some(other) = by_id.filter(|found| found != name) {
+            // An id must not reveal the name of its topic.
+            self.rights.require_hidden(action, &other, &format_args!("the topic with id {id}"))?;
+            if name.is_empty() {
+                return Ok(());
+            }
+        }
+        // Even with the id of another topic, the answer would show whether this one exists.
+        self.rights.require(action, name)
     }
 }
 

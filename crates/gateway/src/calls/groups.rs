@@ -1,5 +1,8 @@
 //! Sends calls to a consumer group's coordinator. If another node coordinates the group, the call is forwarded,
 //! but never more than once.
+//!
+//! The client's own node removes from an answer what the client may not see. The coordinator cannot be relied on for
+//! this: without logins, it does not learn who the client is.
 
 mod convert;
 mod describe;

@@ -153,7 +153,9 @@ impl QueueSummaryView {
     fn dead_letters(&self) -> String {
         match (&self.dead_letter_exchange, self.dead_letter_queues.as_slice()) {
             (None, _) => "deleted".to_owned(),
-            (Some(exchange), []) => format!("deleted, because exchange '{exchange}' leads to no queue"),
+            (Some(exchange), []) => {
+                format!("deleted, unless exchange '{exchange}' leads to a queue that you may not see")
+            }
             (Some(_), queues) => format!("kept in {}", queues.join(", ")),
         }
     }

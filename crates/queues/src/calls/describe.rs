@@ -98,11 +98,17 @@ impl QueueSession {
         let inspected = self.inspect(&topic).await;
         let properties = &found.queue.properties;
         let options = &properties.options;
+        // A hidden exchange loses only its name, because an absent one means that dead letters are deleted.
+        let shown = |name: &str| if self.rights().lists_topic(name) { name.to_owned() } else { String::new() };
         let mut queue = v1::Queue {
             name: found.queue.name.to_string(),
             topic: found.topic_name.to_string(),
-            dead_letter_queues: self.dead_letter_queues(found).map(|to| to.queue.name.to_string()).collect(),
-            dead_letter_exchange: options.dead_letter_exchange.as_deref().map(str::to_owned),
+            dead_letter_queues: self
+                .dead_letter_queues(found)
+                .iter()
+                .map(|to| to.queue.name.to_string())
+                .collect(),
+            dead_letter_exchange: options.dead_letter_exchange.as_deref().map(shown),
             is_exclusive: properties.exclusive_to.is_some(),
             ..v1::Queue::default()
         };
@@ -140,13 +146,14 @@ impl QueueSession {
         }
     }
 
-    /// Returns the queues that receive the dead letters of a queue.
-    fn dead_letter_queues(&self, found: &QueueOnTopic) -> impl Iterator<Item = QueueOnTopic> {
+    /// Returns the visible queues that receive the dead letters of a queue.
+    fn dead_letter_queues(&self, found: &QueueOnTopic) -> Vec<QueueOnTopic> {
         let options = &found.queue.properties.options;
         let routing_key = options.dead_letter_routing_key.as_ref().unwrap_or(&found.queue.name);
         let route =
             |exchange| Some(self.broker.queues().route(exchange, [routing_key], &|_| None).ok()?.queues);
-        options.dead_letter_exchange.as_deref().and_then(route).into_iter().flatten()
+        let targets = options.dead_letter_exchange.as_deref().and_then(route).into_iter().flatten();
+        targets.filter(|target| self.rights().lists_topic(target.topic_name.as_str())).collect()
     }
 
     /// Returns the newest dead letters of a queue: those in its dead-letter queues, and those in the queue itself.
@@ -157,10 +164,11 @@ impl QueueSession {
         described: &ShareDescription,
     ) -> Result<Vec<v1::DeadLetter>, BrokerError> {
         let mut letters = self.dead_letters_in(found, &described.newest).await?;
+        // A client that may read the messages finds their origin in their headers anyway.
+        if !self.rights().may(to::Consume, found.topic_name.as_str()) {
+            letters.retain(|letter| self.lists_queue(&letter.from_queue));
+        }
         for target in self.dead_letter_queues(found) {
-            if !self.rights().lists_topic(target.topic_name.as_str()) {
-                continue;
-            }
             let topic = QueueTopic::from(target.clone());
             let inspected = self.inspect(&topic).await?;
             let newest = self.engine.describe(&topic, &inspected).await?.newest;

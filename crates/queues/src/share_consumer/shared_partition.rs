@@ -259,7 +259,7 @@ impl SharedPartition {
         let unknown =
             || BrokerError::new(ErrorCode::UnknownTopicId, format!("there is no topic with id {topic}"));
         self.topic = context.broker.cluster().topic_name(topic).ok_or_else(unknown)?;
-        rights.require(to::Consume, &self.topic)?;
+        rights.require_hidden(to::Consume, &self.topic, &"this topic")?;
         let lookup = |query| OffsetLookup { partition: index, leader_epoch: None, query };
         let lookups = vec![lookup(OffsetQuery::Earliest), lookup(OffsetQuery::LastStable)];
         let listed = context.broker.partitions().list_offsets(&self.topic_ref(), lookups).await?;

@@ -15,7 +15,7 @@ use crate::calls::authorize::Authorize as _;
 use crate::forward::{CallKind, Origin};
 
 impl Session {
-    /// Describes a group.
+    /// Describes a group, without the topics that the sender may not see.
     pub fn describe_group(
         &self,
         request: v1::DescribeGroupRequest,
@@ -30,12 +30,23 @@ impl Session {
             } else {
                 self.render(&self.broker.groups().describe(group).await?)
             };
+            self.remove_hidden_topics(&mut described);
             if with_lag {
                 let bounds = self.bounds(&described.partitions).await;
                 described.partitions.iter_mut().for_each(|partition| lag::add_lag(partition, &bounds));
             }
             Ok(described)
         })
+    }
+
+    fn remove_hidden_topics(&self, group: &mut v1::DescribeGroupResponse) {
+        group.partitions.retain(|partition| self.rights.lists_topic(&partition.topic));
+        for v1::GroupMember { topics, assignment, giving_up, target, .. } in &mut group.members {
+            topics.retain(|topic| self.rights.lists_topic(topic));
+            for partitions in [assignment, giving_up, target].into_iter().flatten() {
+                partitions.topics.retain(|assigned| self.rights.lists_topic(&assigned.topic));
+            }
+        }
     }
 
     /// Builds the response, without the lag.

@@ -28,7 +28,7 @@ impl Session {
                     errors.push(detail(error));
                     Vec::new()
                 });
-                let asked = others.iter().map(|other| self.list_remote(other, request.clone()));
+                let asked = others.iter().map(|other| self.list_remote(other, request.clone(), limit));
                 for page in join_all(asked).await {
                     match page {
                         Ok(mut page) => {
@@ -78,13 +78,28 @@ impl Session {
         page(groups.collect(), limit, true, errors)
     }
 
+    /// Returns at least `limit` visible groups of another node, or all that it has left.
     async fn list_remote(
         &self,
         other: &LeaderHint,
-        request: v1::ListGroupsRequest,
+        mut request: v1::ListGroupsRequest,
+        limit: usize,
     ) -> Result<v1::ListGroupsResponse, BrokerError> {
-        let call = |mut client: Client, request| async move { client.list_groups(request).await };
-        self.forward_to_coordinator(other, CallKind::Read, Duration::ZERO, request, call).await
+        let mut groups = Vec::new();
+        loop {
+            let call = |mut client: Client, request| async move { client.list_groups(request).await };
+            let mut page = self
+                .forward_to_coordinator(other, CallKind::Read, Duration::ZERO, request.clone(), call)
+                .await?;
+            page.groups.retain(|listed| self.rights.lists_group(&listed.group));
+            groups.append(&mut page.groups);
+            if groups.len() >= limit || page.next_page_token.is_empty() {
+                return Ok(v1::ListGroupsResponse { groups, ..page });
+            }
+            // Many hidden groups may follow, so ask for the largest pages.
+            request.page_size = 0;
+            request.page_token = page.next_page_token;
+        }
     }
 }
 

@@ -33,10 +33,11 @@ impl Session {
                 let joined = self
                     .forward_to_coordinator(&coordinator, CallKind::Write, Duration::ZERO, request, call)
                     .await?;
-                return Ok(v1::JoinGroupResponse { coordinator: Some(hint(coordinator)), ..joined });
+                let membership = joined.membership.map(|membership| self.without_hidden_names(membership));
+                return Ok(v1::JoinGroupResponse { membership, coordinator: Some(hint(coordinator)) });
             }
             let joined = self.broker.groups().join(join).await?;
-            let membership = Some(convert::membership(&self.broker, &joined));
+            let membership = Some(self.without_hidden_names(convert::membership(&self.broker, &joined)));
             Ok(v1::JoinGroupResponse { membership, coordinator: None })
         })
     }
@@ -56,12 +57,24 @@ impl Session {
                 let call = |mut client: Client, request| async move { client.heartbeat(request).await };
                 let heard =
                     self.forward_to_coordinator(&coordinator, CallKind::Write, wait, request, call).await?;
-                return Ok(v1::HeartbeatResponse { coordinator: Some(hint(coordinator)), ..heard });
+                let membership = heard.membership.map(|membership| self.without_hidden_names(membership));
+                return Ok(v1::HeartbeatResponse { membership, coordinator: Some(hint(coordinator)) });
             }
             let heard = self.broker.groups().heartbeat(Heartbeat { heartbeat, wait_max }).await?;
-            let membership = Some(convert::membership(&self.broker, &heard));
+            let membership = Some(self.without_hidden_names(convert::membership(&self.broker, &heard)));
             Ok(v1::HeartbeatResponse { membership, coordinator: None })
         })
+    }
+
+    /// A client can use the id of another member, and then gets that member's assignment. Hidden topics keep only their
+    /// ids, like deleted ones, because a member that has lost a right still owns the partitions.
+    fn without_hidden_names(&self, mut membership: v1::GroupMembership) -> v1::GroupMembership {
+        for assigned in membership.assignment.iter_mut().flat_map(|assignment| &mut assignment.topics) {
+            if !self.rights.lists_topic(&assigned.topic) {
+                assigned.topic.clear();
+            }
+        }
+        membership
     }
 
     /// Removes a member from its group.

@@ -70,25 +70,33 @@ impl Session {
         Box::pin(async move {
             request.authorize(self)?;
             let group = convert::group(&request.group)?;
-            if let Some(coordinator) = self.remote_coordinator(&group).await? {
+            // The broker also returns all offsets if the request names topics, but no partition.
+            let is_for_all = request.topics.iter().all(|topic| topic.partitions.is_empty());
+            let mut fetched = if let Some(coordinator) = self.remote_coordinator(&group).await? {
                 let call = |mut client: Client, request| async move { client.fetch_offsets(request).await };
-                return self
-                    .forward_to_coordinator(&coordinator, CallKind::Read, Duration::ZERO, request, call)
-                    .await;
-            }
-            let is_for_all = request.topics.is_empty();
-            let partitions = convert::partitions(request.topics)?;
-            let names: Vec<_> = partitions.iter().map(named).collect();
-            let fetched = self.broker.groups().fetch_offsets(group, partitions, OffsetReader::Api).await?;
-            let mut names = names.into_iter();
-            // Consumers name their partitions, and tools that only show offsets do not.
-            let fetched =
-                fetched.into_iter().map(|fetched| if is_for_all { fetched } else { fetched?.stable() });
-            let offsets = fetched.map(|fetched| committed(names.next(), fetched));
-            let offsets =
-                offsets.filter(|offset| !is_for_all || self.rights.lists_topic(&offset.topic)).collect();
-            Ok(v1::FetchOffsetsResponse { offsets })
+                self.forward_to_coordinator(&coordinator, CallKind::Read, Duration::ZERO, request, call).await?
+            } else {
+                self.fetch_local_offsets(group, request.topics).await?
+            };
+            fetched.offsets.retain(|offset| !is_for_all || self.rights.lists_topic(&offset.topic));
+            Ok(fetched)
         })
+    }
+
+    async fn fetch_local_offsets(
+        &self,
+        group: GroupName,
+        topics: Vec<v1::TopicPartitions>,
+    ) -> Result<v1::FetchOffsetsResponse, BrokerError> {
+        let is_for_all = topics.is_empty();
+        let partitions = convert::partitions(topics)?;
+        let names: Vec<_> = partitions.iter().map(named).collect();
+        let fetched = self.broker.groups().fetch_offsets(group, partitions, OffsetReader::Api).await?;
+        let mut names = names.into_iter();
+        // Consumers name their partitions, and tools that only show offsets do not.
+        let fetched = fetched.into_iter().map(|fetched| if is_for_all { fetched } else { fetched?.stable() });
+        let offsets = fetched.map(|fetched| committed(names.next(), fetched)).collect();
+        Ok(v1::FetchOffsetsResponse { offsets })
     }
 
     /// Resets the offsets of a group. Rejects offsets above the partition's high watermark: with such an
