@@ -1733,6 +1733,9 @@ pub struct SharedLog {
     /// Leader epoch in which the log had this extent.
     #[prost(int32, optional, tag = "5")]
     pub epoch: ::core::option::Option<i32>,
+    /// Whether each offset is known to have a message.
+    #[prost(bool, tag = "6")]
+    pub gapless: bool,
 }
 /// A range of records.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

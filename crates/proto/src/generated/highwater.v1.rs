@@ -1131,6 +1131,9 @@ pub struct PartitionOffsets {
     /// Size of the partition's segments on the leader's disk, in bytes.
     #[prost(uint64, tag = "3")]
     pub size_bytes: u64,
+    /// Number of offsets below high_watermark that cannot be read until an open transaction ends.
+    #[prost(uint64, tag = "4")]
+    pub held_back: u64,
 }
 /// A config and its value.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5897,7 +5900,8 @@ pub struct RecordData {
     /// without any record, because the end of a transaction and aborted records take offsets too.
     #[prost(int64, tag = "3")]
     pub next_offset: i64,
-    /// High watermark known to the node: the first uncommitted offset. Only records below it are returned.
+    /// Where the log ends for this reader: the high watermark known to the node, less held_back. Only records below
+    /// it are returned.
     #[prost(int64, tag = "4")]
     pub high_watermark: i64,
     /// Log start offset: the first offset that still exists.
@@ -5910,6 +5914,9 @@ pub struct RecordData {
     /// Leader epoch of the partition when the records were read.
     #[prost(uint64, optional, tag = "7")]
     pub leader_epoch: ::core::option::Option<u64>,
+    /// Number of offsets from high_watermark on that exist, but cannot be read until an open transaction ends.
+    #[prost(uint64, tag = "8")]
+    pub held_back: u64,
 }
 /// Format in which a node returns records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -6350,6 +6357,9 @@ pub struct FoundOffset {
     /// transaction's end or its aborted records may take further offsets.
     #[prost(int64, optional, tag = "4")]
     pub records_end: ::core::option::Option<i64>,
+    /// For LATEST: the offset after the last acknowledged record, also behind an open transaction.
+    #[prost(int64, optional, tag = "5")]
+    pub high_watermark: ::core::option::Option<i64>,
 }
 /// Requests a producer id. Has no fields yet.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6406,7 +6416,7 @@ pub enum OffsetPlace {
     /// The log start: the offset of the first record that still exists. In an empty partition, the offset of the
     /// next record.
     Earliest = 1,
-    /// The high watermark: the offset after the last committed record.
+    /// The last stable offset, where readers stop. Without an open transaction, this is the high watermark.
     Latest = 2,
     /// The record with the largest timestamp. If several records have this timestamp, the first one.
     MaxTimestamp = 3,
@@ -6462,8 +6472,8 @@ pub mod log_service_client {
     /// client gets UNAVAILABLE, and nothing was appended. A node that is starting up or shutting down responds
     /// with UNAVAILABLE. It never reports a topic as unknown just because it has not read its metadata yet.
     ///
-    /// Readers get no record of an open or aborted transaction, so offsets can have gaps. For them, the high
-    /// watermark is the first offset of the oldest open transaction.
+    /// Readers get no record of an open or aborted transaction, so offsets can have gaps. They stop at the last
+    /// stable offset: the first offset of the oldest open transaction, or else the high watermark.
     ///
     /// Consumer groups have a separate service in this package: GroupService.
     #[derive(Debug, Clone)]
@@ -6870,8 +6880,8 @@ pub mod log_service_server {
     /// client gets UNAVAILABLE, and nothing was appended. A node that is starting up or shutting down responds
     /// with UNAVAILABLE. It never reports a topic as unknown just because it has not read its metadata yet.
     ///
-    /// Readers get no record of an open or aborted transaction, so offsets can have gaps. For them, the high
-    /// watermark is the first offset of the oldest open transaction.
+    /// Readers get no record of an open or aborted transaction, so offsets can have gaps. They stop at the last
+    /// stable offset: the first offset of the oldest open transaction, or else the high watermark.
     ///
     /// Consumer groups have a separate service in this package: GroupService.
     #[derive(Debug)]
@@ -8629,7 +8639,8 @@ pub struct GroupPartition {
     pub high_watermark: ::core::option::Option<i64>,
     /// Number of existing records that the group still has to process: high_watermark - committed_offset. The log
     /// start offset is used instead of the committed offset if it is higher or if no offset is committed. Absent
-    /// if high_watermark is absent.
+    /// if high_watermark is absent. Includes what an open transaction holds back. Without one, markers and aborted
+    /// records at the end of the log do not count.
     #[prost(uint64, optional, tag = "10")]
     pub lag: ::core::option::Option<u64>,
     /// Reason why the high watermark is unknown.
@@ -8835,7 +8846,7 @@ pub struct GroupSessionPush {
     /// Credit that this push has used, as in Subscribe.
     #[prost(uint64, tag = "5")]
     pub charged_bytes: u64,
-    /// Number of later records that already exist: high_watermark - next_offset.
+    /// Number of later offsets that can be read now: high_watermark - next_offset. See also data.held_back.
     #[prost(uint64, tag = "6")]
     pub lag: u64,
     /// Number of records directly before these that retention deleted before the session could read them.
@@ -10456,7 +10467,7 @@ pub struct RecordPage {
     /// Number of records that were examined for this page.
     #[prost(uint64, tag = "3")]
     pub scanned: u64,
-    /// Number of offsets after the cursor, in the partitions that could be read.
+    /// Number of readable offsets after the cursor, in the partitions that could be read.
     #[prost(uint64, tag = "4")]
     pub remaining: u64,
     /// Whether all readable records have been examined.
@@ -10465,6 +10476,9 @@ pub struct RecordPage {
     /// Why partitions could not be read. The cursor keeps their positions.
     #[prost(message, repeated, tag = "6")]
     pub errors: ::prost::alloc::vec::Vec<ErrorDetail>,
+    /// Number of further offsets that cannot be read or searched until an open transaction ends.
+    #[prost(uint64, tag = "7")]
+    pub held_back: u64,
 }
 /// A message for a queue.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11452,11 +11466,11 @@ pub struct Queue {
     /// the queue is empty.
     #[prost(int64, optional, tag = "6")]
     pub oldest_ms: ::core::option::Option<i64>,
-    /// Queues that receive the dead letters.
+    /// Queues that receive the dead letters, without those that the client may not describe.
     #[prost(string, repeated, tag = "7")]
     pub dead_letter_queues: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Exchange that distributes the dead letters. Absent if dead letters are deleted. Empty for the default
-    /// exchange, which sends them directly to a queue.
+    /// exchange, which sends them directly to a queue, and for an exchange that the client may not describe.
     #[prost(string, optional, tag = "8")]
     pub dead_letter_exchange: ::core::option::Option<::prost::alloc::string::String>,
     /// Number of times that a message may be returned. Absent for no limit.
