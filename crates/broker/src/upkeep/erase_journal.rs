@@ -12,7 +12,7 @@ use highwater_storage::layout;
 
 use super::Checkpoints;
 
-/// Rounds of maintenance between two erasures. Each one writes new journal files, and some programs delete queues all day.
+/// Rounds of maintenance between two erasures. Each one writes new journal files, and replicas often leave in series.
 const PAUSE_ROUNDS: u32 = 2;
 
 pub(super) struct JournalErasure {

@@ -30,10 +30,13 @@ pub(super) async fn remove_deleted_topics(
     let due = image.deleted_topics().filter(|tombstone| {
         tombstone.restorable.is_none() && tombstone.data_kept_until <= now && tombstone.holders.contains(&node)
     });
-    let removals: Vec<_> = due.map(|tombstone| remove(cluster, replicas, tombstone, now)).collect();
-    if !removals.is_empty() {
+    let due: Vec<&DeletedTopic> = due.collect();
+    // That is every purged topic, but no queue with the default delay. Some programs delete queues all day, and each
+    // erasure costs a busy node its recycled journal files.
+    if due.iter().any(|tombstone| tombstone.data_kept_until == tombstone.deleted_at) {
         erasure.schedule().await;
     }
+    let removals: Vec<_> = due.into_iter().map(|tombstone| remove(cluster, replicas, tombstone, now)).collect();
     stream::iter(removals).buffer_unordered(CONCURRENT_REMOVALS).collect::<()>().await;
 }
 
