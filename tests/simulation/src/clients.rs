@@ -38,6 +38,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::clock::MachineClock;
 use crate::console::Console;
+use crate::faults::FaultKind;
 use crate::group_checker::GroupChecker;
 use crate::impairment::Impairment;
 use crate::machine::{name_of, session_timeout};
@@ -105,6 +106,8 @@ pub(crate) struct Load {
     pub(crate) has_transactions: bool,
     pub(crate) has_bucket: bool,
     pub(crate) has_mix: bool,
+    /// True if a full disk or the removal of a node may end the time in which a deleted topic can come back.
+    pub(crate) may_erase_early: bool,
     /// Number of members' machines that also run workers of the queue.
     pub(crate) workers: u32,
 }
@@ -135,7 +138,10 @@ impl CheckedGroup {
 }
 
 impl Load {
-    pub(crate) fn draw(seed: u64, options: &Options, has_lone: bool) -> Self {
+    pub(crate) fn draw(seed: u64, options: &Options, faults: &[FaultKind]) -> Self {
+        // Do not combine a single-replica topic with disk corruption, because the topic might stay unavailable
+        // until an operator intervenes.
+        let has_lone = faults.contains(&FaultKind::EmptyDisk) && !faults.contains(&FaultKind::BitFlip);
         let chance = SeededRandom::new(seed, "load");
         let has_operator = options.has_operator;
         let administers = chance.one_in(2) && !has_operator;
@@ -170,6 +176,7 @@ impl Load {
             has_transactions: options.has_transactions,
             has_bucket: options.has_bucket,
             has_mix: options.has_mix,
+            may_erase_early: administers || faults.contains(&FaultKind::FullDisk),
             workers: if seed.is_multiple_of(4) || options.has_only_queue { workers } else { 0 },
         };
         if !options.has_only_queue && !options.has_mix && options.impairment.is_none() {

@@ -91,15 +91,11 @@ pub(crate) fn run(options: &Options) -> Outcome {
         (schedule.lasts_ms_max, schedule.gap_ms_max, schedule.length) =
             (10_000, 12_000, Duration::from_secs(20));
     }
-    // Do not combine a single-replica topic with disk corruption, because the topic might stay unavailable
-    // until an operator intervenes.
     // Leaves time for several restore points, their expiry and a sweep.
     if options.has_bucket {
         schedule.length = schedule.length.max(Duration::from_secs(20));
     }
-    let has_lone =
-        schedule.kinds.contains(&FaultKind::EmptyDisk) && !schedule.kinds.contains(&FaultKind::BitFlip);
-    let load = Load::draw(seed, options, has_lone);
+    let load = Load::draw(seed, options, &schedule.kinds);
     let has_right_clocks = !schedule.kinds.contains(&FaultKind::ClockJump);
     let certificates = options.has_tls.then(Certificates::new);
     let identity = certificates.as_ref().map_or(Identity::None, |known| Identity::Client(known.of_clients()));

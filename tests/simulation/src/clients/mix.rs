@@ -75,35 +75,35 @@ fn draw_model(shared: &Shared) -> Model {
 
 pub(super) async fn prepare(shared: &Shared) {
     let (calls, chance) = (Calls::new(shared, "mixed settings"), shared.chance("mixed settings"));
-    let admin = calls.client.admin();
-    for Topic { name, kind, .. } in draw_model(shared).topics {
-        if let Kind::Queue { messages_max } = kind {
-            let request = CreateQueueRequest {
-                name,
-                max_messages: Some(messages_max as u64),
-                overflow: (*chance.pick(&[QueueOverflow::DropOldest, QueueOverflow::RejectNew])).into(),
-                max_priority: chance.one_in(2).then_some(5),
-                ..Default::default()
-            };
-            calls.until_ok(|| admin.create_queue(request.clone())).await;
-            continue;
-        }
-        let configs = [
-            ("cleanup.policy", if kind == Kind::Table { "compact" } else { "delete" }),
-            ("delete.retention.ms", *chance.pick(&["100", "100", "86400000"])),
-            ("segment.bytes", *chance.pick(&["4096", "1048576"])),
-            ("retention.ms", "-1"),
-        ];
-        let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let request = CreateTopicRequest {
+    for topic in draw_model(shared).topics {
+        create(&calls, &chance, &topic).await;
+    }
+}
+
+/// Draws the settings that the model need not know.
+async fn create(calls: &Calls<'_>, chance: &SeededRandom, topic: &Topic) {
+    let (admin, name, kind) = (calls.client.admin(), topic.name.clone(), topic.kind);
+    if let Kind::Queue { messages_max } = kind {
+        let request = CreateQueueRequest {
             name,
-            partitions: 1,
-            replication_factor: REPLICAS,
-            configs,
+            max_messages: Some(messages_max as u64),
+            overflow: (*chance.pick(&[QueueOverflow::DropOldest, QueueOverflow::RejectNew])).into(),
+            max_priority: chance.one_in(2).then_some(5),
             ..Default::default()
         };
-        calls.until_ok(|| admin.create_topic_if_missing(request.clone())).await;
+        calls.until_ok(|| admin.create_queue(request.clone())).await;
+        return;
     }
+    let configs = [
+        ("cleanup.policy", if kind == Kind::Table { "compact" } else { "delete" }),
+        ("delete.retention.ms", *chance.pick(&["100", "100", "86400000"])),
+        ("segment.bytes", *chance.pick(&["4096", "1048576"])),
+        ("retention.ms", "-1"),
+    ];
+    let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let request =
+        CreateTopicRequest { name, partitions: 1, replication_factor: REPLICAS, configs, ..Default::default() };
+    calls.until_ok(|| admin.create_topic_if_missing(request.clone())).await;
 }
 
 pub(super) async fn run(shared: Arc<Shared>) {

@@ -12,7 +12,7 @@ use highwater_types::{ErrorCode, Offset, PartitionIndex};
 use tokio::time::{sleep, timeout};
 
 use super::model::{Kind, Outcome, Record, TRANSACTIONAL_WRITERS, Topic, Writer};
-use super::{GROUP, Mix, PROMPT_WITHIN, Problem};
+use super::{GROUP, Mix, PROMPT_WITHIN, Problem, create};
 use crate::machine::GROUP_SHARDS;
 use crate::seeded_random::SeededRandom;
 
@@ -120,19 +120,7 @@ impl Mix<'_> {
                 calls.until_prompt(|| or_gone(admin.delete_topic(request.clone()))).await;
                 topic.is_deleted = true;
             }
-            Action::Undelete => {
-                let request = UndeleteTopicRequest { topic: name.clone(), ..Default::default() };
-                let undelete = || async {
-                    match admin.undelete_topic(request.clone()).await {
-                        Ok(_) => Ok(()),
-                        // An earlier attempt may have succeeded.
-                        Err(error) if error.is_retriable() => Err(error),
-                        Err(error) => admin.describe_topic(&name, true).await.map(drop).map_err(|_| error),
-                    }
-                };
-                calls.until_prompt(undelete).await;
-                topic.is_deleted = false;
-            }
+            Action::Undelete => self.undelete(number).await,
             Action::DeleteRecords => self.delete_records(number).await,
             // The model allows for compaction and new leaders at any time, so the outcome does not matter.
             Action::Compact => {
@@ -201,6 +189,31 @@ impl Mix<'_> {
         topic.reset_group(offset);
     }
 
+    /// Creates the topic anew if the cluster had a reason to erase it early.
+    async fn undelete(&mut self, number: usize) {
+        let (calls, topic) = (self.calls, &mut self.model.topics[number]);
+        let admin = calls.client.admin();
+        let request = UndeleteTopicRequest { topic: topic.name.clone(), ..Default::default() };
+        let is_back = || async {
+            match admin.undelete_topic(request.clone()).await {
+                Ok(_) => Ok(true),
+                // An earlier attempt has succeeded.
+                Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => Ok(true),
+                Err(error) if is_gone(&error) => match admin.describe_topic(&request.topic, true).await {
+                    Err(error) if is_gone(&error) && calls.shared.load.may_erase_early => Ok(false),
+                    described => described.map(|_| true),
+                },
+                Err(error) => Err(error),
+            }
+        };
+        topic.is_deleted = false;
+        if !calls.until_prompt(is_back).await {
+            calls.shared.trace.note(format_args!("mix: {} was erased, and begins anew", topic.name));
+            *topic = Topic::new(topic.name.clone(), topic.kind);
+            create(calls, &self.chance, topic).await;
+        }
+    }
+
     async fn delete_records(&mut self, number: usize) {
         let (admin, before) = (self.calls.client.admin(), self.any_offset(number));
         let topic = &mut self.model.topics[number];
@@ -227,11 +240,11 @@ impl Mix<'_> {
 /// Accepts that there is nothing to delete.
 async fn or_gone<T>(deletion: impl Future<Output = Result<T, ClientError>>) -> Result<(), Problem> {
     match deletion.await {
-        Err(error)
-            if !matches!(error.code(), Some(ErrorCode::UnknownGroup | ErrorCode::UnknownTopicOrPartition)) =>
-        {
-            Err(error.into())
-        }
+        Err(error) if !is_gone(&error) => Err(error.into()),
         _ => Ok(()),
     }
+}
+
+fn is_gone(error: &ClientError) -> bool {
+    matches!(error.code(), Some(ErrorCode::UnknownGroup | ErrorCode::UnknownTopicOrPartition))
 }

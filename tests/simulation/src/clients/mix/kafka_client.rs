@@ -21,7 +21,7 @@ use highwater_kafka::messages::txn_offset_commit::{
 };
 use highwater_kafka::{Api, Message};
 use highwater_promises::Violation;
-use highwater_records::{BatchBuilder, split_batches};
+use highwater_records::{BatchBuilder, split_compacted_batches};
 use highwater_types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use parking_lot::Mutex;
 use tokio::time::timeout;
@@ -241,7 +241,7 @@ impl KafkaClient {
 fn add_committed(data: PartitionData, from: Offset, read: &mut Vec<Offset>) -> Offset {
     let mut aborted = data.aborted_transactions.unwrap_or_default();
     let (mut aborting, mut next) = (BTreeSet::new(), from);
-    for batch in data.records.unwrap_or_default().0.into_iter().flat_map(split_batches) {
+    for batch in data.records.unwrap_or_default().0.into_iter().flat_map(split_compacted_batches) {
         let batch = batch.expect("the node sends whole batches");
         let (attributes, producer) = (batch.header().attributes, batch.header().producer_id.0);
         next = batch.next_offset();
