@@ -29,12 +29,13 @@ impl Batch {
         Self::assemble(header, &plain.bytes[field::RECORDS..])
     }
 
-    /// Builds a batch that takes one offset and means nothing: the commit marker of no producer. Every reader of
+    /// Builds a batch that takes one offset and means nothing: the commit marker of an unused id. Every reader of
     /// committed records can skip a marker, which is not true of a batch without records.
     pub fn placeholder() -> Self {
         let marker = Marker {
-            producer: ProducerId::NONE,
-            epoch: ProducerEpoch(-1),
+            // A marker without a producer is malformed, and no real one gets this id.
+            producer: ProducerId(i64::MAX),
+            epoch: ProducerEpoch(0),
             number: TransactionNumber(0),
             is_commit: true,
         };
