@@ -258,6 +258,8 @@ pub(crate) struct Shared {
     single_replica_node: Mutex<Option<u64>>,
     /// Node whose disk was emptied, if any.
     pub(crate) emptied: Mutex<Option<u64>>,
+    /// True if a disk was emptied or corrupted.
+    pub(crate) has_lost_data: Mutex<bool>,
     pub(crate) console: Arc<Console>,
     pub(crate) bucket: Option<Arc<SimBucket>>,
 }
@@ -296,6 +298,7 @@ impl Shared {
             topic_ids: Mutex::default(),
             single_replica_node: Mutex::default(),
             emptied: Mutex::default(),
+            has_lost_data: Mutex::default(),
             console: Arc::default(),
         }
     }

@@ -30,8 +30,6 @@ pub(crate) struct Console {
     /// A second machine with the configuration of one of the nodes.
     pub(crate) twin: Mutex<Option<Arc<Machine>>>,
     pub(crate) orders: Mutex<VecDeque<Order>>,
-    /// Set while a new topic may lack a replica. If a disk lost its data too, the topic would need an operator.
-    pub(crate) spares_disks: Mutex<bool>,
 }
 
 impl Console {

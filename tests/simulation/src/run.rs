@@ -248,6 +248,7 @@ fn run_phases(
     }
     simulator.heal();
     *shared.emptied.lock() = simulator.emptied().map(|index| simulator.machines[index].node.0);
+    *shared.has_lost_data.lock() = simulator.emptied().or(simulator.damaged()).is_some();
     phase.send_replace(Phase::Settle);
     let is_settled = || shared.progress.lock().is_settled;
     run_until(simulator, "healing after the last fault", HEAL_TIMEOUT, |simulator| {

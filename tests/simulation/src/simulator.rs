@@ -408,7 +408,6 @@ impl<'a> Simulator<'a> {
                 self.machines[index].disk.crash_after_ops(self.chance.below(60));
                 self.after(lasts_ms, Action::CutPower(index));
             }
-            FaultKind::EmptyDisk | FaultKind::BitFlip if *self.clients.console.spares_disks.lock() => {}
             FaultKind::EmptyDisk if is_up && self.data_loss.is_none() => {
                 self.data_loss = Some(index);
                 self.kill(index);

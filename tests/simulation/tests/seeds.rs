@@ -69,6 +69,12 @@ fn transactions_are_atomic_and_are_copied_exactly_once_under_faults() {
 }
 
 #[test]
+fn features_that_meet_on_the_same_topics_agree_with_the_model() {
+    let output = simulate(&["--mix", "--seed", "1", "--seeds", "16"]);
+    assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
+}
+
+#[test]
 fn a_failing_bucket_loses_no_record_and_no_restore_point() {
     let output = simulate(&["--bucket", "--compaction", "--seed", "1", "--seeds", "3"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");

@@ -18,6 +18,8 @@ use crate::partition::TopicPartition;
 const SOURCE: &str = "t0";
 const PARTITION: PartitionIndex = PartitionIndex(0);
 const PAUSE: Duration = Duration::from_millis(200);
+/// A node that needs no consent has joined by then.
+const OPERATOR_DELAY: Duration = Duration::from_secs(6);
 
 pub(super) async fn prepare(shared: &Shared, client: &Client) {
     let chance = shared.chance("backup settings");
@@ -40,13 +42,13 @@ pub(super) async fn run(shared: Arc<Shared>, bucket: Arc<SimBucket>) {
     let restores = async {
         sleep(Duration::from_millis(chance.within(2000..8000))).await;
         let acknowledged = restore(&shared, &client, "restored").await;
-        while shared.is_loading() && !has_all_replicas(&client, "restored").await {
-            sleep(PAUSE).await;
-        }
-        *shared.console.spares_disks.lock() = false;
         // By then, the point has usually expired.
         shared.reach(Phase::Settle).await;
-        compare(&shared, &client, "restored", acknowledged).await;
+        tokio::select! {
+         biased;
+         () = compare(&shared, &client, "restored", acknowledged) => {}
+         () = until_without_majority(&shared, &client, "restored") => restore_again(&shared, &client, "restored").await,
+        }
         shared.in_flight.send_modify(|count| *count -= 1);
     };
     let faults = async {
@@ -67,7 +69,7 @@ pub(super) async fn run(shared: Arc<Shared>, bucket: Arc<SimBucket>) {
             }
         }
     };
-    tokio::join!(restores, faults, watch);
+    tokio::join!(restores, faults, watch, consent_to_replacement(&shared, &client));
 }
 
 /// Looks at the newest point, and at those of its predecessors that are still there.
@@ -98,7 +100,6 @@ async fn restore(shared: &Shared, client: &Client, name: &str) -> Offset {
         }
         sleep(PAUSE).await;
     }
-    *shared.console.spares_disks.lock() = true;
     let request =
         v1::RestoreTopicRequest { topic: SOURCE.to_owned(), new_name: name.to_owned(), ..Default::default() };
     loop {
@@ -114,15 +115,35 @@ async fn restore(shared: &Shared, client: &Client, name: &str) -> Offset {
     }
 }
 
-async fn has_all_replicas(client: &Client, name: &str) -> bool {
-    let Ok(Ok(topic)) = timeout(CALL_TIMEOUT, client.admin().describe_topic(name, true)).await else {
-        return false;
-    };
-    topic.partitions.iter().all(|partition| {
-        let complete =
-            partition.replicas.iter().filter(|replica| replica.is_in_sync && replica.lag_entries == Some(0));
-        complete.count() == partition.replica_node_ids.len()
-    })
+/// A disk that is emptied during a restore can leave the new topic without a majority. The node then waits for consent.
+async fn consent_to_replacement(shared: &Shared, client: &Client) {
+    shared.reach(Phase::Settle).await;
+    sleep(OPERATOR_DELAY).await;
+    let Some(node_id) = *shared.emptied.lock() else { return };
+    let consent = v1::ReplaceNodeRequest { node_id, incarnation: String::new() };
+    // The cluster refuses if the node has joined by itself.
+    let outcome = client.admin().replace_node(consent).await;
+    shared.trace.note(format_args!("consent to replace node {node_id}: {outcome:?}"));
+}
+
+/// Completes if a disk has lost data, and a partition of the topic finds no leader after the faults.
+async fn until_without_majority(shared: &Shared, client: &Client, name: &str) {
+    sleep(OPERATOR_DELAY * 2).await;
+    let partitions = client.admin().describe_topic(name, false).await.unwrap_or_default().partitions;
+    let is_led = partitions.iter().all(|partition| partition.leader_node_id.is_some());
+    if is_led || !*shared.has_lost_data.lock() {
+        std::future::pending().await
+    }
+}
+
+/// Does what the damaged node's message says: gives up the topic, and takes its records from the backup.
+async fn restore_again(shared: &Shared, client: &Client, name: &str) {
+    let request = v1::DeleteTopicRequest { topic: name.to_owned(), ..Default::default() };
+    let outcome = client.admin().delete_topic(request).await;
+    shared.trace.note(format_args!("{name} has lost its majority, and is deleted: {outcome:?}"));
+    let name = format!("{name}-again");
+    let acknowledged = restore(shared, client, &name).await;
+    compare(shared, client, &name, acknowledged).await;
 }
 
 async fn compare(shared: &Shared, client: &Client, name: &str, acknowledged: Offset) {

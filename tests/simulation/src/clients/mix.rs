@@ -129,6 +129,9 @@ async fn play(calls: &Calls<'_>) {
     for writer in Writer::ALL {
         mix.producers.push(calls.until_prompt(|| calls.kafka.init_producer(writer)).await);
     }
+    for topic in &mut mix.model.topics {
+        topic.id = calls.next_id(topic).await;
+    }
     let actions = Action::draw_weighted(&mix.chance);
     while shared.is_loading() {
         let topic = mix.chance.below(mix.model.topics.len() as u64) as usize;
@@ -180,6 +183,17 @@ impl<'a> Calls<'a> {
             }
             sleep(STRAGGLER_TIME).await;
         }
+    }
+
+    /// Waits until the topic's name stands for another id than the model knows, and returns that.
+    async fn next_id(&self, topic: &Topic) -> String {
+        self.until_ok(|| async {
+            let id = self.client.admin().describe_topic(&topic.name, false).await?.topic_id;
+            (id != topic.id)
+                .then_some(id)
+                .ok_or_else(|| Problem::unavailable("a deleted topic is still listed"))
+        })
+        .await
     }
 
     fn note(&self, problem: Problem) {

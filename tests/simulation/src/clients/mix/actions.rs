@@ -36,6 +36,9 @@ pub(super) enum Action {
     DeleteRecords,
     Compact,
     Drain,
+    Purge,
+    /// Creates another topic with the name of a deleted one.
+    Recreate,
     MoveLeader,
     MoveCoordinator,
     /// Leaves time for the nodes' upkeep.
@@ -58,6 +61,8 @@ impl Action {
             (Self::DeleteRecords, 2),
             (Self::Compact, 3),
             (Self::Drain, 4),
+            (Self::Purge, 1),
+            (Self::Recreate, 1),
             (Self::MoveLeader, 2),
             (Self::MoveCoordinator, 2),
             (Self::Pause, 1),
@@ -75,11 +80,11 @@ impl Action {
             | Self::DeleteGroup
             | Self::MoveCoordinator
             | Self::Pause => true,
-            Self::Undelete => topic.is_deleted,
+            Self::Undelete | Self::Recreate => topic.is_deleted,
             _ if topic.is_deleted => false,
             Self::Write => topic.room() > 0,
             Self::Delete => !is_queue,
-            Self::Drain => is_queue,
+            Self::Drain | Self::Purge => is_queue,
             Self::DeleteRecords => topic.kind == Kind::Log,
             Self::Compact => topic.kind == Kind::Table,
             Self::Check | Self::StageOffset | Self::ResetOffset | Self::DeleteOffset | Self::MoveLeader => true,
@@ -101,6 +106,13 @@ impl Mix<'_> {
             Action::Write => self.write(number).await,
             Action::Check => calls.check(&self.model, number).await,
             Action::Drain => calls.drain(topic).await,
+            Action::Purge => {
+                // A purge spares the messages whose marker is still on its way.
+                calls.check(&self.model, number).await;
+                calls.until_prompt(|| admin.purge_queue(&name)).await;
+                self.model.topics[number].finish_due();
+            }
+            Action::Recreate => self.recreate(number).await,
             Action::Commit => self.end_transaction(writer, Outcome::Committed).await,
             Action::Abort => self.end_transaction(writer, Outcome::Aborted).await,
             Action::Fence => {
@@ -116,7 +128,7 @@ impl Mix<'_> {
                 self.model.topics.iter_mut().for_each(|topic| topic.reset_group(None));
             }
             Action::Delete => {
-                let request = DeleteTopicRequest { topic: name, ..Default::default() };
+                let request = DeleteTopicRequest { topic: name, topic_id: topic.id.clone() };
                 calls.until_prompt(|| or_gone(admin.delete_topic(request.clone()))).await;
                 topic.is_deleted = true;
             }
@@ -193,7 +205,11 @@ impl Mix<'_> {
     async fn undelete(&mut self, number: usize) {
         let (calls, topic) = (self.calls, &mut self.model.topics[number]);
         let admin = calls.client.admin();
-        let request = UndeleteTopicRequest { topic: topic.name.clone(), ..Default::default() };
+        let request = UndeleteTopicRequest {
+            topic: topic.name.clone(),
+            topic_id: topic.id.clone(),
+            ..Default::default()
+        };
         let is_back = || async {
             match admin.undelete_topic(request.clone()).await {
                 Ok(_) => Ok(true),
@@ -209,9 +225,15 @@ impl Mix<'_> {
         topic.is_deleted = false;
         if !calls.until_prompt(is_back).await {
             calls.shared.trace.note(format_args!("mix: {} was erased, and begins anew", topic.name));
-            *topic = Topic::new(topic.name.clone(), topic.kind);
-            create(calls, &self.chance, topic).await;
+            self.recreate(number).await;
         }
+    }
+
+    async fn recreate(&mut self, number: usize) {
+        let topic = &mut self.model.topics[number];
+        create(self.calls, &self.chance, topic).await;
+        let id = self.calls.next_id(topic).await;
+        *topic = Topic { id, ..Topic::new(topic.name.clone(), topic.kind) };
     }
 
     async fn delete_records(&mut self, number: usize) {
@@ -246,5 +268,8 @@ async fn or_gone<T>(deletion: impl Future<Output = Result<T, ClientError>>) -> R
 }
 
 fn is_gone(error: &ClientError) -> bool {
-    matches!(error.code(), Some(ErrorCode::UnknownGroup | ErrorCode::UnknownTopicOrPartition))
+    matches!(
+        error.code(),
+        Some(ErrorCode::UnknownGroup | ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
+    )
 }

@@ -105,7 +105,7 @@ impl Calls<'_> {
     pub(super) async fn drain(&self, topic: &mut Topic) {
         let (due, queue) = (topic.due(), self.client.queue(&topic.name));
         let unseen: Mutex<BTreeSet<Offset>> = Mutex::new(due.clone());
-        topic.start = due.last().map_or(topic.start, |last| last.next());
+        topic.finish_due();
         let name = &topic.name;
         let finish_all = || async {
             while let Some(held) = queue.get().await? {

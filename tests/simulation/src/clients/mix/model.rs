@@ -40,6 +40,8 @@ pub(super) enum Kind {
 
 pub(super) struct Topic {
     pub(super) name: String,
+    /// Empty until it is known.
+    pub(super) id: String,
     pub(super) kind: Kind,
     pub(super) is_deleted: bool,
     pub(super) records: Vec<Record>,
@@ -81,6 +83,7 @@ impl Topic {
     pub(super) fn new(name: String, kind: Kind) -> Self {
         Self {
             name,
+            id: String::new(),
             kind,
             is_deleted: false,
             records: Vec::new(),
@@ -116,6 +119,10 @@ impl Topic {
     /// Returns the offsets that a reader or a worker must get.
     pub(super) fn due(&self) -> BTreeSet<Offset> {
         &self.kept() & &self.readable()
+    }
+
+    pub(super) fn finish_due(&mut self) {
+        self.start = self.due().last().map_or(self.start, |last| last.next());
     }
 
     /// Returns the records that are messages, or may become some.
