@@ -126,12 +126,11 @@ async fn consent_to_replacement(shared: &Shared, client: &Client) {
     shared.trace.note(format_args!("consent to replace node {node_id}: {outcome:?}"));
 }
 
-/// Completes if a disk has lost data, and a partition of the topic finds no leader after the faults.
+/// Completes if a disk has lost data, and no leader answers for the topic after the faults.
 async fn until_without_majority(shared: &Shared, client: &Client, name: &str) {
     sleep(OPERATOR_DELAY * 2).await;
-    let partitions = client.admin().describe_topic(name, false).await.unwrap_or_default().partitions;
-    let is_led = partitions.iter().all(|partition| partition.leader_node_id.is_some());
-    if is_led || !*shared.has_lost_data.lock() {
+    let end = timeout(CALL_TIMEOUT / 2, client.admin().offsets(name, &[PARTITION], OffsetPlace::Latest)).await;
+    if matches!(end, Ok(Ok(_))) || !*shared.has_lost_data.lock() {
         std::future::pending().await
     }
 }
