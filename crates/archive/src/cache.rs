@@ -33,6 +33,9 @@ const ASKED_FOR: Duration = Duration::from_secs(1);
 const HELD_FOR: Duration = Duration::from_secs(5 * 60);
 /// By then, the reads that have paid for the part hardly count, so they cannot pay for it a second time.
 const AHEAD_FOR: Duration = Duration::from_secs(20);
+/// An idle node keeps this part of the memory for the blocks of paused readers, and as much for indexes. A reader of a
+/// compacted topic cannot read exactly, so it would download them again after each pause.
+const IDLE_ONE_IN: u64 = 8;
 const DROPPED_AFTER: Duration = Duration::from_secs(15 * 60);
 /// Readers get the same error for this long, so that their retries do not flood the bucket.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -233,8 +236,10 @@ impl Cache {
         self.paces.lock().forget_idle();
         let mut parts = self.parts.lock();
         age(&mut parts);
-        for stage in [Stage::Spare, Stage::Index] {
-            while parts.remove_oldest(stage, DROPPED_AFTER).is_some() {}
+        let idle_bytes = self.bytes_max / IDLE_ONE_IN;
+        for (stage, kept_bytes) in [(Stage::Spare, 0), (Stage::Paused, idle_bytes), (Stage::Index, idle_bytes)]
+        {
+            while parts.bytes(stage) > kept_bytes && parts.remove_oldest(stage, DROPPED_AFTER).is_some() {}
         }
     }
 
@@ -256,9 +261,17 @@ impl Cache {
         }
     }
 
-    /// Indexes are the likelier to be needed again, but a reader that steps back needs the newest spare parts.
+    /// Indexes and the parts of paused readers are the likelier to be needed again, but a reader that steps back needs the
+    /// newest spare parts.
     fn evict_unused(&self, parts: &mut Parts) {
-        for (stage, kept_one_in) in [(Stage::Index, 2), (Stage::Spare, 16), (Stage::Index, 16)] {
+        let order = [
+            (Stage::Index, 2),
+            (Stage::Spare, 16),
+            (Stage::Paused, 8),
+            (Stage::Index, 16),
+            (Stage::Paused, u64::MAX),
+        ];
+        for (stage, kept_one_in) in order {
             while parts.total_bytes() > self.bytes_max && parts.bytes(stage) > self.bytes_max / kept_one_in {
                 if parts.remove_oldest(stage, Duration::ZERO).is_none() {
                     break;
@@ -288,12 +301,14 @@ fn age(parts: &mut Parts) {
     for name in overdue {
         parts.update(&name, |part| part.stage = Stage::Held);
     }
-    for (stage, kept_for) in [(Stage::Held, HELD_FOR), (Stage::Ahead, AHEAD_FOR)] {
+    for (stage, kept_for, next) in
+        [(Stage::Held, HELD_FOR, Stage::Paused), (Stage::Ahead, AHEAD_FOR, Stage::Spare)]
+    {
         while let Some(part) = parts.remove_oldest(stage, kept_for) {
             // An old error says nothing about the bucket.
             let is_usable = matches!(*part.outcome.borrow(), Some(Ok(_)));
             if is_usable {
-                parts.insert(Part { stage: Stage::Spare, since: Instant::now(), ..part });
+                parts.insert(Part { stage: next, since: Instant::now(), ..part });
             }
         }
     }

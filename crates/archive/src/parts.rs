@@ -60,6 +60,8 @@ pub(crate) enum Stage {
     Held,
     /// A reader is about to reach it.
     Ahead,
+    /// Its reader has paused for minutes, or has left.
+    Paused,
     /// It has been read or given up. It may serve a repeated read, or a second reader.
     Spare,
     /// An index that has been used.

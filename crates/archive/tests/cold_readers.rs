@@ -10,7 +10,7 @@ use highwater_storage::disk::SimDisk;
 use highwater_types::{Offset, Random};
 use tokio::time::{Instant, sleep};
 
-use crate::objects::stored_with_sizes;
+use crate::objects::stored_at;
 
 const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;
@@ -33,6 +33,8 @@ struct Node {
     bucket: Arc<SimBucket>,
     archive: Arc<Archive>,
     object: ObjectRecord,
+    /// From one offset to the next.
+    step: i64,
 }
 
 /// Fetches as a broker does for Kafka's consumers.
@@ -41,6 +43,7 @@ struct Reader {
     partitions: VecDeque<([ObjectRecord; 1], Offset)>,
     partition_bytes_max: usize,
     read_bytes: usize,
+    step: i64,
 }
 
 impl Node {
@@ -49,18 +52,29 @@ impl Node {
     }
 
     async fn with_batches(cache_bytes: usize, object_bytes: usize, sizes: &[usize]) -> Self {
+        Self::with_gaps(cache_bytes, object_bytes, sizes, 0).await
+    }
+
+    /// Leaves out `gap` offsets after each batch, as compaction does.
+    async fn with_gaps(cache_bytes: usize, object_bytes: usize, sizes: &[usize], gap: usize) -> Self {
         let batches = object_bytes * sizes.len() / sizes.iter().sum::<usize>();
-        let (source, writer, object) = stored_with_sizes(batches as i64, sizes).await;
+        let (source, writer, object) = stored_at((0..).step_by(gap + 1).take(batches), sizes).await;
         let (bucket, disk) = (SimBucket::new(Arc::new(Slowest)), Arc::new(SimDisk::new(1)));
         bucket.with_objects(|objects| source.with_objects(|stored| objects.append(stored)));
         bucket.set_faults(BucketFaults { delay_max: Duration::from_millis(50), failure_percent: 0 });
         let archive = Archive::new(bucket.clone(), writer.cluster(), disk, Arc::new(Slowest), cache_bytes);
-        Self { bucket, archive, object }
+        Self { bucket, archive, object, step: gap as i64 + 1 }
     }
 
     fn reader(&self, partitions: usize, partition_bytes_max: usize) -> Reader {
         let partitions = (0..partitions).map(|_| ([self.new_object()], Offset::ZERO)).collect();
-        Reader { archive: Arc::clone(&self.archive), partitions, partition_bytes_max, read_bytes: 0 }
+        Reader {
+            archive: Arc::clone(&self.archive),
+            partitions,
+            partition_bytes_max,
+            read_bytes: 0,
+            step: self.step,
+        }
     }
 
     fn new_object(&self) -> ObjectRecord {
@@ -87,7 +101,7 @@ impl Reader {
             let (objects, mut next) = self.partitions.pop_front().expect("it has been counted");
             if let Read::Done(read) = self.archive.try_read(&objects, next, self.partition_bytes_max) {
                 let read = read.expect("the bucket works");
-                assert_eq!(read.base_offset, next);
+                assert_eq!(read.base_offset.0, (next.0 + self.step - 1) / self.step * self.step);
                 next = read.next_offset;
                 self.read_bytes += read.bytes;
             }
@@ -210,9 +224,9 @@ async fn five_hundred_slow_readers_with_small_fetches_do_not_download_twice_in_t
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reader_that_pauses_for_hours_downloads_little_twice() {
+async fn a_reader_that_loses_its_block_in_each_pause_downloads_little_twice() {
     for sizes in [&[200_usize][..], &[10_000], &[500, 20_000, 3000, 100]] {
-        let node = Node::with_batches(16 * MIB, 3 * MIB, sizes).await;
+        let node = Node::with_batches(256 * KIB, 3 * MIB, sizes).await;
         let mut reader = node.reader(1, 16 * KIB);
         while reader.read_bytes < 2 * MIB {
             reader.read(1, 60 * MINUTE).await;
@@ -221,6 +235,24 @@ async fn a_reader_that_pauses_for_hours_downloads_little_twice() {
         }
         node.assert_thrifty(reader.read_bytes, &format!("batches of {sizes:?}")).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn readers_of_a_compacted_topic_that_pause_for_hours_keep_their_blocks_beside_a_fast_reader() {
+    let node = Node::with_gaps(16 * MIB, 5 * MIB, &[3000], 2).await;
+    let mut readers: Vec<_> = (0..20).map(|_| node.reader(1, 8 * KIB)).collect();
+    let mut slow_bytes = 0;
+    while readers[0].read_bytes < 300 * KIB {
+        let before = node.archive.transfers().downloaded_bytes;
+        join_all(readers.iter_mut().map(|reader| reader.read(1, 60 * MINUTE))).await;
+        slow_bytes += node.archive.transfers().downloaded_bytes - before;
+        sleep(60 * MINUTE).await;
+        node.archive.free_memory();
+        node.reader(5, MIB).read(20 * MIB, Duration::ZERO).await;
+        sleep(MINUTE).await;
+    }
+    let ratio = slow_bytes as f64 / readers.iter().map(|reader| reader.read_bytes).sum::<usize>() as f64;
+    assert!(ratio <= 1.3, "{ratio}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -24,6 +24,14 @@ pub(crate) async fn stored_with_sizes(
     records: i64,
     sizes: &[usize],
 ) -> (Arc<SimBucket>, Arc<Archive>, ObjectRecord) {
+    stored_at(0..records, sizes).await
+}
+
+/// Like [`stored_with_sizes`], with only these offsets.
+pub(crate) async fn stored_at(
+    offsets: impl Iterator<Item = i64>,
+    sizes: &[usize],
+) -> (Arc<SimBucket>, Arc<Archive>, ObjectRecord) {
     let (bucket, cluster) = (SimBucket::new(Arc::new(SystemRandom)), ClusterId(Uuid::from_u128(1)));
     let archive = Archive::new(
         bucket.clone(),
@@ -33,7 +41,7 @@ pub(crate) async fn stored_with_sizes(
         highwater_types::limits::NODE_BUCKET_CACHE_BYTES_MAX,
     );
     let mut writer = ObjectWriter::default();
-    for (offset, &value_bytes) in (0..records).zip(sizes.iter().cycle()) {
+    for (offset, &value_bytes) in offsets.zip(sizes.iter().cycle()) {
         let mut builder = BatchBuilder::new();
         builder.append(None, Some(&vec![7; value_bytes]), &[], TimestampMs(offset)).expect("it fits");
         let mut bytes =
@@ -160,7 +168,10 @@ async fn a_download_on_a_slow_link_fails_only_when_it_stalls() {
 async fn a_reader_that_has_lost_its_block_notices_damage_to_any_byte_of_its_next_batch() {
     let batch_bytes = stored(1, 10).await.2.file.size as usize;
     for position in batch_bytes..2 * batch_bytes {
-        let (bucket, archive, record) = stored(3, 10).await;
+        let (bucket, writer, record) = stored(3, 10).await;
+        // Too little memory to keep a paused reader's block.
+        let (disk, random) = (Arc::new(SimDisk::new(1)), Arc::new(SystemRandom));
+        let archive = Archive::new(bucket.clone(), writer.cluster(), disk, random, 32 << 10);
         let read = async |from| archive.read(std::slice::from_ref(&record), Offset(from), 1).await;
         read(0).await.unwrap();
         // An idle part is first given up, and then dropped.
