@@ -393,6 +393,36 @@ def test_the_last_consistent_point_outlasts_its_retention_and_a_restore_names_it
     assert (restored["point"], restored["is_consistent"], read(empty, "t")) == (consistent, True, ["saved"])
 
 
+def test_a_point_that_may_have_torn_a_transaction_is_restored_only_by_its_number(directory, start):
+    nodes = start(*[directory.url] * 3)
+    nodes.run("cluster set backup.enable=true")
+    nodes.run("topic create t --partitions 3 --replication-factor 1")
+    writer = producer(nodes, transactional_id="writer")
+    writer.init_transactions()
+
+    def commit_to_all(value):
+        writer.begin_transaction()
+        for partition in range(3):
+            writer.produce("t", value, partition=partition)
+        writer.commit_transaction(PATIENCE_SECONDS)
+
+    commit_to_all("whole")
+    nodes.run("backup create")
+    commit_to_all("torn")
+    nodes.programs[nodes.json("partition describe t-0")["leader_node_id"] - 1].kill()
+    nodes.run("backup create")
+    assert "transactions may be torn" in nodes.attempt("topic restore t --as copy").stderr
+    assert "copy" not in nodes.run("topic list")
+    nodes.destroy()
+    careful, daring = start(directory.url), start(directory.url)
+    refused = daring.attempt("backup restore --yes")
+    assert refused.returncode != 0 and daring.json("topic list") == []
+    consistent, newest = re.findall(r"--point \d+ --at \d+", refused.stderr)
+    careful.run(f"backup restore --yes {consistent}")
+    assert read(careful, "t") == ["whole"] * 3
+    assert daring.json(f"backup restore --yes {newest}")["stale_partitions"] == 1
+
+
 def test_an_idle_cluster_uploads_only_its_points_even_after_a_restart(directory, start):
     nodes = start(directory.url)
     nodes.run("cluster set backup.enable=true")

@@ -42,6 +42,9 @@ pub struct RestorePoint {
     /// Key of the newest consistent point among its predecessors. Empty if there is none, or this one is consistent.
     #[prost(string, tag = "8")]
     pub last_consistent: String,
+    /// Whether the cluster used transactions that this point may have torn. A restore then needs the point's number.
+    #[prost(bool, tag = "9")]
+    pub may_tear_transactions: bool,
 }
 
 /// A partition, or a shard of groups, in a restore point. A shard has no offsets and no objects.

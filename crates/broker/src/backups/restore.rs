@@ -71,12 +71,16 @@ impl Backups {
                 choice.cluster.get_or_insert_with(|| begun.cluster.to_string());
                 (choice.number, choice.until) = (Some(begun.number), Some(begun.at));
             }
+            let is_named = choice.number.is_some();
             let id = self.choose_point(choice, false).await?;
             let cluster_name = self.name_of(id.cluster).await?;
             let point = self.archive()?.point(id).await?;
             let saved = metadata_of(&point)?;
             let last_consistent = self.last_consistent(&point).await?;
             if begun != Some(id) {
+                if point.may_tear_transactions && !is_named {
+                    return Err(torn(id, last_consistent));
+                }
                 self.plan(&saved, id)?;
                 if !validate_only {
                     let answer = self.call_metadata_leader(Action::RestoreCluster(id.to_string())).await?;
@@ -111,6 +115,7 @@ impl Backups {
     pub fn restore_topic(&self, request: RestoreTopic) -> BoxFuture<'_, Result<Restored, BrokerError>> {
         Box::pin(async move {
             self.cluster.refresh().await?;
+            let is_named = request.point.number.is_some();
             let (mut id, archive) = (self.choose_point(request.point, true).await?, self.archive()?);
             let cluster_name = self.name_of(id.cluster).await?;
             let last_seen =
@@ -128,6 +133,12 @@ impl Backups {
                 );
                 return Err(BrokerError::invalid_request(message));
             };
+            let entries = point.entries_of(topic.id);
+            let answered = entries.iter().filter(|entry| !entry.is_stale).count();
+            let stale_partitions = topic.partitions.len().saturating_sub(answered);
+            if point.may_tear_transactions && stale_partitions > 0 && !is_named {
+                return Err(torn(id, last_consistent));
+            }
             let source = RestoredFrom {
                 point: id,
                 topic: topic.id,
@@ -156,7 +167,7 @@ impl Backups {
                         .await?;
                 }
             }
-            let (image, entries) = (self.cluster.image(), point.entries_of(topic.id));
+            let image = self.cluster.image();
             Ok(Restored {
                 point: id,
                 cluster_name,
@@ -166,10 +177,7 @@ impl Backups {
                 queues: 0,
                 users: 0,
                 bytes: bytes_of(entries),
-                stale_partitions: topic
-                    .partitions
-                    .len()
-                    .saturating_sub(entries.iter().filter(|entry| !entry.is_stale).count()),
+                stale_partitions,
                 pending_partitions: image.topic_by_name(&request.new_name).map_or(0, |topic| pending(topic)),
                 metadata_version: Some(image.version().0),
             })
@@ -204,6 +212,23 @@ impl Backups {
             ))),
         }
     }
+}
+
+/// Only the operator knows which is worse: half a transaction, or the loss of all records since a consistent point.
+fn torn(id: RestorePointId, last_consistent: Option<RestorePointId>) -> BrokerError {
+    let options = |id: RestorePointId| format!("--point {} --at {}", id.number, id.at.0);
+    let instead = match last_consistent {
+        Some(earlier) => {
+            format!("choose the consistent point of {} with {}", earlier.at.date(), options(earlier))
+        }
+        None => "the bucket has no earlier point that is consistent".to_owned(),
+    };
+    BrokerError::invalid_request(format!(
+        "transactions may be torn in the restore point of {}, because partitions were unavailable then; {instead}; \
+         to accept torn transactions, use {}",
+        id.at.date(),
+        options(id)
+    ))
 }
 
 /// A point may have settings, snapshots and objects that nodes below its feature level cannot read.

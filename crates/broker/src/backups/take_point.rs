@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_archive::{PartitionEntry, RestorePoint};
-use highwater_controller::{BackupChange, MetadataImage, PartitionPhase, codec};
+use highwater_controller::{BackupChange, FeatureLevel, MetadataImage, PartitionPhase, codec};
 use highwater_types::topic_name::GROUPS_TOPIC;
 use highwater_types::{RestorePointId, TimestampMs, TopicId};
+use tokio::time::timeout;
 
 use super::calls::{Step, WantedPoint};
 use super::cut::Cut;
 use super::draft::Draft;
-use super::gather::{Entries, partitions_of};
+use super::gather::{ANSWER_WAIT, Entries, partitions_of};
 use super::{Backups, metadata_of, unavailable};
 use crate::error::BrokerError;
 
@@ -49,6 +50,11 @@ impl Backups {
             nonce: self.random.next_u64() as u32,
             is_restorable,
         };
+        // An earlier point may have seen transactions that have expired since.
+        let may_tear_transactions = is_restorable
+            && !is_consistent
+            && before.has_level(FeatureLevel::BUCKET_FORMAT_2)
+            && (previous.may_tear_transactions || self.may_have_transactions().await);
         let point = RestorePoint {
             key: id.to_string(),
             previous: before.backup().newest.map(|newest| newest.to_string()).unwrap_or_default(),
@@ -57,6 +63,7 @@ impl Backups {
             deleted_topics: deleted_topics(&previous, &image),
             stale_partitions,
             is_consistent,
+            may_tear_transactions,
             last_consistent: match (is_consistent, previous.is_consistent) {
                 (true, _) => String::new(),
                 (false, true) => previous.key,
@@ -74,6 +81,12 @@ impl Backups {
         })
         .await
         .map(drop)
+    }
+
+    /// A coordinator that does not answer may have some.
+    async fn may_have_transactions(&self) -> bool {
+        let listed = timeout(ANSWER_WAIT, self.transactions.list(false)).await;
+        !listed.is_ok_and(|(transactions, errors)| transactions.is_empty() && errors.is_empty())
     }
 
     /// An inventory or a lost point counts as empty. A full point must not use the objects of an earlier one.
