@@ -31,7 +31,7 @@ use crate::raft_group::RaftGroupStatus;
 /// A voter is throttled only if it is more than this many bytes behind. A smaller lag is normal under load.
 const IN_STEP_BYTES: u64 = 64 << 20;
 /// A voter that is at most this many entries behind is never throttled, regardless of their size.
-const IN_STEP_ENTRIES: u64 = 64;
+pub(crate) const IN_STEP_ENTRIES: u64 = 64;
 /// Interval at which a waiting follower checks whether the majority needs it now. Shorter than an election.
 const NEED_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -79,6 +79,9 @@ pub struct Pong {
     pub vitals: Option<Vitals>,
 }
 
+/// Lets the estimate of a round trip rise from zero.
+const ROUND_TRIP_STEP_MIN: Duration = Duration::from_micros(10);
+
 /// Identifies an uninterrupted period of support from another node: the epoch of the supporting process and
 /// the run number.
 pub(crate) type SupportRun = (ProcessEpoch, u64);
@@ -103,6 +106,7 @@ struct Peer {
     given: Option<Given>,
     received: Option<Received>,
     heard_at: Option<Instant>,
+    round_trip: Option<Duration>,
 }
 
 /// The promises between this node and its peers.
@@ -172,11 +176,15 @@ impl Liveness {
     /// promise that this node already considered expired.
     pub(crate) fn receive_pong(&self, by: NodeId, pong: Pong) -> bool {
         self.judge.write().note_answer(by);
-        let until = self.started_at + Duration::from_micros(pong.sent_at_us) + SUPPORT - DRIFT;
+        let sent_at = self.started_at + Duration::from_micros(pong.sent_at_us);
+        let until = sent_at + SUPPORT - DRIFT;
         let now = Instant::now();
         let mut peers = self.peers.write();
         let peer = peers.entry(by).or_default();
         peer.heard_at = Some(now);
+        // A ping can be late, but never early. So the estimate falls at once, and needs some seconds to double.
+        let risen = peer.round_trip.map_or(Duration::MAX, |known| known + known / 64 + ROUND_TRIP_STEP_MIN);
+        peer.round_trip = Some(risen.min(now - sent_at));
         let Some(run) = pong.run.map(|run| (pong.epoch, run)) else { return false };
         let is_gain = match &mut peer.received {
             Some(known) if known.run == run => {
@@ -247,6 +255,11 @@ impl Liveness {
     pub(crate) fn last_heard(&self, node: NodeId) -> Option<Duration> {
         let heard_at = self.peers.read().get(&node)?.heard_at?;
         Some(heard_at.elapsed())
+    }
+
+    /// Returns the shortest time that pings to the node have lately needed, or `None` if it has never responded.
+    pub(crate) fn round_trip(&self, node: NodeId) -> Option<Duration> {
+        self.peers.read().get(&node)?.round_trip
     }
 
     /// Returns whether all promises made by earlier processes of this node have expired.

@@ -9,6 +9,7 @@ pub(crate) mod convert;
 pub(crate) mod leader_flush;
 pub(crate) mod log_store;
 pub(crate) mod network;
+mod replication_stream;
 pub(crate) mod runtime;
 pub(crate) mod state_machine;
 pub(crate) mod type_config;

@@ -121,6 +121,17 @@ impl RaftGroup {
         handles
     }
 
+    /// Returns the round trip to the nearest other voter, which every commit takes at least. Zero if none is known.
+    pub fn round_trip(&self) -> Duration {
+        let voters = Arc::clone(&self.shared.status.borrow().voters);
+        voters
+            .iter()
+            .flatten()
+            .filter_map(|voter| self.shared.liveness.round_trip(*voter))
+            .min()
+            .unwrap_or_default()
+    }
+
     /// Converts a proposal to a command for the core. Batches and ordered commands take the next ticket in the
     /// proposal order.
     fn command(&self, proposal: Proposal) -> (Command, Option<Reservation>, Option<Place>) {

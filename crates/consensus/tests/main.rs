@@ -7,6 +7,7 @@ mod busy_groups;
 mod chaos;
 mod damaged_journal;
 mod damaged_segments;
+mod distant_followers;
 mod follower_appends;
 mod leader_support;
 mod leadership_transfer;

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _, stream};
-use highwater_storage::{LogId, RaftLog};
+use futures_util::{Stream, stream};
+use highwater_storage::RaftLog;
 use highwater_types::{NodeId, RaftGroupId, Term, mutant};
-use openraft::alias::{LogIdOf, SnapshotOf, VoteOf};
+use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, v2::RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest as RaftVoteRequest, VoteResponse,
 };
 use openraft::{AnyError, OptionalSend};
+use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use crate::catch_up_throttle::{CatchUpThrottle, LateStatus};
 use crate::driver::{Driver, WriteActivity};
@@ -29,6 +29,7 @@ use crate::membership::MemberInfo;
 use crate::message::{AppendReply, Member, PeerReply, PeerRequest, TransferLeader, VoteRequest};
 use crate::openraft_adapter::commit_steps::CommitSteps;
 use crate::openraft_adapter::convert;
+use crate::openraft_adapter::replication_stream::{Appended, ReplicationStream};
 use crate::openraft_adapter::type_config::Types;
 use crate::rejoin_as_new_member::RejoinRequests;
 use crate::replica_lag::ReplicaLag;
@@ -38,8 +39,6 @@ use crate::transport::{Transport, TransportError};
 /// Timeout for an append request. The follower's disk may be slow, and other requests may be queued ahead of
 /// this one.
 const APPEND_DEADLINE: Duration = Duration::from_secs(10);
-/// Maximum time to hold back requests to an unreachable node. After this time, they are sent anyway.
-const UNREACHABLE_PROBE: Duration = Duration::from_secs(5);
 /// Timeout for sending and installing a snapshot. The largest snapshot contains the metadata of a whole
 /// cluster.
 const SNAPSHOT_DEADLINE: Duration = Duration::from_secs(300);
@@ -79,40 +78,87 @@ impl RaftNetworkFactory<Types> for GroupNetwork {
 
 impl GroupNetwork {
     fn peer(&self, target: u64, info: &MemberInfo, is_for_heartbeats: bool) -> Peer {
-        Peer {
+        let replica = RemoteReplica {
             network: self.clone(),
             target: Member { node: NodeId(target), incarnation: info.incarnation() },
             is_for_heartbeats,
-            throttle: CatchUpThrottle::default(),
-            commit_steps: CommitSteps::default(),
-        }
+            commit_steps: Mutex::default(),
+        };
+        Peer { replica, throttle: CatchUpThrottle::default() }
     }
 }
 
-/// The next item in a replication stream.
-enum Next {
-    /// A request to send.
-    Request(AppendEntriesRequest<Types>),
-    /// The stream has ended, and its last request was skipped because it only carried the commit index.
-    /// Contains the `prev_log_id` of that request.
-    Skipped(Option<LogIdOf<Types>>),
+/// openraft's client for one other member.
+pub(crate) struct Peer {
+    replica: RemoteReplica,
+    throttle: CatchUpThrottle,
 }
 
-/// Response to one request in a replication stream.
-type Appended = Result<StreamAppendResult<Types>, RPCError<Types>>;
-
-/// A replica of the group on another node.
-pub(crate) struct Peer {
-    network: GroupNetwork,
-    target: Member,
+/// A replica of the group on another node. Several requests to it can be in flight.
+pub(super) struct RemoteReplica {
+    pub(super) network: GroupNetwork,
+    pub(super) target: Member,
     /// Whether openraft uses this peer only for heartbeats. Heartbeats are sent even while the node is
     /// unreachable.
-    is_for_heartbeats: bool,
-    throttle: CatchUpThrottle,
-    commit_steps: CommitSteps,
+    pub(super) is_for_heartbeats: bool,
+    commit_steps: Mutex<CommitSteps>,
 }
 
-impl Peer {
+impl RemoteReplica {
+    /// Sends a request to the follower. If the request is a heartbeat that contains nothing new, it is not
+    /// sent. Instead, this method returns a successful response on the follower's behalf. A commit index is not
+    /// new if an in-flight request already carries it.
+    ///
+    /// Such a response renews the leader's lease, so the promise made by the follower's node must outlast the
+    /// new lease (R14).
+    pub(super) async fn append_entries(
+        &self,
+        request: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        let mut request = convert::append(request)
+            .map_err(|error| RPCError::Unreachable(Unreachable::new(&AnyError::new(&error))))?;
+        self.check_still_leads(request.vote.term)?;
+        let is_heartbeat = request.entries.is_empty();
+        if let Some(committed) = request.committed.as_mut().filter(|_| !is_heartbeat) {
+            let bytes = request.entries.iter().map(|entry| entry.payload.size_bytes()).sum();
+            *committed = self.commit_steps.lock().next(*committed, bytes, self.network.activity.is_busy());
+        }
+        // Look up the current period of support before sending the request. The acknowledgement counts only if
+        // the follower's node has supported this node without interruption since this point.
+        let run = self.network.liveness.support_from(self.target.node, Duration::ZERO);
+        let last = request.entries.last().map(|entry| entry.id);
+        let mut ack =
+            Ack { vote: request.vote, stored: last.or(request.previous), committed: request.committed, run };
+        let wanted =
+            || Ack { committed: ack.committed.filter(|_| !self.network.activity.is_renewing_lease()), ..ack };
+        if is_heartbeat && self.is_acknowledged(wanted()) {
+            return Ok(AppendEntriesResponse::Success);
+        }
+        let _in_flight =
+            (!is_heartbeat).then(|| self.network.acks.send_commit(self.target.node, request.committed));
+        let deadline = if is_heartbeat { option.soft_ttl() } else { APPEND_DEADLINE };
+        let called = self.call(RPCTypes::AppendEntries, PeerRequest::AppendEntries(request), deadline).await;
+        let reply = match called.inspect_err(|_| self.note_failure()) {
+            Ok(PeerReply::AppendEntries(reply)) => reply,
+            Err(_) if mutant!(AckBeforeMajority) => AppendReply::Stored,
+            Err(error) => return Err(error),
+            Ok(_) => return Err(self.mismatch()),
+        };
+        match reply {
+            AppendReply::Stored => {}
+            AppendReply::StoredUpTo(upto) => ack.stored = upto,
+            AppendReply::Conflict => (ack.stored, ack.committed) = (None, None),
+            AppendReply::HigherVote(_) => {
+                self.network.acks.forget(self.target.node);
+                return Ok(convert::raft_append_reply(reply));
+            }
+        }
+        self.network.activity.flush.release(ack.stored);
+        self.network.acks.record(self.target.node, ack);
+        Ok(convert::raft_append_reply(reply))
+    }
+
     async fn call(
         &self,
         action: RPCTypes,
@@ -168,48 +214,6 @@ impl Peer {
         is_unreached || (gives_way && !is_followed())
     }
 
-    /// In a busy group, waits for an entry after the follower's last one. openraft's stream would also wake this task
-    /// for each commit, only to have its request skipped.
-    async fn until_log_passes(&self, stored: Option<LogId>) {
-        if stored.is_some() && !self.is_for_heartbeats {
-            self.network.activity.until_quiet_or(|| self.network.log.bounds().1 != stored).await;
-        }
-    }
-
-    /// Waits until the node is reachable, for at most 5 s.
-    ///
-    /// # Errors
-    /// Returns an error if a purge of the log is requested while waiting. The error ends the stream to the
-    /// node. Otherwise, an unreachable node would block the purge, because openraft does not purge entries that
-    /// a stream might still send.
-    async fn until_reachable(&mut self) -> Result<(), RPCError<Types>> {
-        let is_reachable = || self.network.liveness.support_from(self.target.node, Duration::ZERO).is_some();
-        if self.network.group == RaftGroupId::Metadata || self.is_for_heartbeats || is_reachable() {
-            return Ok(());
-        }
-        // Ignore earlier purges.
-        self.network.purges.mark_unchanged();
-        let (liveness, node) = (Arc::clone(&self.network.liveness), self.target.node);
-        tokio::select! {
-            _ = timeout(UNREACHABLE_PROBE, liveness.wait_for_support_from(node)) => Ok(()),
-            Ok(()) = self.network.purges.changed() => {
-                let reason = format!("the log's start is purged, and node {node} is unreachable: its entries are dropped");
-                Err(RPCError::Network(NetworkError::new(&AnyError::error(reason))))
-            }
-        }
-    }
-
-    /// Returns an error if the next entries for the follower have been purged since the stream started.
-    /// openraft then checks whether the follower needs a snapshot.
-    fn check_not_purged(&self, previous: Option<&LogIdOf<Types>>) -> Result<(), RPCError<Types>> {
-        let (Some(purged), _) = self.network.log.bounds() else { return Ok(()) };
-        if previous.is_some_and(|previous| previous.index >= purged.index.0) {
-            return Ok(());
-        }
-        let reason = format!("the next entries of node {} were purged", self.target.node);
-        Err(RPCError::Network(NetworkError::new(&AnyError::error(reason))))
-    }
-
     /// Returns an error if this node has entered a later term since the request's stream began.
     ///
     /// openraft reads the commit index after its own check. If the node is deposed and elected again in between, the old stream
@@ -233,46 +237,10 @@ impl Peer {
     /// everything in it, and the promise made by the member's node must outlast the lease that a new
     /// acknowledgement would grant. Always `false` for the metadata group, whose followers have their own
     /// timers and need real heartbeats.
-    fn is_acknowledged(&self, wanted: Ack) -> bool {
+    pub(super) fn is_acknowledged(&self, wanted: Ack) -> bool {
         let lasts = self.network.group != RaftGroupId::Metadata
             && self.network.liveness.support_from(self.target.node, LEASE) == wanted.run;
         lasts && self.network.acks.will_cover(self.target.node, wanted)
-    }
-
-    /// Returns the next request to send, or `None` at the end of the stream.
-    ///
-    /// Skips requests that only carry the commit index. They would delay the next entries by a round trip, and
-    /// those entries carry the current commit index anyway. If no entries follow, the driver sends a heartbeat
-    /// instead. openraft expects a response to a skipped request only if it is the last one in the stream.
-    async fn next<S>(&self, input: &mut S) -> Option<Next>
-    where
-        S: Stream<Item = AppendEntriesRequest<Types>> + Unpin,
-    {
-        let mut skipped = None;
-        loop {
-            match input.next().await {
-                Some(request) if self.only_carries_commit(&request) => {
-                    if !self.network.activity.is_busy() {
-                        self.network.driver.wake(self.network.group);
-                    }
-                    skipped = Some(Next::Skipped(request.prev_log_id));
-                }
-                Some(request) => return Some(Next::Request(request)),
-                None => return skipped,
-            }
-        }
-    }
-
-    /// Returns true if a request only tells the follower the commit index: the request has no entries, and the
-    /// follower already has all preceding ones. Always `false` for the metadata group, because every node
-    /// should learn of its commits immediately.
-    fn only_carries_commit(&self, request: &AppendEntriesRequest<Types>) -> bool {
-        let may_wait = !self.is_for_heartbeats && self.network.group != RaftGroupId::Metadata;
-        may_wait && request.entries.is_empty() && {
-            let run = self.network.liveness.support_from(self.target.node, Duration::ZERO);
-            let stored = request.prev_log_id.as_ref().map(convert::log_id);
-            self.is_acknowledged(Ack { vote: convert::vote(&request.vote), stored, committed: None, run })
-        }
     }
 
     fn mismatch(&self) -> RPCError<Types> {
@@ -297,63 +265,14 @@ impl Peer {
 impl RaftNetworkV2<Types> for Peer {
     type SnapshotData = Bytes;
 
-    /// Sends a request to the follower. If the request is a heartbeat that contains nothing new, it is not
-    /// sent. Instead, this method returns a successful response on the follower's behalf. A commit index is not
-    /// new if an in-flight request already carries it.
-    ///
-    /// Such a response renews the leader's lease, so the promise made by the follower's node must outlast the
-    /// new lease (R14).
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let mut request = convert::append(request)
-            .map_err(|error| RPCError::Unreachable(Unreachable::new(&AnyError::new(&error))))?;
-        self.check_still_leads(request.vote.term)?;
-        let is_heartbeat = request.entries.is_empty();
-        if let Some(committed) = request.committed.as_mut().filter(|_| !is_heartbeat) {
-            let bytes = request.entries.iter().map(|entry| entry.payload.size_bytes()).sum();
-            *committed = self.commit_steps.next(*committed, bytes, self.network.activity.is_busy());
-        }
-        // Look up the current period of support before sending the request. The acknowledgement counts only if
-        // the follower's node has supported this node without interruption since this point.
-        let run = self.network.liveness.support_from(self.target.node, Duration::ZERO);
-        let last = request.entries.last().map(|entry| entry.id);
-        let mut ack =
-            Ack { vote: request.vote, stored: last.or(request.previous), committed: request.committed, run };
-        let wanted =
-            || Ack { committed: ack.committed.filter(|_| !self.network.activity.is_renewing_lease()), ..ack };
-        if is_heartbeat && self.is_acknowledged(wanted()) {
-            return Ok(AppendEntriesResponse::Success);
-        }
-        let _in_flight =
-            (!is_heartbeat).then(|| self.network.acks.send_commit(self.target.node, request.committed));
-        let deadline = if is_heartbeat { option.soft_ttl() } else { APPEND_DEADLINE };
-        let called = self.call(RPCTypes::AppendEntries, PeerRequest::AppendEntries(request), deadline).await;
-        let reply = match called.inspect_err(|_| self.note_failure()) {
-            Ok(PeerReply::AppendEntries(reply)) => reply,
-            Err(_) if mutant!(AckBeforeMajority) => AppendReply::Stored,
-            Err(error) => return Err(error),
-            Ok(_) => return Err(self.mismatch()),
-        };
-        match reply {
-            AppendReply::Stored => {}
-            AppendReply::StoredUpTo(upto) => ack.stored = upto,
-            AppendReply::Conflict => (ack.stored, ack.committed) = (None, None),
-            AppendReply::HigherVote(_) => {
-                self.network.acks.forget(self.target.node);
-                return Ok(convert::raft_append_reply(reply));
-            }
-        }
-        self.network.activity.flush.release(ack.stored);
-        self.network.acks.record(self.target.node, ack);
-        Ok(convert::raft_append_reply(reply))
+        self.replica.append_entries(request, option).await
     }
 
-    /// Sends one request at a time. While the node is unreachable, takes no requests from `input`: openraft
-    /// reads the entries of a request before it backs off, so each group would hold megabytes of entries that
-    /// cannot be sent.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -362,41 +281,11 @@ impl RaftNetworkV2<Types> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let requests = stream::unfold(Some((self, input, None)), move |state| {
-            let option = option.clone();
-            async move {
-                let (peer, mut input, stored) = state?;
-                peer.until_log_passes(stored).await;
-                if let Err(error) = peer.until_reachable().await {
-                    return Some((Err(error), None));
-                }
-                if !peer.is_for_heartbeats {
-                    peer.throttle.wait(&peer.network, peer.target.node).await;
-                }
-                let request = match peer.next(&mut input).await? {
-                    Next::Request(request) => request,
-                    Next::Skipped(upto) => return Some((Ok(Ok(upto)), None)),
-                };
-                if let Err(error) = peer.check_not_purged(request.prev_log_id.as_ref()) {
-                    return Some((Err(error), None));
-                }
-                let (previous, last) = (request.prev_log_id, request.entries.last().map(|entry| entry.log_id));
-                let last = last.or(previous);
-                match peer.append_entries(request, option).await {
-                    Ok(reply) => {
-                        let is_whole = matches!(reply, AppendEntriesResponse::Success);
-                        peer.throttle.answered(previous.as_ref(), last.filter(|_| is_whole).as_ref());
-                        let result = reply.into_stream_result(previous, last);
-                        Some((
-                            Ok(result),
-                            is_whole.then_some((peer, input, last.as_ref().map(convert::log_id))),
-                        ))
-                    }
-                    Err(error) => Some((Err(error), None)),
-                }
-            }
+        let replication = ReplicationStream::new(&self.replica, &mut self.throttle, input, option);
+        let responses = stream::unfold(Box::new(replication), |mut replication| async move {
+            Some((replication.next().await?, replication))
         });
-        Box::pin(async move { Ok(Box::pin(requests) as BoxStream<'s, Appended>) })
+        Box::pin(async move { Ok(Box::pin(responses) as BoxStream<'s, Appended>) })
     }
 
     async fn vote(
@@ -404,7 +293,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: RaftVoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_for_vote(request, PeerRequest::Vote, &option).await
+        self.replica.ask_for_vote(request, PeerRequest::Vote, &option).await
     }
 
     async fn pre_vote(
@@ -412,7 +301,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: RaftVoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_for_vote(request, PeerRequest::PreVote, &option).await
+        self.replica.ask_for_vote(request, PeerRequest::PreVote, &option).await
     }
 
     async fn full_snapshot(
@@ -426,11 +315,11 @@ impl RaftNetworkV2<Types> for Peer {
         let reply = tokio::select! {
             biased;
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            reply = self.call(RPCTypes::InstallSnapshot, request, SNAPSHOT_DEADLINE) => reply?,
+            reply = self.replica.call(RPCTypes::InstallSnapshot, request, SNAPSHOT_DEADLINE) => reply?,
         };
         match reply {
             PeerReply::Snapshot(vote) => Ok(SnapshotResponse::new(convert::raft_vote(vote))),
-            _ => Err(self.mismatch().into()),
+            _ => Err(self.replica.mismatch().into()),
         }
     }
 
@@ -446,8 +335,9 @@ impl RaftNetworkV2<Types> for Peer {
         };
         // openraft itself starts a leadership transfer only if this leader is no longer a voter. The leader
         // then accepts no proposals for the rest of its term.
-        self.network.acks.begin_transfer(message.vote);
+        self.replica.network.acks.begin_transfer(message.vote);
         match self
+            .replica
             .call(RPCTypes::TransferLeader, PeerRequest::TransferLeader(message), option.soft_ttl())
             .await?
         {
@@ -456,7 +346,7 @@ impl RaftNetworkV2<Types> for Peer {
                 expected: request.last_log_id().copied(),
                 actual: None,
             })),
-            _ => Err(self.mismatch()),
+            _ => Err(self.replica.mismatch()),
         }
     }
 }

@@ -155,7 +155,7 @@ async fn receive_append(
     append: AppendEntries,
 ) -> Result<PeerReply, RefusedRequest> {
     sent_by(from, append.vote.node)?;
-    // Nodes of earlier versions can send this; see `Peer::check_still_leads`.
+    // Nodes of earlier versions can send this; see `RemoteReplica::check_still_leads`.
     if let Some(committed) = append.committed.filter(|committed| committed.term > append.vote.term) {
         return Err(malformed(format!("it commits {committed}, which is of a later term than its leader")));
     }

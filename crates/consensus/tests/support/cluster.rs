@@ -51,6 +51,8 @@ struct NetState {
     cut: BTreeSet<(NodeId, NodeId)>,
     /// Request delay on each slow link.
     slow: BTreeMap<(NodeId, NodeId), Duration>,
+    /// Delay of all requests and pings.
+    round_trip: Duration,
     /// Time that a node needs for each request, during which further requests wait.
     service_time: Duration,
     /// Time at which each node has served all requests that it has received.
@@ -101,6 +103,13 @@ impl Link {
     fn answer_arrives(&self, to: NodeId) -> Result<(), TransportError> {
         let arrives = self.arrives(to, (to, self.from.node)).map(drop);
         arrives.map_err(|_| TransportError::Broken { node: to, reason: "no answer".to_owned() })
+    }
+
+    async fn travel(&self) {
+        let round_trip = self.net.state.lock().round_trip;
+        if !round_trip.is_zero() {
+            sleep(round_trip).await;
+        }
     }
 
     /// Waits until `to` has served its earlier requests and this one. A request that times out takes its time all the same.
@@ -170,6 +179,7 @@ impl Transport for Link {
             state.requests += 1;
             state.slow.get(&(self.from.node, to.node)).copied()
         };
+        self.travel().await;
         if let Some(delay) = delay {
             sleep(delay).await;
         }
@@ -198,6 +208,7 @@ impl Transport for Link {
     }
 
     async fn ping(&self, to: NodeId, ping: Ping, _deadline: Duration) -> Result<Pong, TransportError> {
+        self.travel().await;
         let host = self.request_arrives(to)?;
         let refused = |error: RefusedRequest| TransportError::Refused { node: to, reason: error.to_string() };
         let pong = host.receive_ping(self.from.node, ping).map_err(refused)?;
@@ -311,6 +322,11 @@ impl Cluster {
     /// Delays requests from one node to another.
     pub fn slow(&self, from: NodeId, to: NodeId, delay: Duration) {
         self.net.state.lock().slow.insert((from, to), delay);
+    }
+
+    /// Puts the nodes at a distance from each other.
+    pub fn set_round_trip(&self, round_trip: Duration) {
+        self.net.state.lock().round_trip = round_trip;
     }
 
     /// Makes each node serve one request at a time, which takes `service_time`. Pings do not wait.
