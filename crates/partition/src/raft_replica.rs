@@ -60,6 +60,10 @@ impl Replica for RaftGroup {
         RaftGroup::lacks_majority_for(self, time)
     }
 
+    fn round_trip(&self) -> Duration {
+        RaftGroup::round_trip(self)
+    }
+
     fn watermarks(&self) -> Watermarks {
         self.log().watermarks()
     }

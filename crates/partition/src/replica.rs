@@ -68,6 +68,9 @@ pub trait Replica: Send + Sync + 'static {
     /// Returns whether this node has been without a quorum for at least `time`.
     fn lacks_majority_for(&self, time: Duration) -> bool;
 
+    /// Returns the time that a commit spends in the network.
+    fn round_trip(&self) -> Duration;
+
     /// Returns the log start and the high watermark.
     fn watermarks(&self) -> Watermarks;
 

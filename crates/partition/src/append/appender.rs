@@ -44,8 +44,8 @@ pub(crate) struct Appender<R: Replica> {
     /// proposal.
     pub(super) duplicates: BTreeMap<u64, Vec<Reply>>,
     next_number: u64,
-    /// Number of in-flight batches that were built from individual records.
-    pub(super) built_in_flight: usize,
+    /// When each in-flight batch that was built from individual records was proposed, oldest first.
+    pub(super) built_in_flight: VecDeque<Instant>,
     /// Whether the first request in `waiting` is waiting for log space.
     pub(super) waits_for_room: bool,
     /// Whether several requests were in progress at the same time shortly before this appender started.
@@ -90,7 +90,7 @@ impl<R: Replica> Appender<R> {
             in_flight_term: Term::ZERO,
             duplicates: BTreeMap::new(),
             next_number: 0,
-            built_in_flight: 0,
+            built_in_flight: VecDeque::new(),
             waits_for_room: false,
             quorum_timeout: QuorumTimeout::new(),
             has_given_up: false,
@@ -299,7 +299,7 @@ impl<R: Replica> Appender<R> {
         let (proposed, _) = self.outstanding.pop_front().expect("an outcome belongs to the oldest proposal");
         let Proposed { number, replies, log_append_time, records, bytes, is_built, permits } = proposed;
         if is_built {
-            self.built_in_flight -= 1;
+            self.built_in_flight.pop_front();
         }
         let again = self.duplicates.remove(&number).unwrap_or_default();
         let originals = replies.len();

@@ -3,10 +3,12 @@
 //! and the proposal.
 
 use std::ops::ControlFlow;
+use std::time::Duration;
 
 use highwater_records::{Batch, BatchHeader};
 use highwater_types::{Marker, Offset, ProducerId, TimestampMs, TimestampType, TopicConfig, mutant};
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 
 use super::appender::{Appender, Proposed, Round, respond};
 use super::coalesce::{Run, build_batch};
@@ -18,9 +20,10 @@ use crate::topic_codec::{encode, plain_bytes_max, stored_bytes_max};
 use crate::transaction_state::MarkerVerdict;
 use crate::validation::check_size;
 
-/// Maximum number of in-flight batches built from individual records. With a limit of 1, new records are
-/// collected until the current batch has completed. Batches therefore grow with the load, without a timer.
-const BUILT_IN_FLIGHT_MAX: usize = 1;
+/// A record waits for about half of this fraction of a round trip before it is proposed.
+const BUILT_PER_ROUND_TRIP: u32 = 8;
+/// Batches at shorter intervals would cost CPU time and syncs, for a gain that no client notices.
+const BUILT_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 impl<R: Replica> Appender<R> {
     /// Takes a producer-built batch from the head of the queue and adds it to `round`, unless the batch is
@@ -165,7 +168,7 @@ impl<R: Replica> Appender<R> {
     /// `Break` if the records have to wait.
     pub(super) fn admit_run(&mut self, config: &TopicConfig, round: &mut Round<R>) -> ControlFlow<()> {
         let run = Run::at_head(&self.waiting, plain_bytes_max(config));
-        if !run.is_closed && self.built_in_flight >= BUILT_IN_FLIGHT_MAX {
+        if !run.is_closed && !self.may_build_batch() {
             return ControlFlow::Break(());
         }
         let records_bytes: usize = self.waiting.iter().take(run.requests).map(|request| request.bytes).sum();
@@ -195,7 +198,7 @@ impl<R: Replica> Appender<R> {
         let (batch, log_append_time) = self.put_log_time(batch, config);
         let (replies, permits) = share(requests);
         let number = self.take_number();
-        self.built_in_flight += 1;
+        self.built_in_flight.push_back(Instant::now());
         round.proposed.push(Proposed {
             number,
             replies,
@@ -207,6 +210,17 @@ impl<R: Replica> Appender<R> {
         });
         round.proposals.push(Proposal::Batch { batch, reservation });
         ControlFlow::Continue(())
+    }
+
+    /// Individual records are collected while an earlier batch of them waits for the disks, so batches grow with the load,
+    /// without a timer. They do not wait for a batch that is only travelling.
+    fn may_build_batch(&self) -> bool {
+        let (Some(oldest), Some(newest)) = (self.built_in_flight.front(), self.built_in_flight.back()) else {
+            return true;
+        };
+        let round_trip = self.partition.replica.round_trip();
+        oldest.elapsed() < round_trip
+            && newest.elapsed() >= BUILT_INTERVAL_MIN.max(round_trip / BUILT_PER_ROUND_TRIP)
     }
 
     /// Checks a batch against its producer's most recent batches.

@@ -398,6 +398,24 @@ async fn records_of_waiting_producers_share_a_batch_and_get_their_own_offsets() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn records_wait_for_an_earlier_batch_only_once_it_has_had_its_round_trip() {
+    let scenario = Scenario::new(&[]);
+    scenario.replica.hold();
+    scenario.replica.set_round_trip(Duration::from_millis(80));
+    let mut queued = Vec::new();
+    for _ in 0..100 {
+        let records = vec![new_record("a")];
+        queued.push(scenario.partition.enqueue_records(records, in_a_minute()).await.unwrap());
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+    assert_eq!(scenario.replica.pending(), 8);
+    scenario.replica.release();
+    for (pending, expected) in queued.into_iter().zip(0..) {
+        assert_eq!(outcome_within(pending.outcome()).await.unwrap().base_offset, Offset(expected));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn records_and_batches_of_one_connection_keep_their_order() {
     let scenario = Scenario::new(&[]);
     scenario.replica.hold();

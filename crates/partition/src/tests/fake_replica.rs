@@ -51,6 +51,7 @@ struct State {
     /// Number of entries in each call to [`Replica::propose_many`].
     rounds: Vec<usize>,
     roll_due: bool,
+    round_trip: std::time::Duration,
     /// Term of new entries.
     term: Term,
 }
@@ -72,6 +73,10 @@ impl Drop for FakeReservation {
 }
 
 impl FakeReplica {
+    pub(super) fn set_round_trip(&self, round_trip: std::time::Duration) {
+        self.0.state.lock().round_trip = round_trip;
+    }
+
     /// Creates a serving leader in term 1 that commits proposals immediately.
     pub(super) fn new() -> (Self, Arc<AppliedState>) {
         let (applier, applied) = PartitionApplier::new();
@@ -86,6 +91,7 @@ impl FakeReplica {
             space_bytes: usize::MAX,
             rounds: Vec::new(),
             roll_due: false,
+            round_trip: std::time::Duration::ZERO,
             term: Term(1),
         };
         let (status_sender, status) = watch::channel(leader_of(Term(1)));
@@ -325,6 +331,10 @@ impl Replica for FakeReplica {
 
     fn lacks_majority_for(&self, _: std::time::Duration) -> bool {
         false
+    }
+
+    fn round_trip(&self) -> std::time::Duration {
+        self.0.state.lock().round_trip
     }
 
     async fn make_room(&self, _: usize) {}
