@@ -16,6 +16,8 @@ use crate::validation::in_turn;
 
 /// Gzip, the slowest codec, compresses records of this size within a few milliseconds.
 const SHORT_ENCODING_BYTES_MAX: usize = 64 << 10;
+/// Highest level of gzip and zstd that is so fast. Higher levels would hold up the async worker.
+const SHORT_ENCODING_LEVEL_MAX: i32 = 6;
 /// More than any codec needs for its frame.
 const FRAME_BYTES_MAX: usize = 256;
 /// A node counts a request at the size at which it arrived, but a kilobyte of zstd can grow to 16 MiB. This is room for
@@ -57,12 +59,15 @@ pub(crate) fn encode_within_budget(
 }
 
 /// Returns a validated batch as the topic stores it. As in Kafka, it gets the codec even if that makes it larger.
+/// A batch that already has the codec stays as it is, whatever its level.
 pub(crate) fn encode(batch: Batch, config: &TopicConfig) -> Result<Batch, PartitionError> {
     let Some(codec) = codec_of(config).filter(|codec| *codec != batch.compression()) else { return Ok(batch) };
-    let is_small = batch.size_in_bytes() <= SHORT_ENCODING_BYTES_MAX;
-    let encoded = match is_small.then(|| batch.with_compression(codec, SHORT_ENCODING_BYTES_MAX)) {
+    let level = level_of(codec, config);
+    let is_short = batch.size_in_bytes() <= SHORT_ENCODING_BYTES_MAX
+        && level.is_none_or(|level| level <= SHORT_ENCODING_LEVEL_MAX);
+    let encoded = match is_short.then(|| batch.with_compression(codec, level, SHORT_ENCODING_BYTES_MAX)) {
         None | Some(Err(RecordsError::DecompressedTooLarge { .. })) => {
-            in_turn(|| batch.with_compression(codec, BATCH_DECOMPRESSED_BYTES_MAX))
+            in_turn(|| batch.with_compression(codec, level, BATCH_DECOMPRESSED_BYTES_MAX))
         }
         Some(encoded) => encoded,
     };
@@ -90,6 +95,15 @@ pub(crate) fn plain_bytes_max(config: &TopicConfig) -> usize {
     match codec_of(config) {
         None | Some(Compression::None) => config.max_message_bytes,
         Some(_) => config.max_message_bytes.saturating_sub(FRAME_BYTES_MAX) / 5 * 4,
+    }
+}
+
+/// Returns `None` for the codec's default level. Snappy has no levels, and the LZ4 library has only the fast mode.
+fn level_of(codec: Compression, config: &TopicConfig) -> Option<i32> {
+    match codec {
+        Compression::Gzip => config.gzip_level,
+        Compression::Zstd => config.zstd_level,
+        Compression::None | Compression::Snappy | Compression::Lz4 => None,
     }
 }
 

@@ -10,7 +10,7 @@ use highwater_types::limits::{BATCH_BYTES_MAX, BATCH_DECOMPRESSED_BYTES_MAX};
 use highwater_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs, TimestampType};
 
 use crate::attributes::Compression;
-use crate::compression::{compress, decompress};
+use crate::compression::{compress_at, decompress};
 use crate::error::RecordsError;
 use crate::header::{BatchHeader, field};
 use crate::record::Records;
@@ -191,20 +191,21 @@ impl Batch {
 
     /// Returns a copy with another codec, even if that is larger. The encoded records stay the same, and so does the
     /// header, except for the codec, the length and the checksum. Verify the batch first, because the new checksum
-    /// would hide damage.
+    /// would hide damage. Only gzip and Zstandard use `level`, and `None` means their default.
     ///
     /// Fails if the records decompress to more than `decompressed_bytes_max`, or if the copy would exceed
     /// [`BATCH_BYTES_MAX`].
     pub fn with_compression(
         &self,
         compression: Compression,
+        level: Option<i32>,
         decompressed_bytes_max: usize,
     ) -> Result<Self, RecordsError> {
         let records =
             decompress(self.compression(), self.bytes.slice(field::RECORDS..), decompressed_bytes_max)?;
         let payload = match compression {
             Compression::None => records,
-            codec => Bytes::from(compress(codec, &records)?),
+            codec => Bytes::from(compress_at(codec, level, &records)?),
         };
         let bytes = BatchHeader::LEN + payload.len();
         if bytes > BATCH_BYTES_MAX {

@@ -25,6 +25,9 @@ pub(crate) const READ_BYTES: usize = 16 << 10;
 /// Kafka's default compression levels.
 const ZSTD_LEVEL: i32 = 3;
 const GZIP_LEVEL: u32 = 6;
+/// Window size for a chosen level of Zstandard, as a base-2 logarithm. Level 3 has the same. The window limits the
+/// encoder's tables to about 32 MiB. Without it, level 22 takes hundreds of MiB for a large batch.
+const ZSTD_ENCODER_WINDOW_LOG: u32 = 21;
 
 /// Compresses `records` at the codec's default level.
 pub(crate) fn compress(compression: Compression, records: &[u8]) -> Result<Vec<u8>, RecordsError> {
@@ -38,6 +41,27 @@ pub(crate) fn compress(compression: Compression, records: &[u8]) -> Result<Vec<u
     compressed.map_err(|error| RecordsError::Compress { compression, detail: error.to_string() })
 }
 
+/// Compresses `records` at `level`, or at the codec's default. Only gzip and Zstandard have levels.
+pub(crate) fn compress_at(
+    compression: Compression,
+    level: Option<i32>,
+    records: &[u8],
+) -> Result<Vec<u8>, RecordsError> {
+    let compressed = match (compression, level) {
+        (Compression::Gzip, Some(level)) => gzip_member_at(level.clamp(1, 9).unsigned_abs(), records),
+        (Compression::Zstd, Some(level)) => zstd_frame_at(level, records),
+        _ => return compress(compression, records),
+    };
+    compressed.map_err(|error| RecordsError::Compress { compression, detail: error.to_string() })
+}
+
+/// Compresses in one call, so that the encoder knows the size and takes small tables for a small batch.
+fn zstd_frame_at(level: i32, records: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = zstd::bulk::Compressor::new(level)?;
+    encoder.window_log(ZSTD_ENCODER_WINDOW_LOG)?;
+    encoder.compress(records)
+}
+
 /// Returns a reader of the data in a gzip stream. The caller must limit how much it reads.
 pub fn gzip_reader(compressed: Bytes) -> Box<dyn Read + Send> {
     Box::new(gzip::Members::new(compressed))
@@ -45,7 +69,11 @@ pub fn gzip_reader(compressed: Bytes) -> Box<dyn Read + Send> {
 
 /// Compresses data into one gzip member.
 pub fn gzip_member(data: &[u8]) -> io::Result<Vec<u8>> {
-    let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::new(GZIP_LEVEL));
+    gzip_member_at(GZIP_LEVEL, data)
+}
+
+fn gzip_member_at(level: u32, data: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::new(level));
     encoder.write_all(data)?;
     encoder.finish()
 }

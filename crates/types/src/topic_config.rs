@@ -98,6 +98,10 @@ pub struct TopicConfig {
     pub cleanup_policy: CleanupPolicy,
     /// `compression.type`.
     pub compression_type: CompressionType,
+    /// `compression.gzip.level`, from 1 to 9. `None` means the codec's default.
+    pub gzip_level: Option<i32>,
+    /// `compression.zstd.level`, at most 22. `None` means the codec's default.
+    pub zstd_level: Option<i32>,
     /// `delete.retention.ms`, at least 0.
     pub delete_retention_ms: i64,
     /// `min.cleanable.dirty.ratio`.
@@ -147,6 +151,8 @@ impl Default for TopicConfig {
         let mut config = Self {
             cleanup_policy: CleanupPolicy::Delete,
             compression_type: CompressionType::Producer,
+            gzip_level: None,
+            zstd_level: None,
             delete_retention_ms: 0,
             dirty_millionths_min: 0,
             max_compaction_lag_ms: 0,
@@ -220,7 +226,9 @@ impl TopicConfig {
         let (compacts, is_tiered) = (has("cleanup.policy", "compact"), has(REMOTE_STORAGE_ENABLE, "true"));
         let applies = |setting: &&Setting| {
             is_set(setting)
-                || (compacts || !setting.tunes_compaction()) && (is_tiered || !setting.tunes_tiering())
+                || (compacts || !setting.tunes_compaction())
+                    && (is_tiered || !setting.tunes_tiering())
+                    && setting.tuned_codec().is_none_or(|codec| has("compression.type", codec))
         };
         let settings = SETTINGS.iter().filter(applies).chain(SETTINGS_WITHOUT_EFFECT.iter().filter(is_set));
         let mut entries: Vec<ConfigEntry> =

@@ -74,6 +74,34 @@ async fn a_batch_gets_the_topics_codec_keeps_all_else_and_is_stored_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_level_of_the_topics_codec_applies_unless_a_batch_already_has_that_codec() {
+    let _alone = ONE_AT_A_TIME.lock().await;
+    let text: Vec<u8> =
+        noise(2000).iter().flat_map(|id| format!("id={id}, state=paid; ").into_bytes()).collect();
+    let stored_bytes = async |codec: Compression, level: &str, sent_with: Compression| {
+        let setting = format!("compression.{}.level", codec.name());
+        let scenario = Scenario::new(&[("compression.type", codec.name()), (setting.as_str(), level)]);
+        let sent = filled(idempotent(sent_with), &text);
+        scenario.append(sent.clone()).await.unwrap();
+        let stored = only_batch(&scenario);
+        assert_eq!((stored.compression(), records_of(&stored)), (codec, records_of(&sent)));
+        stored.size_in_bytes()
+    };
+    let plain = Compression::None;
+    for (codec, fastest, default, smallest) in
+        [(Compression::Gzip, "1", "-1", "9"), (Compression::Zstd, "-131072", "3", "22")]
+    {
+        assert!(
+            stored_bytes(codec, smallest, plain).await < stored_bytes(codec, fastest, plain).await,
+            "{codec}"
+        );
+        assert_eq!(stored_bytes(codec, "0", plain).await, stored_bytes(codec, default, plain).await, "{codec}");
+        let sent_bytes = filled(idempotent(codec), &text).size_in_bytes();
+        assert_eq!(stored_bytes(codec, fastest, codec).await, sent_bytes, "{codec}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_transactional_batch_stays_in_its_transaction_and_its_marker_gets_no_codec() {
     let _alone = ONE_AT_A_TIME.lock().await;
     let scenario = Scenario::new(&[("compression.type", "lz4")]);

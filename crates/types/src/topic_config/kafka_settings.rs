@@ -15,9 +15,12 @@ const ALWAYS_OFF: SettingType = SettingType::Choice { supported: &["false"], uns
 
 /// Accepted settings without an effect, ordered by name.
 pub const SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
-    without_effect("compression.gzip.level", number(-1, 9), "-1", CODEC_LEVEL),
-    without_effect("compression.lz4.level", number(1, 17), "9", CODEC_LEVEL),
-    without_effect("compression.zstd.level", number(-131_072, 22), "3", CODEC_LEVEL),
+    without_effect(
+        "compression.lz4.level",
+        number(1, 17),
+        "9",
+        "Has no effect: a leader always uses the fast mode of LZ4.",
+    ),
     without_effect(
         "errors.deadletterqueue.group.enable",
         ALWAYS_OFF,
@@ -68,7 +71,6 @@ pub const SETTINGS_WITHOUT_EFFECT: &[Setting] = &[
     ),
 ];
 
-const CODEC_LEVEL: &str = "Has no effect: a leader always compresses at the codec's default level.";
 const FLUSHING: &str = "Has no effect: 'durability' decides when records are synced to disk.";
 const THROTTLED_REPLICAS: &str =
     "Has no effect: a node's throttled rate applies to all replicas that catch up.";

@@ -136,6 +136,7 @@ impl Setting {
             name => {
                 self.tunes_compaction()
                     || self.tunes_tiering()
+                    || self.tuned_codec().is_some()
                     || SETTINGS_WITHOUT_EFFECT.iter().any(|setting| setting.name == name)
             }
         }
@@ -179,6 +180,11 @@ impl Setting {
 
     pub(super) fn tunes_tiering(&self) -> bool {
         self.name.starts_with("local.retention.") || self.name.starts_with("remote.")
+    }
+
+    /// Returns the `compression.type` whose level this setting is.
+    pub(super) fn tuned_codec(&self) -> Option<&'static str> {
+        self.name.strip_prefix("compression.")?.strip_suffix(".level")
     }
 
     /// Returns whether the setting is either on or off.

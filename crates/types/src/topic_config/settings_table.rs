@@ -41,6 +41,17 @@ pub const SETTINGS: &[Setting] = &[
         },
     },
     Setting {
+        name: "compression.gzip.level",
+        // Kafka rejects 0, but stored topics can have it.
+        kind: SettingType::Number { min: -1, max: 9 },
+        default: "-1",
+        documentation: "With compression.type=gzip: the level at which the leader compresses, from 1 \
+                        (fastest) to 9 (smallest). -1 and 0 mean level 6.",
+        store: |config, value| {
+            config.gzip_level = i32::try_from(value.number()).ok().filter(|level| *level > 0);
+        },
+    },
+    Setting {
         name: "compression.type",
         kind: SettingType::Choice {
             supported: &["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"],
@@ -59,6 +70,16 @@ pub const SETTINGS: &[Setting] = &[
                 "zstd" => CompressionType::Zstd,
                 _ => CompressionType::Producer,
             };
+        },
+    },
+    Setting {
+        name: "compression.zstd.level",
+        kind: SettingType::Number { min: -131_072, max: 22 },
+        default: "3",
+        documentation: "With compression.type=zstd: the level at which the leader compresses. Higher \
+                        levels are slower and give smaller batches. 0 means level 3.",
+        store: |config, value| {
+            config.zstd_level = i32::try_from(value.number()).ok().filter(|level| !matches!(*level, 0 | 3));
         },
     },
     Setting {

@@ -29,7 +29,9 @@ fn a_topic_without_overrides_has_kafkas_defaults() {
 fn every_setting_takes_effect() {
     let config = configure(&[
         ("cleanup.policy", "compact, delete"),
+        ("compression.gzip.level", "1"),
         ("compression.type", "lz4"),
+        ("compression.zstd.level", "-5"),
         ("delete.retention.ms", "11"),
         ("max.compaction.lag.ms", "13"),
         ("min.cleanable.dirty.ratio", "0.25"),
@@ -54,6 +56,8 @@ fn every_setting_takes_effect() {
         is_remote_storage_enabled: false,
         cleanup_policy: CleanupPolicy::CompactAndDelete,
         compression_type: CompressionType::Lz4,
+        gzip_level: Some(1),
+        zstd_level: Some(-5),
         delete_retention_ms: 11,
         dirty_millionths_min: 250_000,
         max_compaction_lag_ms: 13,
@@ -165,6 +169,8 @@ fn values_that_the_first_releases_reject_are_recognized() {
         ("cleanup.policy", Some("compact"), true),
         ("cleanup.policy", None, false),
         ("compression.type", Some("zstd"), true),
+        ("compression.gzip.level", Some("1"), true),
+        ("compression.zstd.level", None, true),
         ("retention.ms", Some("1"), false),
         ("flush.ms", Some("1"), true),
         ("flush.ms", None, true),
@@ -188,14 +194,19 @@ fn more_in_sync_replicas_than_a_majority_are_refused() {
 fn describe_lists_every_setting_with_an_effect_and_the_overrides() {
     let defaults = overrides(&[("retention.ms", "6"), ("segment.ms", "6")]);
     let entries = TopicConfig::describe(&overrides(&[("flush.ms", "5"), ("retention.ms", "5")]), &defaults);
-    assert_eq!(entries.len(), SETTINGS.len() + 1 - 8, "four settings need compaction, and four need tiering");
+    assert_eq!(entries.len(), SETTINGS.len() + 1 - 10, "four need compaction, four tiering, and two a codec");
     assert_eq!(
         TopicConfig::describe(
-            &overrides(&[("cleanup.policy", "compact"), ("remote.storage.enable", "true")]),
+            &overrides(&[
+                ("cleanup.policy", "compact"),
+                ("compression.type", "zstd"),
+                ("remote.storage.enable", "true")
+            ]),
             &defaults
         )
         .len(),
-        SETTINGS.len()
+        SETTINGS.len() - 1,
+        "only the level of gzip is left out"
     );
     assert!(entries.iter().map(|entry| entry.setting.name).is_sorted());
     for entry in entries {
