@@ -1,6 +1,6 @@
 //! The disk as seen by the storage engine: a tree of files under one root, in which nothing is durable until it
 //! is synced. There are two implementations, [`RealDisk`] and [`SimDisk`], which pass the same conformance
-//! tests.
+//! tests. A [`SplitDisk`] joins two of them.
 //!
 //! Guarantees:
 //! - A completed write is in the page cache. It survives a process crash, but not a power loss.
@@ -23,6 +23,7 @@ mod path;
 mod real;
 pub mod sigbus;
 mod sim;
+mod split;
 mod threads;
 
 use std::io::{self, IoSlice};
@@ -40,6 +41,7 @@ pub use error::{
 };
 pub use real::{FilePart, RealDisk, raise_open_files_max};
 pub use sim::SimDisk;
+pub use split::SplitDisk;
 pub use threads::{DiskQueue, DiskThreads};
 
 /// A tree of files under one root.
@@ -86,6 +88,10 @@ pub trait Disk: Send + Sync + 'static {
     fn is_simulated(&self) -> bool;
     /// Returns the simulated duration of the next journal sync. `None` means no simulated delay.
     fn sync_delay(&self) -> Option<Duration> {
+        None
+    }
+    /// Returns the disk with the journal, if that is another one. It has its own free space.
+    fn journal_disk(&self) -> Option<&Arc<dyn Disk>> {
         None
     }
 }
