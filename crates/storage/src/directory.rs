@@ -8,6 +8,7 @@
 //! ├── recovery        record of the last `highwater recover --unsafe`, if any
 //! ├── boot            shutdown state of the last process, with its boot id and mount
 //! ├── lock            locked by the running process; contains its pid
+//! ├── paths           where the journal directory was at the last start, if there is one
 //! ├── peers           how far the other nodes' journals have come
 //! ├── time            a recent time that the nodes agreed on
 //! ├── reserve         disk space that is kept for the next start
@@ -17,7 +18,8 @@
 //! └── quarantine/     markers for files that caused a SIGBUS, and data of earlier incarnations
 //! ```
 //!
-//! This module never reads journal, checkpoint or segment files.
+//! The journal can be in a directory of its own (see [`JournalPlace`]). This module never interprets journal or segment
+//! files.
 //!
 //! Invariants:
 //! - If `identity` exists, so do the four subdirectories, unless an operator deleted one.
@@ -31,9 +33,12 @@ mod detect_power_loss;
 mod error;
 mod identity;
 mod is_data_directory;
+mod journal_owner;
+mod journal_place;
 pub mod last_time;
 pub mod layout;
 mod lock;
+mod move_journal;
 pub mod old_copy;
 mod replace_incarnation;
 pub mod reserve;
@@ -50,9 +55,10 @@ use is_data_directory::{DirectoryState, classify};
 use lock::DirectoryLock;
 
 pub use detect_power_loss::{Shutdown, revoke_boot_record};
-pub use error::DirectoryError;
 pub(crate) use error::START_EMPTY;
-pub use identity::{FORMAT_VERSION, Identity};
+pub use error::{DirectoryError, JournalProblem};
+pub use identity::{FORMAT_VERSION, Identity, PairId};
+pub use journal_place::{JournalDirectory, JournalPlace, disk_for_inspection};
 pub use lock::locked_by;
 pub use unsafe_recovery::RecoveryRecord;
 
@@ -91,7 +97,7 @@ pub struct DataDirectory {
     is_new: bool,
     seeds: Vec<String>,
     recovery: Option<RecoveryRecord>,
-    _lock: Option<DirectoryLock>,
+    _locks: Vec<DirectoryLock>,
 }
 
 impl DataDirectory {
@@ -108,14 +114,31 @@ impl DataDirectory {
         clock: &dyn Clock,
         random: &dyn Random,
     ) -> Result<Self, DirectoryError> {
+        Self::open_with(root, &JournalPlace::Inside, options, clock, random)
+    }
+
+    /// Like [`DataDirectory::open`], with the journal in this place. Moves it there if necessary.
+    ///
+    /// # Errors
+    /// Also returns an error if the journal directory is missing, in use, or belongs to another data directory.
+    pub fn open_with(
+        root: &Path,
+        journal: &JournalPlace,
+        options: &DirectoryOptions,
+        clock: &dyn Clock,
+        random: &dyn Random,
+    ) -> Result<Self, DirectoryError> {
         let failed = |source| DirectoryError::from_io(root, source);
         let disk = RealDisk::new(root.to_path_buf());
         // Reject a foreign directory before creating a lock file in it. `open_locked` classifies the
         // directory again, because another process may initialize it before this process gets the lock.
         classify(&disk, root)?;
+        journal.check(&disk, root)?;
         disk.create_dir_all(Path::new("")).map_err(failed)?;
-        let lock = DirectoryLock::take(root)?;
-        let directory = Self::open_locked(Arc::new(disk.clone()), Some(lock), root, options, clock, random)?;
+        let mut locks = vec![DirectoryLock::take(root)?];
+        locks.extend(journal.lock()?);
+        let directory =
+            Self::open_locked(Arc::new(disk.clone()), locks, root, journal, options, clock, random)?;
         disk.mark_unreadable_segments(Path::new(layout::QUARANTINE)).map_err(failed)?;
         Ok(directory)
     }
@@ -141,27 +164,46 @@ impl DataDirectory {
         clock: &dyn Clock,
         random: &dyn Random,
     ) -> Result<Self, DirectoryError> {
-        Self::open_locked(disk, None, root, options, clock, random)
+        Self::open_on_with(disk, root, &JournalPlace::Inside, options, clock, random)
+    }
+
+    /// Like [`DataDirectory::open_on`], with the journal in this place.
+    ///
+    /// # Errors
+    /// Same as [`DataDirectory::open_with`].
+    pub fn open_on_with(
+        disk: Arc<dyn Disk>,
+        root: &Path,
+        journal: &JournalPlace,
+        options: &DirectoryOptions,
+        clock: &dyn Clock,
+        random: &dyn Random,
+    ) -> Result<Self, DirectoryError> {
+        Self::open_locked(disk, Vec::new(), root, journal, options, clock, random)
     }
 
     fn open_locked(
         disk: Arc<dyn Disk>,
-        lock: Option<DirectoryLock>,
+        locks: Vec<DirectoryLock>,
         root: &Path,
+        journal: &JournalPlace,
         options: &DirectoryOptions,
         clock: &dyn Clock,
         random: &dyn Random,
     ) -> Result<Self, DirectoryError> {
         let failed = |source| DirectoryError::from_io(root, source);
         let is_new = classify(&*disk, root)? == DirectoryState::Uninitialized;
+        journal.check(&*disk, root)?;
         let identity = if is_new {
             create::create(&*disk, options, clock, random).map_err(failed)?
         } else {
             let identity =
                 Identity::read(&*disk, root)?.ok_or_else(|| failed(io::ErrorKind::NotFound.into()))?;
             identity.check(root, options)?;
-            let identity = replace_incarnation::finish(&*disk, identity).map_err(failed)?;
-            create::check_subdirectories(&*disk, root)?;
+            journal.check_age(&*disk, identity)?;
+            let whole = journal.attach(&disk, identity);
+            let identity = replace_incarnation::finish(&*whole, identity).map_err(failed)?;
+            create::check_subdirectories(&*whole, root)?;
             // If the creation was interrupted right after the identity file was renamed into place, the file's
             // name may not be durable yet, so sync the directory.
             disk.sync_dir(Path::new("")).map_err(failed)?;
@@ -171,6 +213,8 @@ impl DataDirectory {
         if !options.for_recovery && recovery.as_ref().is_some_and(|recovery| !recovery.is_finished) {
             return Err(DirectoryError::RecoveryCutShort { path: root.to_path_buf() });
         }
+        let identity = move_journal::settle(journal, &*disk, root, identity, random)?;
+        let disk = journal.attach(&disk, identity);
         let seeds = create::read_seeds(&*disk).map_err(failed)?;
         let (shutdown, epoch) = detect_power_loss::begin(&*disk, is_new, clock.now()).map_err(failed)?;
         Ok(Self {
@@ -182,11 +226,11 @@ impl DataDirectory {
             is_new,
             seeds,
             recovery,
-            _lock: lock,
+            _locks: locks,
         })
     }
 
-    /// Returns the disk rooted at this directory.
+    /// Returns the disk rooted at this directory. It includes the journal, wherever that is.
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
     }

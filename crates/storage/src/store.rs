@@ -108,7 +108,13 @@ impl Store {
     }
 
     /// Lets large record batches bypass the journal until the store is closed. Older builds cannot read such a journal.
+    ///
+    /// Does nothing if the journal has a disk of its own. Each disk then gets a batch only once anyway, and a direct write
+    /// would make the commit wait for the other disk.
     pub fn allow_direct_writes(&self) {
+        if self.services.disk.journal_disk().is_some() {
+            return;
+        }
         if let Some(journal) = self.services.journal.get() {
             journal.allow_direct_writes();
         }

@@ -54,6 +54,7 @@ pub(super) fn create(
         incarnation: Incarnation(random.next_u64()),
         created: clock.now(),
         replaces: None,
+        journal: None,
     };
     identity.write(disk)?;
     Ok(identity)

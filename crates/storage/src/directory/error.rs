@@ -103,6 +103,28 @@ pub enum DirectoryError {
         /// Cluster id found in the directory.
         found: ClusterId,
     },
+    /// The journal is in a directory of its own, but none was given.
+    #[error(
+        "data directory {} keeps its journal in {}: set data.journal_dir to that directory, or pass it to \
+         `highwater recover` as --journal-dir. To move the journal back, start the node with that setting, and then \
+         with data.journal_dir set to the data directory",
+        path.display(),
+        last.as_deref().unwrap_or(Path::new("another directory")).display()
+    )]
+    JournalElsewhere {
+        /// Path of the data directory.
+        path: PathBuf,
+        /// Path of the journal directory at the last start, if known.
+        last: Option<PathBuf>,
+    },
+    /// The journal directory cannot be used.
+    #[error("journal directory {} {problem}", path.display())]
+    Journal {
+        /// Path of the journal directory.
+        path: PathBuf,
+        /// What is wrong with it.
+        problem: JournalProblem,
+    },
     /// `highwater recover --unsafe` was interrupted.
     #[error(
         "data directory {} is half recovered: run `highwater recover --unsafe` on it again to finish the recovery",
@@ -141,6 +163,89 @@ pub enum DirectoryError {
         /// The underlying I/O error.
         source: io::Error,
     },
+}
+
+/// Why a journal directory cannot be used. Each message follows the directory's path.
+#[derive(Debug, thiserror::Error)]
+pub enum JournalProblem {
+    /// The data directory has a journal directory, but this one is missing or has no owner.
+    #[error(
+        "is missing or does not hold this node's journal: mount its disk, or correct data.journal_dir. If the \
+         journal is lost, the data directory is of no use: {START_EMPTY}"
+    )]
+    Missing,
+    /// The journal cannot move to a directory that does not exist.
+    #[error("does not exist: mount its disk and create the directory, or correct data.journal_dir")]
+    NotCreated,
+    /// The journal cannot move to a directory with other files.
+    #[error("is not empty (it holds {found}): choose an empty directory, and the node moves its journal there")]
+    NotEmpty {
+        /// Name of one of the files.
+        found: String,
+    },
+    /// The directory belongs to another data directory.
+    #[error(
+        "belongs to another data directory, or to another copy of this one (node {node} of cluster {cluster}): check \
+         data.dir, data.journal_dir and which disks are mounted there"
+    )]
+    OtherOwner {
+        /// Node that the directory belongs to.
+        node: NodeId,
+        /// Cluster of that node when its journal moved there.
+        cluster: ClusterId,
+    },
+    /// The directory has an owner, but the data directory is empty.
+    #[error(
+        "holds the journal of node {node} of cluster {cluster}, but the data directory is empty: mount the data \
+         disk, or correct data.dir and data.journal_dir. If that node's data is gone for good, empty the journal \
+         directory too, and the node starts anew"
+    )]
+    DataMissing {
+        /// Node that the directory belongs to.
+        node: NodeId,
+        /// Cluster of that node when its journal moved there.
+        cluster: ClusterId,
+    },
+    /// The journal and the checkpoint are from different times.
+    #[error(
+        "lacks {}, which the data directory needs: one of the two directories is an old or incomplete copy. Mount \
+         the current disks. If they are lost, empty both directories: {START_EMPTY}",
+        file.display()
+    )]
+    OtherAge {
+        /// The journal file in which the replay begins.
+        file: PathBuf,
+    },
+    /// The data directory has journal files too.
+    #[error(
+        "is this node's, but journal/ in the data directory has journal files too: if they were moved by hand, move \
+         them back; if they are copies, remove them"
+    )]
+    SecondJournal,
+    /// The file that names the owner is corrupt.
+    #[error(
+        "has a damaged file `owner` ({problem}): check data.journal_dir. If it is right, empty both directories: \
+         {START_EMPTY}"
+    )]
+    OwnerDamaged {
+        /// Problem with the file.
+        problem: &'static str,
+    },
+    /// The two directories are nested, or the path cannot be recorded.
+    #[error(
+        "must not contain the data directory or be inside it, and its path must be one line of at most 1024 bytes: \
+         choose another data.journal_dir"
+    )]
+    UnsuitablePath,
+    /// Another process is using the directory.
+    #[error("is in use by {}: give each node a journal directory of its own", holder(*pid))]
+    Locked {
+        /// Pid of the other process, or `None` if it has not written its pid yet.
+        pid: Option<u32>,
+    },
+    /// A disk error. If it interrupted a move of the journal, the next start completes or repeats the move.
+    #[error("cannot be used ({0}): check the permissions and the free space of this and the data directory")]
+    Io(#[from] io::Error),
 }
 
 impl DirectoryError {

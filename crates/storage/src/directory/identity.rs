@@ -3,16 +3,18 @@
 //!
 //! ```text
 //! highwater identity
-//! format 1
+//! format 1                    2 if there is a line `journal`
 //! cluster 6f1c2a9e-…          UUID of the cluster
 //! node 1                      id of the node
 //! incarnation 00c0ffee…       16 hexadecimal digits
 //! created_ms 1760000000000    milliseconds since the Unix epoch
 //! founder true                true if the node bootstrapped the cluster, false if it joined
 //! replaces 00c0ffed…          previous incarnation, until its data has been moved to quarantine
+//! journal 5eed…               pair id, while the journal is in a directory of its own
 //! crc32c 8f00a1b2
 //! ```
 
+use std::fmt;
 use std::path::Path;
 
 use highwater_types::{ClusterId, Incarnation, NodeId, TimestampMs};
@@ -23,8 +25,10 @@ use super::error::DirectoryError;
 use super::layout::IDENTITY;
 use crate::disk::Disk;
 
-/// Format version of the whole data directory. Directories with a higher version are rejected.
-pub const FORMAT_VERSION: u32 = 1;
+/// Highest format version of the whole data directory. Directories with a higher version are rejected.
+pub const FORMAT_VERSION: u32 = 2;
+/// Format version of a directory that contains its journal. Builds that know no journal directory open only these.
+const FORMAT_WITH_JOURNAL: u32 = 1;
 
 /// Node and cluster that a data directory belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +46,24 @@ pub struct Identity {
     pub founder: bool,
     /// Previous incarnation. `None` once all of its data has been moved from the directory to quarantine.
     pub replaces: Option<Incarnation>,
+    /// Names the journal directory. `None` if the journal is in the data directory.
+    pub journal: Option<PairId>,
+}
+
+/// Random number that a data directory shares with its journal directory. Each move of the journal draws a new one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PairId(pub(super) u64);
+
+impl PairId {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        u64::from_str_radix(text, 16).ok().map(Self)
+    }
+}
+
+impl fmt::Display for PairId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
 }
 
 impl Identity {
@@ -67,7 +89,8 @@ impl Identity {
 
     /// Writes the identity file. It is durable on return.
     pub(super) fn write(&self, disk: &dyn Disk) -> std::io::Result<()> {
-        let text = ChecksummedText::new(FORMAT_VERSION)
+        let format = if self.journal.is_some() { FORMAT_VERSION } else { FORMAT_WITH_JOURNAL };
+        let text = ChecksummedText::new(format)
             .with("cluster", self.cluster)
             .with("node", self.node)
             .with("incarnation", self.incarnation)
@@ -75,6 +98,10 @@ impl Identity {
             .with("founder", self.founder);
         let text = match self.replaces {
             Some(replaced) => text.with("replaces", replaced),
+            None => text,
+        };
+        let text = match self.journal {
+            Some(pair) => text.with("journal", pair),
             None => text,
         };
         text.write(disk, IDENTITY)
@@ -106,6 +133,10 @@ impl Identity {
             founder: text.field("founder").is_none_or(|founder| founder == "true"),
             replaces: match text.field("replaces") {
                 Some(replaced) => Some(incarnation(replaced)?),
+                None => None,
+            },
+            journal: match text.field("journal") {
+                Some(pair) => Some(PairId::parse(pair)?),
                 None => None,
             },
         })

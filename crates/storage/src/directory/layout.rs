@@ -35,6 +35,10 @@ pub const TIME: &str = "time";
 pub const OLD_COPY: &str = "checkpoint/old-copy";
 /// Empty file that exists while the journal may contain records of removed replicas.
 pub const ERASURE_DUE: &str = "checkpoint/erasure-due";
+/// File with the paths of the data directory and the journal directory, if the journal has one.
+pub const PATHS: &str = "paths";
+/// File in a journal directory that names its data directory.
+pub const OWNER: &str = "owner";
 /// Unix socket that accepts administrative requests from this machine.
 pub const ADMIN_SOCKET: &str = "admin.sock";
 

@@ -5,7 +5,8 @@
 //!
 //! Each step is durable before the next one begins:
 //! 1. The identity file gets the new incarnation and records the old one as `replaces`.
-//! 2. `journal/`, `checkpoint/` and `topics/` are moved to `quarantine/aside-{old incarnation}/`.
+//! 2. `journal/`, `checkpoint/` and `topics/` are moved to `quarantine/aside-{old incarnation}/`. A journal
+//!    with a directory of its own goes to the `quarantine/` there.
 //! 3. `replaces` is removed from the identity file.
 //!
 //! Invariants:
@@ -66,7 +67,14 @@ fn old_data(incarnation: Incarnation) -> PathBuf {
 
 fn move_all(disk: &dyn Disk, old_data: &Path) -> io::Result<()> {
     disk.create_dir_all(old_data)?;
+    if let Some(journal) = disk.journal_disk() {
+        journal.create_dir_all(old_data)?;
+    }
     for name in MOVED {
+        let disk: &dyn Disk = match disk.journal_disk() {
+            Some(journal) if name == JOURNAL => &**journal,
+            _ => disk,
+        };
         let (from, to) = (Path::new(name), old_data.join(name));
         if disk.exists(&to)? {
             // An earlier attempt moved this directory, but may not have created its empty replacement.

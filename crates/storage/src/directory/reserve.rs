@@ -2,6 +2,8 @@
 //!
 //! The space is allocated to a file whose length stays 0, so a copy of the data directory does not grow by it. The node's own
 //! producers never fill the disk: they stop at [`DISK_RESERVE_BYTES`](highwater_types::limits::DISK_RESERVE_BYTES).
+//!
+//! A journal directory has a reserve of its own, because a start writes to both disks.
 
 use std::io;
 use std::path::Path;
@@ -26,7 +28,8 @@ pub fn fill(disk: &dyn Disk, journal: &JournalOptions) -> io::Result<()> {
     let (path, needed) = (Path::new(RESERVE), needed_bytes(disk, journal)?);
     let bytes = needed.min(disk.free_bytes()? / 2);
     let file = if disk.exists(path)? { disk.open(path)? } else { disk.create(path)? };
-    file.allocate(bytes)
+    file.allocate(bytes)?;
+    disk.journal_disk().map_or(Ok(()), |other| fill(&**other, journal))
 }
 
 /// Frees the reserve if less space is free than a start can need. Returns whether it has freed anything.
@@ -35,8 +38,9 @@ pub fn fill(disk: &dyn Disk, journal: &JournalOptions) -> io::Result<()> {
 /// Returns an error if the disk cannot be measured, or the file cannot be removed.
 pub fn release_if_short(disk: &dyn Disk, journal: &JournalOptions) -> io::Result<bool> {
     let path = Path::new(RESERVE);
+    let is_other_freed = disk.journal_disk().map_or(Ok(false), |other| release_if_short(&**other, journal))?;
     if disk.free_bytes()? >= needed_bytes(disk, journal)? || !disk.exists(path)? {
-        return Ok(false);
+        return Ok(is_other_freed);
     }
     disk.remove_file(path)?;
     // Some file systems hand the blocks out again only once the removal is durable.

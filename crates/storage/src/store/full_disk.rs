@@ -17,7 +17,7 @@ impl Store {
     }
 
     /// Returns whether produce requests are rejected for lack of space. `free_bytes` is the free space on the
-    /// disk.
+    /// disk of the data directory.
     ///
     /// Requests are rejected while only the disk reserve is left. After a failed reservation, they are rejected
     /// until there is space for the reserve, another journal file and a batch of the maximum size.
@@ -25,7 +25,18 @@ impl Store {
         let file_bytes = self.services.journal.get().map_or(0, |journal| journal.options().file_bytes);
         if free_bytes >= limits::DISK_RESERVE_BYTES + file_bytes + limits::BATCH_BYTES_MAX as u64 {
             self.services.lacks_room.store(false, Ordering::Relaxed);
+            // A full journal disk may set the flag again at once, which says nothing about this disk.
+            return false;
         }
         free_bytes <= limits::DISK_RESERVE_BYTES || self.services.lacks_room.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the journal has a disk of its own, and no further journal file fits there above the reserve. A disk
+    /// that cannot be measured is not full. Blocks on disk I/O.
+    pub fn is_journal_disk_full(&self) -> bool {
+        let (Some(disk), Some(journal)) = (self.services.disk.journal_disk(), self.journal_options()) else {
+            return false;
+        };
+        disk.free_bytes().is_ok_and(|free| free < limits::DISK_RESERVE_BYTES + journal.file_bytes)
     }
 }

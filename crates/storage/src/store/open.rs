@@ -165,7 +165,8 @@ impl Store {
             durable_lsn: recovered.durable_lsn,
         };
         let mut file = RecoveryFile::begin(
-            disk.clone(),
+            // The journal must measure the free space of the disk that it is on.
+            Arc::clone(disk.journal_disk().unwrap_or(&disk)),
             journal_directory.clone(),
             options.journal,
             &start,

@@ -99,8 +99,8 @@ fn a_newer_format_is_refused_and_the_error_names_both_versions() {
     drop(open(root.path()).unwrap());
     rewrite_identity(root.path(), "format 1\n", "format 7\nshape unheard-of\n");
     let error = open(root.path()).unwrap_err();
-    assert!(matches!(error, DirectoryError::NewerFormat { found: 7, supported: 1, .. }), "{error}");
-    assert!(error.to_string().contains("format version 7") && error.to_string().contains("up to 1"), "{error}");
+    assert!(matches!(error, DirectoryError::NewerFormat { found: 7, supported: 2, .. }), "{error}");
+    assert!(error.to_string().contains("format version 7") && error.to_string().contains("up to 2"), "{error}");
 }
 
 #[test]
