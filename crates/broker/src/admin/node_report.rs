@@ -40,12 +40,13 @@ impl Admin {
         let size = |group: &RaftGroup| group.log().size_bytes();
         let disk = self.replicas.disk_use().await;
         let free = disk.total_bytes - disk.used_bytes;
+        let is_full = disk.is_full || self.replicas.is_journal_disk_full().await;
         let mut report = NodeReport {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime: self.started_at.elapsed(),
             metadata_version: self.cluster.version(),
             disk_total_bytes: disk.total_bytes,
-            disk_free_bytes: if disk.is_full { free.min(limits::DISK_RESERVE_BYTES) } else { free },
+            disk_free_bytes: if is_full { free.min(limits::DISK_RESERVE_BYTES) } else { free },
             data_bytes: groups.iter().map(|(_, group)| size(group)).sum(),
             replicas: u32::try_from(groups.len()).unwrap_or(u32::MAX),
             read_only: self.cluster.read_only(),

@@ -23,6 +23,17 @@ impl LocalReplicas {
         }
     }
 
+    /// Returns whether the journal's own disk is full. This is not part of [`Self::disk_use`], which decides whether records
+    /// are deleted early: that would free nothing on this disk.
+    pub(crate) async fn is_journal_disk_full(&self) -> bool {
+        let store = self.host.store();
+        if store.disk().journal_disk().is_none() {
+            return false;
+        }
+        let measured = Arc::clone(store);
+        blocking(&**store.disk(), move || measured.is_journal_disk_full()).await
+    }
+
     /// Returns the size of a topic's segments on this node, whether or not its replicas run.
     pub(crate) fn stored_bytes(&self, topic: TopicId, partition_count: u32) -> u64 {
         let size = |index| {

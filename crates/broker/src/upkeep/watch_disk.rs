@@ -23,18 +23,22 @@ pub(super) async fn watch_disk(leaders: Arc<Leaders>, replicas: Arc<LocalReplica
     let mut refill_at = Instant::now();
     loop {
         let disk = replicas.disk_use().await;
-        if disk.is_full != leaders.has_full_disk(node) {
+        let is_full = disk.is_full || replicas.is_journal_disk_full().await;
+        if is_full != leaders.has_full_disk(node) {
             let free_bytes = disk.total_bytes - disk.used_bytes;
-            match disk.is_full {
+            match is_full {
+                true if !disk.is_full => tracing::error!(
+                    "the disk of data.journal_dir is full: this node hands over the partitions that others can lead; free some space there, and it continues by itself"
+                ),
                 true => tracing::error!(
                     free_bytes,
                     "the disk is full: this node stores no records and hands over the partitions that others can lead; free some space or shorten a topic's retention, and it continues by itself"
                 ),
                 false => tracing::info!(free_bytes, "the disk has space again"),
             }
-            leaders.set_own_disk(node, disk.is_full);
+            leaders.set_own_disk(node, is_full);
         }
-        if !disk.is_full && Instant::now() >= refill_at {
+        if !is_full && Instant::now() >= refill_at {
             let filled = Arc::clone(store.disk());
             if let Err(error) = blocking(&**store.disk(), move || reserve::fill(&*filled, &journal)).await {
                 tracing::debug!(%error, "no disk space was reserved");
