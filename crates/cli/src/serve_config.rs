@@ -9,6 +9,8 @@ use highwater_server::NodeConfig;
 pub struct ServeConfig {
     /// Everything that an embedded node has too.
     pub node: NodeConfig,
+    /// Directory of the journal. Without it, the journal is in the data directory.
+    pub journal_dir: Option<PathBuf>,
     /// Log filter, such as `info,highwater_storage=debug`.
     pub log_level: String,
     /// Applies to the log on stderr.
@@ -33,6 +35,7 @@ impl ServeConfig {
     pub fn blank() -> Self {
         Self {
             node: NodeConfig { admin_socket: true, ..NodeConfig::local(PathBuf::new()) },
+            journal_dir: None,
             log_level: String::new(),
             log_format: LogFormat::Text,
             otlp_endpoint: None,

@@ -276,6 +276,39 @@ fn a_node_applies_its_settings_warns_if_insecure_and_stops_on_sigterm() {
 }
 
 #[test]
+fn a_node_needs_its_journal_directory_until_the_journal_has_moved_back() {
+    let configured = Configured::new(MINIMAL);
+    let (journal, unmounted) = (configured.path().join("fast"), configured.path().join("unmounted"));
+    let outside = ["--data-journal-dir", "fast"];
+    let serve = |args: &[&str]| {
+        let mut node = Serving::start(configured.serve(args, &[]));
+        node.said("gRPC");
+        let (code, _, said) = node.stop();
+        assert_eq!(code, Some(0), "{said:?}");
+    };
+    let refuse = |args: &[&str], expected: &str| {
+        let output = configured.run(args, &[]);
+        assert!(!output.status.success() && stderr(&output).contains(expected), "{}", stderr(&output));
+    };
+    refuse(&outside, "does not exist");
+    serve(&[]);
+    std::fs::create_dir(&journal).unwrap();
+    serve(&outside);
+    let inspected = Command::new(BINARY).arg("inspect").arg(configured.path().join("data")).output().unwrap();
+    assert!(inspected.status.success(), "{}", stderr(&inspected));
+
+    refuse(&[], "set data.journal_dir");
+    refuse(&["--data-journal-dir", "fast", "--data-dir", "wiped"], "the data directory is empty");
+    std::fs::rename(&journal, &unmounted).unwrap();
+    refuse(&outside, "mount its disk");
+    std::fs::rename(&unmounted, &journal).unwrap();
+
+    serve(&["--data-journal-dir", "data"]);
+    std::fs::remove_dir_all(&journal).unwrap();
+    serve(&[]);
+}
+
+#[test]
 fn with_log_format_json_every_line_is_json() {
     let configured = Configured::new(MINIMAL);
     let args = ["--log-format=json", "--insecure", "--listen-http=0.0.0.0:0"];

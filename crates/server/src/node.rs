@@ -20,7 +20,7 @@ mod start;
 mod tls_dialer;
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -103,9 +103,22 @@ impl Node {
     /// # Errors
     /// Returns an error if the node cannot start. Any component that has already started is stopped.
     pub fn start(config: NodeConfig) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::start_with_journal_dir(config, None)
+    }
+
+    /// Like [`Node::start`], with the journal in `journal_dir`, which must exist. A journal that is still in the data
+    /// directory is moved there. The path of the data directory moves it back, and `None` is the same as [`Node::start`].
+    ///
+    /// # Errors
+    /// Also returns an error if the directory is missing, in use, or belongs to another data directory.
+    pub fn start_with_journal_dir(
+        config: NodeConfig,
+        journal_dir: Option<PathBuf>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
         async move {
             let environment = NodeEnvironment::machine(&config).await?;
-            Self::start_with(config, environment).await
+            let bucket = open_bucket(&config)?;
+            Self::begin(config, environment, bucket, journal_dir).boxed().await
         }
         .boxed()
     }
@@ -132,13 +145,14 @@ impl Node {
         environment: NodeEnvironment,
         bucket: Option<Arc<dyn Bucket>>,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Self::begin(config, environment, bucket).boxed()
+        Self::begin(config, environment, bucket, None).boxed()
     }
 
     async fn begin(
         mut config: NodeConfig,
         mut environment: NodeEnvironment,
         bucket: Option<Arc<dyn Bucket>>,
+        journal_dir: Option<PathBuf>,
     ) -> Result<Self, StartError> {
         let restore_bucket = open_restore_bucket(&config)?;
         if matches!(&environment.data, NodeData::Disk(disk) if disk.is_simulated()) {
@@ -189,7 +203,7 @@ impl Node {
             report: report.clone(),
             clock: environment.clock,
             random: environment.random,
-            data: environment.data,
+            data: open_store::Location { data: environment.data, journal_dir },
             bucket,
             restore_bucket,
             replication,

@@ -31,6 +31,9 @@ pub(crate) struct RecoverArgs {
     /// Data directory of the stopped node
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
+    /// Journal directory of the stopped node, if it has one (data.journal_dir)
+    #[arg(long, value_name = "DIR")]
+    journal_dir: Option<PathBuf>,
     /// Show how up to date the node's copy of each partition is, to find the surviving node with the most data.
     /// Changes nothing in the directory, except that it runs the same crash recovery as every node start
     #[arg(long, group = "what")]
@@ -45,7 +48,7 @@ pub(crate) struct RecoverArgs {
 }
 
 pub(crate) async fn run(args: &RecoverArgs, format: OutputFormat) -> Result<(), CliError> {
-    let mut node = StoppedNode::open(&args.data)?;
+    let mut node = StoppedNode::open(&args.data, args.journal_dir.as_deref())?;
     let done = report_and_recover(args, format, &mut node).await;
     let closed = node.close().await;
     done.and(closed)

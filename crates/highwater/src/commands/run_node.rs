@@ -11,7 +11,7 @@ use std::io;
 use highwater_cli::error::{CliError, INTERRUPTED};
 use highwater_cli::interrupt::{SignalDebouncer, StopRequest};
 use highwater_cli::output::say;
-use highwater_server::{Node, NodeConfig, NodeFailure, StartError};
+use highwater_server::{Node, NodeFailure, StartError};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 
@@ -36,7 +36,7 @@ pub(crate) enum StopOn {
 /// Runs a node until the process receives a stop signal or the node fails. Calls `announce` once the node is
 /// ready, and then runs `while_serving`, which never completes.
 pub(crate) async fn run(
-    config: NodeConfig,
+    start: impl Future<Output = Result<Node, StartError>>,
     notices: Notices,
     stop_on: StopOn,
     announce: impl FnOnce(&Node) -> Result<(), CliError>,
@@ -44,7 +44,7 @@ pub(crate) async fn run(
 ) -> Result<(), CliError> {
     let mut stop = StopSignals::new(stop_on).map_err(CliError::Start)?;
     let node = tokio::select! {
-        started = Node::start(config) => started.map_err(start_failed)?,
+        started = start => started.map_err(start_failed)?,
         // The node has not acknowledged anything yet, so the process can simply exit.
         () = stop.received() => return Ok(()),
     };

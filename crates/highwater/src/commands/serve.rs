@@ -94,7 +94,8 @@ pub(crate) async fn run(effective: EffectiveSettings, args: &ServeArgs) -> Resul
     // Install the handler before the node starts, even if the node has no certificates to reload. Without a
     // handler, SIGHUP would terminate the process.
     let hangup = signal(SignalKind::hangup()).map_err(CliError::Start)?;
-    run_node::run(config.node, notices, args.stop_on(), announce, async |node| {
+    let start = Node::start_with_journal_dir(config.node, config.journal_dir);
+    run_node::run(start, notices, args.stop_on(), announce, async |node| {
         renew_certificates(node, args, hangup).await
     })
     .await

@@ -53,6 +53,17 @@ pub(crate) const SETTINGS: &[Setting] = &[
         store: |config, value| config.node.data = value.text().into(),
     },
     Setting {
+        name: "data.journal_dir",
+        kind: Kind::Directory,
+        default: Unset,
+        example: "/mnt/journal/highwater",
+        documentation: "Directory for the journal, on a disk of its own. It must exist, and be empty at \
+                        first. The node moves its journal there, and then refuses to start without it. The \
+                        path of data.dir moves the journal back. Without this setting, the journal is in \
+                        data.dir.",
+        store: |config, value| config.journal_dir = Some(value.text().into()),
+    },
+    Setting {
         name: "listen.grpc",
         kind: Kind::Listen,
         default: Is("127.0.0.1:7400"),

@@ -1,10 +1,13 @@
 //! First step of a node's startup: opens the data directory and recovers the store. Corrupt data is set aside
 //! if the cluster does not need it.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use highwater_storage::checkpoint::CheckpointError;
-use highwater_storage::directory::{DataDirectory, DirectoryOptions, Identity, Shutdown, reserve};
+use highwater_storage::directory::{
+    DataDirectory, DirectoryOptions, Identity, JournalPlace, Shutdown, reserve,
+};
 use highwater_storage::disk::{Disk, RealDisk, blocking, blocking_in_place};
 use highwater_storage::{OpenError, Store, StoreOptions};
 use highwater_types::{Clock, RaftGroupId, Random, limits};
@@ -18,6 +21,13 @@ use crate::cluster_client::Channels;
 use crate::config::NodeConfig;
 use crate::error::{NodeFailure, StartError};
 
+/// Where a node's data and journal are.
+pub(super) struct Location {
+    pub(super) data: NodeData,
+    /// The setting `data.journal_dir`.
+    pub(super) journal_dir: Option<PathBuf>,
+}
+
 /// An open data directory and its store.
 pub(super) struct Opened {
     pub(super) directory: DataDirectory,
@@ -28,7 +38,7 @@ pub(super) struct Opened {
 /// failure is sent to `report`.
 pub(super) async fn open(
     config: &NodeConfig,
-    data: NodeData,
+    Location { data, journal_dir }: Location,
     channels: &Channels,
     join: &mut ClusterJoin,
     report: watch::Sender<Option<NodeFailure>>,
@@ -43,6 +53,11 @@ pub(super) async fn open(
         NodeData::Disk(disk) => Arc::clone(disk),
     };
     let is_born = blocking_in_place(|| DataDirectory::exists(&*disk, &config.data))?;
+    // Check the journal first, so that a node that cannot start does not ask to join a cluster.
+    let journal = blocking_in_place(|| {
+        let journal = JournalPlace::of_setting(&root, journal_dir.as_deref())?;
+        journal.check(&*disk, &root).map(|()| journal)
+    })?;
     let NewDirectory { options, confirm } = if is_born || config.founds_by_itself() {
         NewDirectory { options: DirectoryOptions::new(config.node, None), confirm: None }
     } else {
@@ -57,9 +72,16 @@ pub(super) async fn open(
             tracing::warn!("the disk is full or nearly so; the start uses the space that was reserved for it");
         }
         let directory = match data {
-            NodeData::Directory => DataDirectory::open(&root, &options, &*clock, &*random)?,
-            NodeData::Disk(disk) => DataDirectory::open_on(disk, &root, &options, &*clock, &*random)?,
+            NodeData::Directory => DataDirectory::open_with(&root, &journal, &options, &*clock, &*random)?,
+            NodeData::Disk(disk) => {
+                DataDirectory::open_on_with(disk, &root, &journal, &options, &*clock, &*random)?
+            }
         };
+        if let Some(disk) = directory.disk().journal_disk()
+            && reserve::release_if_short(&**disk, &store_options.journal).unwrap_or(false)
+        {
+            tracing::warn!("the journal's disk is full or nearly so; the start uses the space reserved for it");
+        }
         let Identity { cluster, founder, .. } = directory.identity();
         warn_of_recovery(&directory);
         if let Some(confirm) = confirm {

@@ -17,8 +17,7 @@ use tokio::sync::watch;
 
 use super::bootstrap_or_join::ClusterJoin;
 use super::discard_damaged_data::DiscardCheck;
-use super::environment::NodeData;
-use super::open_store::{Opened, open};
+use super::open_store::{Location, Opened, open};
 use super::peer_admission::PeerAdmission;
 use super::peer_server::PeerServer;
 use crate::cluster_client::{Channels, ClusterClient};
@@ -36,7 +35,7 @@ pub(super) struct NodeStart<'a> {
     pub(super) report: watch::Sender<Option<NodeFailure>>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) random: Arc<dyn Random>,
-    pub(super) data: NodeData,
+    pub(super) data: Location,
     pub(super) bucket: Option<Arc<dyn Bucket>>,
     pub(super) restore_bucket: Option<Arc<dyn Bucket>>,
     /// Raft connections from other nodes.

@@ -69,7 +69,7 @@ async fn serve(config: NodeConfig, has_demo: bool) -> Result<(), CliError> {
         Ok(())
     };
     let demo = async |node: &Node| demo::run(has_demo, vec![node.grpc_address().to_string()]).await;
-    run_node::run(config, Notices::Text, StopOn::Signal, announce, demo).await
+    run_node::run(Node::start(config), Notices::Text, StopOn::Signal, announce, demo).await
 }
 
 /// Lists the node's addresses, followed by commands to try next.

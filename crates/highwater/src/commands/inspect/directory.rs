@@ -9,8 +9,8 @@ use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::output::{print_json, print_text};
 use highwater_controller::MetadataState;
-use highwater_storage::directory::locked_by;
-use highwater_storage::disk::{Disk, RealDisk};
+use highwater_storage::directory::{disk_for_inspection, locked_by};
+use highwater_storage::disk::Disk;
 use highwater_storage::inspect::{Inspection, RaftGroupSummary, inspect};
 use highwater_storage::journal::scan::Ending;
 use highwater_storage::segment::SegmentBatches;
@@ -28,7 +28,7 @@ pub(super) fn run(args: &InspectArgs, format: OutputFormat) -> Result<(), CliErr
     // directory.
     std::fs::read_dir(&args.path)
         .map_err(|cause| CliError::Unreadable { name: args.path.display().to_string(), cause })?;
-    let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(args.path.clone()));
+    let disk = disk_for_inspection(&args.path)?;
     let inspection = inspect(&disk, &args.path)?;
     let (names, deleted) = topic_names(&inspection);
     let report = DirectoryReport { names, deleted, in_use_by: locked_by(&args.path), disk, args, inspection };

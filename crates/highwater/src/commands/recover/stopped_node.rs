@@ -15,7 +15,7 @@ use highwater_cli::error::CliError;
 use highwater_controller::{MetadataCommand, MetadataImage, MetadataState, Recovery};
 use highwater_server::{LogSummary, Member, make_sole_voter, summarize_log};
 use highwater_storage::directory::{
-    DataDirectory, DirectoryError, DirectoryOptions, Identity, RecoveryRecord, Shutdown,
+    DataDirectory, DirectoryError, DirectoryOptions, Identity, JournalPlace, RecoveryRecord, Shutdown,
 };
 use highwater_storage::disk::{Disk, RealDisk};
 use highwater_storage::journal::JournalOptions;
@@ -33,15 +33,18 @@ impl StoppedNode {
     /// # Errors
     /// Returns an error if the path is not a data directory, is in use by another process, or contains data
     /// that cannot be opened.
-    pub(super) fn open(root: &Path) -> Result<Self, CliError> {
+    pub(super) fn open(root: &Path, journal_dir: Option<&Path>) -> Result<Self, CliError> {
         std::fs::read_dir(root)
             .map_err(|cause| CliError::Unreadable { name: root.display().to_string(), cause })?;
         let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(root.to_path_buf()));
-        let Some(Identity { node, .. }) = Identity::read(&*disk, root)? else {
+        let Some(Identity { node, journal, .. }) = Identity::read(&*disk, root)? else {
             return Err(highwater_storage::inspect::InspectError::NotADataDirectory(root.to_path_buf()).into());
         };
         let options = DirectoryOptions { for_recovery: true, ..DirectoryOptions::new(node, None) };
-        let directory = DataDirectory::open(root, &options, &SystemClock, &SystemRandom)?;
+        // The recorded path is not used: `root` may be a copy, whose recovery would change the original's journal. A journal
+        // that is in the data directory stays there.
+        let journal = JournalPlace::of_setting(root, journal_dir.filter(|_| journal.is_some()))?;
+        let directory = DataDirectory::open_with(root, &journal, &options, &SystemClock, &SystemRandom)?;
         let failed = |source| DirectoryError::Io { path: root.to_path_buf(), source };
         let store_options = StoreOptions {
             journal: JournalOptions::default(),
