@@ -35,13 +35,17 @@ fn batch(codec: Compression, value: &[u8]) -> Bytes {
 
 /// Returns Kafka's error code.
 async fn produce_as_kafka(node: &TestNode, batch: Bytes) -> i16 {
+    produce_with_version(node, BY_NAME, batch).await
+}
+
+async fn produce_with_version(node: &TestNode, version: i16, batch: Bytes) -> i16 {
     let partition = PartitionProduceData { index: 0, records: Some(batch) };
     let topic =
         TopicProduceData { name: "orders".to_owned(), partition_data: vec![partition], ..Default::default() };
     let request =
         ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data: vec![topic], ..Default::default() };
     let mut client = KafkaClient::connect(node).await;
-    let response: ProduceResponse = client.call_version(Api::Produce, BY_NAME, &request).await;
+    let response: ProduceResponse = client.call_version(Api::Produce, version, &request).await;
     response.responses[0].partition_responses[0].error_code
 }
 
@@ -85,6 +89,17 @@ async fn records_of_every_protocol_are_stored_once_with_the_topics_codec() {
     assert_eq!(stored_codecs(&node).await, [Compression::Zstd; 5]);
     let expected = ["batch", "plain", "kafka", "write", "http"].map(|value| value.as_bytes().to_vec());
     assert_eq!(values(&mut log, "orders", 0, 0).await, expected);
+}
+
+/// Kafka rejects the zstd batch, but released versions of Highwater accept it.
+#[tokio::test]
+async fn a_produce_version_from_before_zstd_can_write_any_codec_to_a_zstd_topic() {
+    let node = start().await;
+    create_orders(&node, &[("compression.type", "zstd")]).await;
+    for codec in Compression::ALL {
+        assert_eq!(produce_with_version(&node, 6, batch(codec, b"old")).await, ErrorCode::None.code());
+    }
+    assert_eq!(stored_codecs(&node).await, [Compression::Zstd; 5]);
 }
 
 #[tokio::test]
