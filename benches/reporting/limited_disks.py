@@ -5,15 +5,18 @@ from __future__ import annotations
 import functools
 import json
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
 from statistics import mean, median
+from typing import TypeVar
 
-from tool_runs.program import Unavailable
-
-from .loop_disks import DiskLimits, LoopDisk, limited, loop_disks, signals_deferred
+from .lengths import Lengths
+from .loop_disks import DiskLimits, DisksUnavailable, LoopDisk, limited, loop_disks, signals_deferred
 from .measurement import Turns, heading, kafka_load, rounded, row, spread, wait_until_quiet
 from .servers import Cluster, Servers, Zones
+from .tools import run
 
 NODES, DELAY_MS, VALUE_BYTES = 3, 1, 1024
 PARTITIONS = [12, 100]
@@ -24,28 +27,96 @@ VALUES = ["-content=random", f"-size={VALUE_BYTES}"]
 JSON = ["-content=json", f"-size={VALUE_BYTES}"]
 # The JVM compiles, and Highwater's journal creates its files. The fixed rate bounds the memory that the disks take.
 WARM_UP = ["-rate=20000", "-for=30s"]
+SHORT_WARM_UP = ["-rate=2000", "-for=1s"]
+WARM_UP_TOPIC = "warm-up"
 # The lead-in fills the producer's backlog and the allowance of dirty pages.
 MEASURED = ["-for=30s", "-lead-in=5s"]
 # The disks are steadier than the CPUs, so a third digit means something.
 DIGITS = 3
 
+Options = TypeVar("Options")
 
+
+@dataclass(frozen=True)
+class LimitedCluster:
+    """A cluster, and the disk of each of its nodes."""
+
+    name: str
+    cluster: Cluster
+    disks: Sequence[LoopDisk]
+
+    def warm_up(self, load: Sequence[str] = WARM_UP) -> None:
+        kafka_load(WARM_UP_TOPIC, self.cluster, "-create", "-partitions", PARTITIONS[0])
+        kafka_load(WARM_UP_TOPIC, self.cluster, *VALUES, *load)
+
+    def discard(self, topic: str) -> None:
+        """Frees a topic's space. After a deletion, Highwater would erase its journal, and lose the files of the warm-up."""
+        kafka_load(topic, self.cluster, "-delete" if self.name == "Kafka" else "-set=retention.ms=1")
+
+    def trim(self) -> None:
+        for disk in self.disks:
+            disk.trim()
+
+    def bytes_in_topics(self, node: int) -> int:
+        return int(run(Path("du"), "--summarize", "--block-size=1", self.cluster.data[node - 1] / "topics").split()[0])
+
+
+def skipped_without_disks(table: Callable[[Servers, Options], Iterator[str]]) -> Callable[[Servers, Options], Iterator[str]]:
+    def lines(servers: Servers, options: Options) -> Iterator[str]:
+        try:
+            yield from table(servers, options)
+        except DisksUnavailable as reason:
+            yield f"Skipped: {reason}"
+
+    return lines
+
+
+@contextmanager
+def limited_clusters(servers: Servers, names: Sequence[str], delay_ms: int) -> Iterator[list[LimitedCluster]]:
+    """Starts a cluster for each of the names "Highwater", "Kafka" and "baseline". Their disks have no limits yet."""
+    def start(name: str, own: Sequence[LoopDisk]) -> LimitedCluster:
+        zones = Zones([disk.folder for disk in own], delay_ms)
+        if name == "Kafka":
+            return LimitedCluster(name, servers.kafka(NODES, zones), own)
+        binary = servers.baseline if name == "baseline" else None
+        return LimitedCluster(name, servers.highwater_services(NODES, binary=binary, zones=zones), own)
+
+    with loop_disks(servers.folder / "disks", NODES * len(names)) as disks:
+        try:
+            yield [start(name, disks[place * NODES:][:NODES]) for place, name in enumerate(names)]
+        finally:
+            # A server that outlived a second Ctrl-C would keep its loop device.
+            with signals_deferred():
+                servers.stop()
+
+
+@contextmanager
+def highwater_clusters(
+    servers: Servers, delay_ms: int, lengths: Lengths, with_baseline: bool = True, keeps_records: bool = False,
+) -> Iterator[list[LimitedCluster]]:
+    """Starts Highwater and its baseline, if there is one, and warms them up."""
+    names = ["Highwater", "baseline"] if with_baseline and servers.baseline else ["Highwater"]
+    with limited_clusters(servers, names, delay_ms) as systems:
+        for system in systems:
+            system.warm_up(SHORT_WARM_UP if lengths.is_short else WARM_UP)
+            if not keeps_records:
+                system.discard(WARM_UP_TOPIC)
+            system.trim()
+        yield systems
+
+
+@skipped_without_disks
 def limited_disks(servers: Servers, rounds: int) -> Iterator[str]:
     others = ["to Kafka", "to the baseline"] if servers.baseline else ["to Kafka"]
-    with ExitStack() as undo:
-        try:
-            disks = undo.enter_context(loop_disks(servers.folder / "disks", NODES * (1 + len(others))))
-        except Unavailable as reason:
-            yield f"Skipped: {reason}"
-            return
-        undo.callback(stop, servers)
-        systems = Systems(servers, disks)
+    with limited_clusters(servers, ["Highwater", "Kafka", "baseline"][:1 + len(others)], DELAY_MS) as started:
+        systems = Systems(started)
         systems.warm_up()
-        yield heading("partitions", "records/s", others[0], "bytes written per byte of values", *others[1:])
+        yield heading("partitions", "records/s", others[0], "bytes written per byte of values", "use of the disks, %", *others[1:])
         for partitions in PARTITIONS:
             turns = Turns(systems.clusters, functools.partial(systems.turn, partitions), rounds, warm_ups=0)
             to_kafka, *to_baseline = turns.ratios("rate")
-            yield row(partitions, turns.ours("rate", DIGITS), to_kafka, turns.ours("written_per_byte", DIGITS), *to_baseline)
+            use = f"{turns.ours('least_use')} - {turns.ours('most_use')}"
+            yield row(partitions, turns.ours("rate", DIGITS), to_kafka, turns.ours("written_per_byte", DIGITS), use, *to_baseline)
         yield from compressed(systems, rounds)
 
 
@@ -65,49 +136,37 @@ def compressed(systems: Systems, rounds: int) -> Iterator[str]:
 class Systems:
     """The clusters of Highwater, Kafka and the baseline, in this order. Each has its own disks."""
 
-    def __init__(self, servers: Servers, disks: Sequence[LoopDisk]) -> None:
-        self._disks = [disks[first:first + NODES] for first in range(0, len(disks), NODES)]
-        zones = [Zones([disk.folder for disk in own], DELAY_MS) for own in self._disks]
-        self.clusters = [servers.highwater_services(NODES, zones=zones[0]), servers.kafka(NODES, zones[1])]
-        self._kafka = self.clusters[1]
-        if servers.baseline:
-            self.clusters.append(servers.highwater_services(NODES, binary=servers.baseline, zones=zones[2]))
+    def __init__(self, systems: Sequence[LimitedCluster]) -> None:
+        self._systems = systems
+        self.clusters = [system.cluster for system in systems]
 
     def warm_up(self) -> None:
-        for cluster in self.clusters:
+        for system in self._systems:
             self._trim()
-            kafka_load("warm-up", cluster, "-create", "-partitions", PARTITIONS[0])
-            kafka_load("warm-up", cluster, *VALUES, *WARM_UP)
-            self._discard("warm-up", cluster)
+            system.warm_up()
+            system.discard(WARM_UP_TOPIC)
 
     def turn(self, partitions: int, cluster: Cluster, values: Sequence[str] = VALUES, codec: str = "producer") -> str:
-        """Loads a new topic while the cluster's disks are limited. Adds `written_per_byte` to the results of kafka-load."""
-        disks = self._disks[self.clusters.index(cluster)]
+        """Loads a new topic while the cluster's disks are limited. Adds the disks' figures to the results of kafka-load."""
+        system = self._systems[self.clusters.index(cluster)]
         topic = f"limited-{time.monotonic_ns()}"
         kafka_load(topic, cluster, "-create", "-partitions", partitions)
         kafka_load(topic, cluster, f"-set=compression.type={codec}")
         wait_until_quiet([cluster])
         self._trim()
-        before = mean(disk.bytes_written() for disk in disks)
-        with limited(disks, LIMITS):
+        before = [disk.bytes_written() for disk in system.disks]
+        with limited(system.disks, LIMITS):
+            began = time.monotonic()
             figures = json.loads(kafka_load(topic, cluster, *values, *MEASURED))
+            allowed = (time.monotonic() - began) * LIMITS.bytes_per_second
+            use = [100 * (disk.bytes_written_without_sync() - then) / allowed for disk, then in zip(system.disks, before)]
         # A follower that has fallen behind still has records to write.
         wait_until_quiet([cluster])
-        written = mean(disk.bytes_written() for disk in disks) - before
-        self._discard(topic, cluster)
-        return json.dumps(figures | {"written_per_byte": written / (figures["records"] * VALUE_BYTES)})
-
-    def _discard(self, topic: str, cluster: Cluster) -> None:
-        """Frees a topic's space. After a deletion, Highwater would erase its journal, and lose the files of the warm-up."""
-        kafka_load(topic, cluster, "-delete" if cluster == self._kafka else "-set=retention.ms=1")
+        written = mean(disk.bytes_written() for disk in system.disks) - mean(before)
+        system.discard(topic)
+        per_byte = written / (figures["records"] * VALUE_BYTES)
+        return json.dumps(figures | {"written_per_byte": per_byte, "least_use": min(use), "most_use": max(use)})
 
     def _trim(self) -> None:
-        for disks in self._disks:
-            for disk in disks:
-                disk.trim()
-
-
-def stop(servers: Servers) -> None:
-    """A server that outlived a second Ctrl-C would keep its loop device."""
-    with signals_deferred():
-        servers.stop()
+        for system in self._systems:
+            system.trim()

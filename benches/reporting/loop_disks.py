@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import signal
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -19,6 +20,10 @@ BLKIO = Path("/sys/fs/cgroup/blkio")
 IMAGE_BYTES = 32 << 30
 # The kernel counts in this unit, whatever the device's block size is.
 SECTOR_BYTES = 512
+
+
+class DisksUnavailable(Unavailable):
+    """This machine or this user cannot limit disks. Unlike a missing tool, that only skips a table."""
 
 
 @dataclass(frozen=True)
@@ -54,11 +59,21 @@ class LoopDisk:
     def bytes_written(self) -> int:
         """Syncs first, so that dirty pages count too."""
         self._sync()
+        return self.bytes_written_without_sync()
+
+    def bytes_written_without_sync(self) -> int:
         return int(Path(f"/sys/dev/block/{self._device}/stat").read_text().split()[6]) * SECTOR_BYTES
+
+    def bytes_used(self) -> int:
+        return shutil.disk_usage(self.folder).used
 
     def trim(self) -> None:
         """Frees the memory of deleted files."""
         self._sync()
+        self.trim_without_sync()
+
+    def trim_without_sync(self) -> None:
+        """Leaves out the latest deletions. A sync would hold up a running load."""
         run(Path("fstrim"), self.folder)
 
     def _sync(self) -> None:
@@ -72,7 +87,7 @@ class LoopDisk:
 
 @contextmanager
 def loop_disks(folder: Path, count: int) -> Iterator[list[LoopDisk]]:
-    """Creates disks without limits in a new folder, or raises `Unavailable`. Their users must end before the block does."""
+    """Creates disks without limits in a new folder, or raises `DisksUnavailable`. Their users must end before the block does."""
     check_throttling()
     undo = ExitStack()
     try:
@@ -81,7 +96,8 @@ def loop_disks(folder: Path, count: int) -> Iterator[list[LoopDisk]]:
                 mount(folder, undo, "--types=tmpfs", "--options=mode=700", "tmpfs")
                 disks = [new_disk(folder / str(number), undo) for number in range(count)]
         except (Failure, OSError) as error:
-            raise Unavailable(f"cannot create a limited disk: {error}. That needs loop devices, mkfs.ext4 and Linux 6.2.") from None
+            reason = f"cannot create a limited disk: {error}. That needs loop devices, mkfs.ext4 and Linux 6.2."
+            raise DisksUnavailable(reason) from None
         yield disks
     finally:
         with signals_deferred():
@@ -110,12 +126,12 @@ def signals_deferred() -> Iterator[None]:
 def check_throttling() -> None:
     """Cgroup v1 charges writeback to the root cgroup, and a sync to its caller. Only in the root do both share one limit."""
     if os.geteuid() != 0:
-        raise Unavailable("only root can mount and limit loop devices. Run the report as root.")
+        raise DisksUnavailable("only root can mount and limit loop devices. Run the report as root.")
     if not (BLKIO / "blkio.throttle.write_bps_device").exists():
-        raise Unavailable(f"{BLKIO} cannot throttle devices. That needs cgroup v1; `io.max` of v2 is not supported.")
+        raise DisksUnavailable(f"{BLKIO} cannot throttle devices. That needs cgroup v1; `io.max` of v2 is not supported.")
     # A container can see its own cgroup as `/`, but only the real root has a release agent.
     if not re.search(r"^\d+:blkio:/$", Path("/proc/self/cgroup").read_text(), re.MULTILINE) or not (BLKIO / "release_agent").exists():
-        raise Unavailable("the limits would miss some writes. Start the report in the machine's root blkio cgroup.")
+        raise DisksUnavailable("the limits would miss some writes. Start the report in the machine's root blkio cgroup.")
 
 
 def new_disk(folder: Path, undo: ExitStack) -> LoopDisk:

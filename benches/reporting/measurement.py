@@ -108,8 +108,12 @@ def rounded(number: float, digits: int = 2) -> str:
 
 
 def kafka_load(topic: str, cluster: Cluster, *options: object) -> str:
-    target = ["-brokers", cluster.addresses("kafka"), "-topic", topic, "-replicas", len(cluster.pids)]
-    return run(load_generator("kafka-load"), *target, *options)
+    return run(load_generator("kafka-load"), *kafka_target(topic, cluster), *options)
+
+
+def kafka_target(topic: str, cluster: Cluster) -> list[object]:
+    """Returns the options that name a topic to `kafka-load`."""
+    return ["-brokers", cluster.addresses("kafka"), "-topic", topic, "-replicas", len(cluster.pids)]
 
 
 def warmed_up(cluster: Cluster) -> Cluster:

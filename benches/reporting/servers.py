@@ -9,7 +9,7 @@ import shutil
 import socket
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.request import urlopen
 
@@ -22,6 +22,8 @@ KAFKA_CLUSTER_ID = "aGlnaHdhdGVyLXJlcG9ydA"
 # The ports of `highwater dev`, relative to a node's first one.
 PORT_OFFSETS = {"grpc": 0, "http": 2, "kafka": 3, "amqp": 4}
 PORTS_PER_NODE = 10
+# An empty node may have to copy its partitions before it is ready, and its disk may be slow.
+CATCH_UP_SECONDS_MAX = 600
 # `kafka_tools` sets these for the rest of the report, and `highwater serve` refuses them as unknown settings.
 WITHOUT_KAFKA_VARIABLES = ["env", "-u", "HIGHWATER_KAFKA_LIB", "-u", "HIGHWATER_KAFKA_VERSION"]
 
@@ -33,6 +35,8 @@ class Cluster:
     pids: list[int]
     ports: dict[str, list[int]]
     profile: Path | None = None
+    # Only `highwater_services` names the data directories.
+    data: list[Path] = field(default_factory=list)
 
     def addresses(self, protocol: str) -> str:
         return joined(f"127.0.0.1:{port}" for port in self.ports[protocol])
@@ -110,24 +114,24 @@ class Servers:
         free = free_ports(nodes * len(listeners))
         ports = {name: free[place::len(listeners)] for place, name in enumerate(listeners)}
         voters = joined(f"{node}@127.0.0.1:{port}" for node, port in enumerate(ports["grpc"], 1))
-        advertised = self._delayed(system, ports["peer"], zones.delay_ms) if zones else ports["peer"]
-        for node in range(1, nodes + 1):
-            data = self._new_folder(f"{system}-node-{node}", zones.disks[node - 1] if zones else None)
+        advertised = self.delayed(system, ports["peer"], zones.delay_ms) if zones else ports["peer"]
+        folders = [self._new_folder(f"{system}-node-{place + 1}", zones.disks[place] if zones else None) for place in range(nodes)]
+        for node, data in enumerate(folders, 1):
             pids.append(self._start(data, [
                 *(first_launcher if node == 1 else []), *WITHOUT_KAFKA_VARIABLES,
                 binary, "serve", "--node-id", node, "--data-dir", data, *http_api, *held,
                 "--cluster-first-voters", voters, *(f"--listen-{name}=127.0.0.1:{ports[name][node - 1]}" for name in listeners),
                 f"--advertise-peer=127.0.0.1:{advertised[node - 1]}",
             ]).pid)
-        self._wait("the nodes to be ready", lambda: all(map(is_ready, ports["http"])))
-        cluster = Cluster(pids, ports)
+        self.wait("the nodes to be ready", lambda: all(map(is_ready, ports["http"])))
+        cluster = Cluster(pids, ports, data=folders)
         run(binary, "cluster", "status", "--wait=healthy", f"--server={cluster.addresses('grpc')}")
         return cluster
 
     def kafka(self, nodes: int, zones: Zones | None = None) -> Cluster:
         ports, pids = free_ports(3 * nodes), []
         clients, controllers, peers = ports[:nodes], ports[nodes:2 * nodes], ports[2 * nodes:]
-        advertised = self._delayed("kafka", peers, zones.delay_ms) if zones else peers
+        advertised = self.delayed("kafka", peers, zones.delay_ms) if zones else peers
         for node in range(nodes):
             data = self._new_folder(f"kafka-{nodes}-{node}")
             values: dict[str, object] = {
@@ -157,7 +161,7 @@ class Servers:
             settings = write_settings(data / "server.properties", values)
             run(kafka_tools(), "format", "--cluster-id", KAFKA_CLUSTER_ID, "--config", settings)
             pids.append(self._start(data, [kafka_tools(), "broker", settings]).pid)
-        self._wait("Kafka to listen", lambda: all(map(is_open, clients)))
+        self.wait("Kafka to listen", lambda: all(map(is_open, clients)))
         return Cluster(pids, {"kafka": clients})
 
     def nats(self, nodes: int) -> Cluster:
@@ -202,7 +206,7 @@ class Servers:
         """Waits until a single broker's cleaner has reached an offset. Requests would cost the broker CPU time."""
         checkpoint = self._data / "kafka-1-0/log/cleaner-offset-checkpoint"
         offsets = re.compile(rf"^{topic} 0 (\d+)$", re.MULTILINE)
-        self._wait("Kafka's cleaner", lambda: any(int(end) >= below for end in offsets.findall(checkpoint.read_text())))
+        self.wait("Kafka's cleaner", lambda: any(int(end) >= below for end in offsets.findall(checkpoint.read_text())))
 
     def wait_for_metric(self, cluster: Cluster, name: str) -> None:
         """Waits until a metric of a single Highwater node is above 0."""
@@ -210,7 +214,7 @@ class Servers:
             with urlopen(f"http://{cluster.addresses('http')}/metrics", timeout=10) as response:
                 return bool(re.search(rf"^{name}\S* [1-9]", response.read().decode(), re.MULTILINE))
 
-        self._wait(name, is_raised)
+        self.wait(name, is_raised)
 
     def restart_last(self) -> float:
         """Stops and starts the single Highwater node that was started last. Returns the seconds until it is ready."""
@@ -219,8 +223,46 @@ class Servers:
         node.log.unlink()
         began = time.monotonic()
         node.start()
-        self._wait("the node to start", lambda: "Ctrl-C" in node.log.read_text(), poll_seconds=0.002)
+        self.wait("the node to start", lambda: "Ctrl-C" in node.log.read_text(), poll_seconds=0.002)
         return time.monotonic() - began
+
+    def restart_empty(self, cluster: Cluster, node: int) -> None:
+        """Stops a node of `highwater_services`, and starts it with the same settings and an empty data directory."""
+        [program] = (program for program in self._running if program.pid == cluster.pids[node - 1])
+        program.stop()
+        shutil.rmtree(cluster.data[node - 1])
+        cluster.data[node - 1].mkdir()
+        program.start()
+        cluster.pids[node - 1] = program.pid
+        self.wait("the empty node to be ready", lambda: is_ready(cluster.ports["http"][node - 1]), seconds=CATCH_UP_SECONDS_MAX)
+
+    def command_line(self, cluster: Cluster, *arguments: object) -> str:
+        """Runs a command of `highwater` against a cluster without TLS."""
+        return run(self.programs / "highwater", *arguments, f"--server={cluster.addresses('grpc')}")
+
+    def start_client(self, name: str, command: Sequence[object]) -> Program:
+        """Starts a program that ends with the servers. Its standard output has a file of its own."""
+        self._running.append(Program(name, command, self.folder, {}, self.folder / f"{name}.out"))
+        return self._running[-1]
+
+    def delayed(self, system: str, ports: Sequence[int], delay_ms: int) -> list[int]:
+        """Returns for each port another one, which reaches it with a delay in both directions."""
+        links = self._start(self._new_folder(f"links-{system}"), [load_generator("link-delay"), f"-by={delay_ms}ms", *ports])
+        self._wait_for_line([links], "ports:")
+        return [int(port) for port in links.log.read_text().split()[1:]]
+
+    def wait(self, what: str, has_happened: Callable[[], bool], poll_seconds: float = 0.1, seconds: int = PATIENCE_SECONDS) -> None:
+        deadline = time.monotonic() + seconds
+        while not has_happened():
+            self.check()
+            if time.monotonic() > deadline:
+                raise Failure(f"waited {seconds} s for {what}")
+            time.sleep(poll_seconds)
+
+    def check(self) -> None:
+        """Fails if a program has ended by itself."""
+        for program in self._running:
+            program.check()
 
     def stop(self) -> None:
         """Stops all servers, and deletes their data."""
@@ -238,12 +280,6 @@ class Servers:
         folder.mkdir(parents=True)
         return folder
 
-    def _delayed(self, system: str, ports: Sequence[int], delay_ms: int) -> list[int]:
-        """Returns for each port another one, which reaches it with a delay in both directions."""
-        links = self._start(self._new_folder(f"links-{system}"), [load_generator("link-delay"), f"-by={delay_ms}ms", *ports])
-        self._wait_for_line([links], "ports:")
-        return [int(port) for port in links.log.read_text().split()[1:]]
-
     def _start(self, data: Path, command: Sequence[object], environment: Mapping[str, object] | None = None) -> Program:
         variables = {name: str(value) for name, value in (environment or {}).items()}
         # The log of an earlier server with this name would make this one look ready.
@@ -253,16 +289,7 @@ class Servers:
 
     def _wait_for_line(self, programs: Sequence[Program], text: str) -> None:
         for program in programs:
-            self._wait(f"{program.name} to print {text!r}", lambda: text in program.log.read_text(errors="replace"))
-
-    def _wait(self, what: str, has_happened: Callable[[], bool], poll_seconds: float = 0.1) -> None:
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while not has_happened():
-            for program in self._running:
-                program.check()
-            if time.monotonic() > deadline:
-                raise Failure(f"waited {PATIENCE_SECONDS} s for {what}")
-            time.sleep(poll_seconds)
+            self.wait(f"{program.name} to print {text!r}", lambda: text in program.log.read_text(errors="replace"))
 
 
 def joined(parts: Iterable[object]) -> str:

@@ -12,10 +12,14 @@ from .busy_partitions import bursts, busy_partitions, fanout, long_overload, ove
 from .compaction import compaction
 from .direct_writes import direct_writes
 from .grpc_stubs import grpc_stubs
+from .lengths import Lengths
 from .limited_disks import limited_disks
 from .measurement import SIZES, Comparison, Turns, cluster_options, heading, latency, queue_load, rounded, row, warmed_up
 from .memory_limit import memory_limit
+from .node_replacement import node_replacement
+from .round_trip import round_trip
 from .servers import Cluster, Servers
+from .steady import steady
 from .tools import kafka_tools, load_generator
 from .transactions import transactions
 
@@ -72,8 +76,8 @@ def queues(servers: Servers, rounds: int) -> Iterator[str]:
         turns = Turns(clusters, lambda cluster: queue_load(cluster, "-size", size, "-messages=40000"), rounds)
         rates = [cell for figure in ["publish_rate", "consume_rate"] for cell in [turns.ours(figure), turns.ratio(figure)]]
         yield row(name, *rates, turns.ratio("cpu_us"))
-    steady = Turns(clusters, lambda cluster: queue_load(cluster, "-rate=2000", "-seconds=5"), rounds, warm_ups=0)
-    yield from latency("at 2,000 messages/s", ["to RabbitMQ"], steady)
+    constant = Turns(clusters, lambda cluster: queue_load(cluster, "-rate=2000", "-seconds=5"), rounds, warm_ups=0)
+    yield from latency("at 2,000 messages/s", ["to RabbitMQ"], constant)
 
 
 def idle_queues(servers: Servers, _rounds: int) -> Iterator[str]:
@@ -104,4 +108,10 @@ TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
     "transactions": transactions, "bucket": bucket, "bucket-requests": bucket_requests, "memory-limit": memory_limit,
     "limited-disks": limited_disks, "direct-writes": direct_writes, "grpc": grpc_stubs,
 }
+# These have a short form.
+CONSTANT_LOADS: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
+    "round-trip": round_trip, "node-replacement": node_replacement, "steady": steady,
+}
+# `steady` alone takes as long as all others together.
+ONLY_BY_NAME = {"steady"}
 NEED_COMPARE = {"kafka", "nats", "tls"}

@@ -4,6 +4,7 @@
 //
 //	kafka-load -brokers … -partitions 100 -create    creates the topic, and waits until each partition accepts a record
 //	kafka-load -brokers … [-size 1024] [-rate 1000]  loads it
+//	kafka-load -brokers … -rate 1000 -windows        loads it until the input ends, and prints figures for each line of input
 //	kafka-load -brokers … -fill 10000 [-keys 1000]   only writes this many records, and measures their acknowledgements
 //	kafka-load -brokers … -read 10000                only reads this many records
 //	kafka-load -brokers … -transactors 16            only commits transactions that span -partitions partitions
@@ -53,6 +54,7 @@ var (
 	fetchCount  = flag.Int("fetch", 0, "like -read, from one broker and partition, without decoding the records")
 	keys        = flag.Int("keys", 0, "with -fill: choose each key at random among this many; 0 means that all differ")
 	transactors = flag.Int("transactors", 0, "only commit transactions, with this many producers")
+	windows     = flag.Bool("windows", false, "with -rate: run until the input ends, and measure acknowledgements between its lines")
 	setting     = flag.String("set", "", "only change this setting of the topic")
 	duration    = flag.Duration("for", 5*time.Second, "how long to produce")
 	leadIn      = flag.Duration("lead-in", 0, "the rate leaves out this much at the start of -for")
@@ -82,6 +84,8 @@ func main() {
 		fillTopic()
 	case *transactors > 0:
 		measureTransactions(ctx)
+	case *windows:
+		measureWindows(ctx)
 	default:
 		measure(ctx)
 	}
@@ -140,18 +144,14 @@ func fillTopic() {
 
 // measure ends when the group has read every record, so the rate is that of the slower side.
 func measure(ctx context.Context) {
-	producer, consumer, nextValue := connect(), joinAtEnd(ctx), values(*content, *size)
+	nextValue := values(*content, *size)
+	producer, consumer := connectedPair(ctx)
 	defer consumer.Close()
-	// One record makes the whole way first, so that connecting and joining do not count.
-	check(producer.ProduceSync(ctx, &kgo.Record{}).FirstErr())
-	for consumer.PollFetches(ctx).NumRecords() == 0 {
-		check(ctx.Err())
-	}
 
 	began, produced := time.Now(), make(chan int, 1)
 	producing, allAcknowledged := context.WithCancel(ctx)
 	go func() {
-		produced <- produce(ctx, producer, nextValue, began)
+		produced <- produce(ctx, producer, nextValue, began, *duration, func(*kgo.Record) {})
 		allAcknowledged()
 	}()
 	var latencies []time.Duration
@@ -161,7 +161,7 @@ func measure(ctx context.Context) {
 		if now < *leadIn {
 			early++
 		}
-		latencies = append(latencies, now-time.Duration(binary.LittleEndian.Uint64(record.Value)))
+		latencies = append(latencies, now-dueTime(record))
 	}
 	for producing.Err() == nil {
 		consumer.PollFetches(producing).EachRecord(receive)
@@ -177,9 +177,23 @@ func report(latencies []time.Duration, counted int, elapsed time.Duration) {
 	check(json.NewEncoder(os.Stdout).Encode(map[string]float64{
 		"records": float64(len(latencies)),
 		"rate":    float64(counted) / elapsed.Seconds(),
-		"p50_ms":  latencies[len(latencies)/2].Seconds() * 1000,
-		"p99_ms":  latencies[len(latencies)*99/100].Seconds() * 1000,
+		"p50_ms":  percentileMs(latencies, 50),
+		"p99_ms":  percentileMs(latencies, 99),
 	}))
+}
+
+func percentileMs(sorted []time.Duration, percent int) float64 {
+	return sorted[min(len(sorted)*percent/100, len(sorted)-1)].Seconds() * 1000
+}
+
+// connectedPair sends one record the whole way, so that connecting and joining do not count.
+func connectedPair(ctx context.Context) (producer, consumer *kgo.Client) {
+	producer, consumer = connect(), joinAtEnd(ctx)
+	check(producer.ProduceSync(ctx, &kgo.Record{}).FirstErr())
+	for consumer.PollFetches(ctx).NumRecords() == 0 {
+		check(ctx.Err())
+	}
+	return producer, consumer
 }
 
 // joinAtEnd returns the member of a new group that skips the records of earlier runs.
@@ -194,12 +208,19 @@ func joinAtEnd(ctx context.Context) *kgo.Client {
 }
 
 // produce returns the number of records once all are acknowledged. At a constant rate, a late record counts with its delay.
-func produce(ctx context.Context, producer *kgo.Client, nextValue func() []byte, began time.Time) (records int) {
-	for due := time.Duration(0); due < *duration; {
+func produce(
+	ctx context.Context, producer *kgo.Client, nextValue func() []byte, began time.Time, length time.Duration,
+	acknowledged func(*kgo.Record),
+) (records int) {
+	answered := func(record *kgo.Record, err error) {
+		check(err)
+		acknowledged(record)
+	}
+	for due := time.Duration(0); due < length; {
 		time.Sleep(due - time.Since(began))
 		record := kgo.KeySliceRecord(binary.AppendUvarint(nil, uint64(records)), nextValue())
 		binary.LittleEndian.PutUint64(record.Value, uint64(due))
-		producer.Produce(ctx, record, func(_ *kgo.Record, err error) { check(err) })
+		producer.Produce(ctx, record, answered)
 		records++
 		if *rate > 0 {
 			due = time.Duration(records) * time.Second / time.Duration(*rate)
@@ -209,6 +230,10 @@ func produce(ctx context.Context, producer *kgo.Client, nextValue func() []byte,
 	}
 	check(producer.Flush(ctx))
 	return records
+}
+
+func dueTime(record *kgo.Record) time.Duration {
+	return time.Duration(binary.LittleEndian.Uint64(record.Value))
 }
 
 func connect(options ...kgo.Opt) *kgo.Client {

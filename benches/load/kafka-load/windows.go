@@ -1,0 +1,74 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"log"
+	"math"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// window holds what has happened since the last line of input, so the memory does not grow with the length of the run.
+type window struct {
+	began time.Time
+	// From the time at which a record was due until its acknowledgement.
+	latencies []time.Duration
+	read      int
+}
+
+// measureWindows writes and reads at a constant rate until its input ends. For each line of input, it prints the figures
+// since the previous one. A record belongs to the window in which it is acknowledged.
+func measureWindows(setup context.Context) {
+	if *rate <= 0 {
+		log.Fatal("-windows needs a -rate")
+	}
+	producer, consumer := connectedPair(setup)
+	ctx, began := context.Background(), time.Now()
+	var lock sync.Mutex
+	current := window{began: began}
+	go produce(ctx, producer, values(*content, *size), began, math.MaxInt64, func(record *kgo.Record) {
+		latency := time.Since(began) - dueTime(record)
+		lock.Lock()
+		defer lock.Unlock()
+		current.latencies = append(current.latencies, latency)
+	})
+	go func() {
+		for {
+			records := consumer.PollFetches(ctx).NumRecords()
+			lock.Lock()
+			current.read += records
+			lock.Unlock()
+		}
+	}()
+	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+		lock.Lock()
+		ended, now := current, time.Now()
+		current = window{began: now}
+		lock.Unlock()
+		ended.print(now)
+	}
+}
+
+func (w window) print(end time.Time) {
+	elapsed := end.Sub(w.began)
+	figures := map[string]float64{
+		"seconds":   elapsed.Seconds(),
+		"rate":      float64(len(w.latencies)) / elapsed.Seconds(),
+		"read_rate": float64(w.read) / elapsed.Seconds(),
+	}
+	// If nothing was acknowledged, a record has waited for the whole window.
+	if len(w.latencies) == 0 {
+		w.latencies = []time.Duration{elapsed}
+	}
+	slices.Sort(w.latencies)
+	for name, percent := range map[string]int{"p50_ms": 50, "p99_ms": 99, "max_ms": 100} {
+		figures[name] = percentileMs(w.latencies, percent)
+	}
+	check(json.NewEncoder(os.Stdout).Encode(figures))
+}

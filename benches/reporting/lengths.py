@@ -1,0 +1,13 @@
+"""The options that say how long the tables with a constant load run."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Lengths:
+    rounds: int
+    minutes: int
+    # Only shows that a table works: it runs for seconds at a low rate, and its figures mean nothing.
+    is_short: bool
