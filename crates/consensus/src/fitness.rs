@@ -10,7 +10,7 @@
 //!
 //! Invariant: fitness only makes a node do less. A wrong verdict costs an election, never a record.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use highwater_storage::journal::DiskDelay;
@@ -27,6 +27,9 @@ use crate::{RaftGroupStatus, Vitals};
 const HUNG_AFTER: Duration = Duration::from_secs(5);
 /// A slow disk gives way only if the others are this many times as fast. Under overload, all disks are slow.
 const SLOWER_BY: u32 = 4;
+/// The others must have been fast for as long as a disk needs to count as slow. Under overload, a small commit is now and
+/// then quick on every disk.
+const FASTER_FOR: Duration = Duration::from_secs(2);
 /// Twenty pings in a row are lost by then.
 const SILENT_AFTER: Duration = Duration::from_millis(1500);
 /// When a node dies or returns, the others notice at different times, because an attempt to connect can take three
@@ -96,11 +99,20 @@ struct Peer {
     answered_at: Option<Instant>,
     vitals: Option<(Vitals, Instant)>,
     append_delay: AppendDelay,
+    /// What it has reported within [`FASTER_FOR`], oldest first.
+    disk_waits: VecDeque<(Instant, Duration)>,
 }
 
 impl Peer {
     fn new(now: Instant) -> Self {
-        Self { known_since: now, answered_at: None, vitals: None, append_delay: AppendDelay::new(now) }
+        let (append_delay, disk_waits) = (AppendDelay::new(now), VecDeque::new());
+        Self { known_since: now, answered_at: None, vitals: None, append_delay, disk_waits }
+    }
+
+    fn sample_disk(&mut self, now: Instant) {
+        self.disk_waits.retain(|(at, _)| now - *at < FASTER_FOR);
+        let reported = self.vitals().map(|vitals| (now, vitals.disk_wait));
+        self.disk_waits.extend(reported);
     }
 
     fn sample_appends(&mut self, now: Instant) {
@@ -172,16 +184,16 @@ impl FitnessJudge {
         let now = Instant::now();
         self.peers.retain(|node, _| peers.contains(node));
         for node in peers {
-            self.peers.entry(*node).or_insert_with(|| Peer::new(now)).sample_appends(now);
+            let peer = self.peers.entry(*node).or_insert_with(|| Peer::new(now));
+            peer.sample_appends(now);
+            peer.sample_disk(now);
         }
         let failing = self.failing_links().map(|link| (link, *self.failing.get(&link).unwrap_or(&now)));
         self.failing = failing.collect();
         let verdict = match disk {
             _ if self.has_worse_links() || self.replicates_slowest() => Fitness::Unfit,
             Some(DiskFault::Hung(_)) => Fitness::Unfit,
-            Some(DiskFault::Slow(commit))
-                if self.reports().all(|(_, vitals)| vitals.disk_wait < commit / SLOWER_BY) =>
-            {
+            Some(DiskFault::Slow(commit)) if self.longest_wait_of_other_disks() < commit / SLOWER_BY => {
                 Fitness::Impaired
             }
             _ if !self.blocked_ports().is_empty() => Fitness::Impaired,
@@ -217,6 +229,10 @@ impl FitnessJudge {
 
     fn reports(&self) -> impl Iterator<Item = (NodeId, &Vitals)> {
         self.peers.iter().filter_map(|(node, peer)| Some((*node, peer.vitals()?)))
+    }
+
+    fn longest_wait_of_other_disks(&self) -> Duration {
+        self.peers.values().flat_map(|peer| &peer.disk_waits).map(|(_, wait)| *wait).max().unwrap_or_default()
     }
 
     fn is_alive(&self, node: NodeId) -> bool {
@@ -402,6 +418,16 @@ mod tests {
             assert_eq!(run(judges, probation - 1, &[], [None; 3]).await[0], OnProbation);
             assert_eq!(run(judges, 2, &[], [None; 3]).await[0], Fit);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_moment_in_which_other_overloaded_disks_are_quick_moves_no_leader() {
+        let judges = &mut NODES.map(FitnessJudge::new);
+        run(judges, 1, &[], [None; 3]).await;
+        run(judges, 1, &[], [None, SLOW, SLOW]).await;
+        assert_eq!(run(judges, 3, &[], [SLOW; 3]).await[0], Fit);
+        assert_eq!(run(judges, 1, &[], [SLOW, None, None]).await[0], Fit);
+        assert_eq!(run(judges, 2, &[], [SLOW, None, None]).await[0], Impaired);
     }
 
     #[tokio::test(start_paused = true)]
