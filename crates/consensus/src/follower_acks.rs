@@ -49,8 +49,8 @@ pub(crate) struct FollowerAcks {
 #[derive(Default)]
 struct Known {
     members: BTreeMap<NodeId, Ack>,
-    /// Commit index in the in-flight request to each member.
-    commits_in_flight: BTreeMap<NodeId, Option<LogId>>,
+    /// Commit index in the newest in-flight request to each member, and the number of requests in flight.
+    commits_in_flight: BTreeMap<NodeId, (Option<LogId>, usize)>,
     /// For each member whose latest request failed, the time of the first failure since its last success.
     failing: BTreeMap<NodeId, Instant>,
     /// Vote of the leader that is transferring its leadership.
@@ -148,7 +148,7 @@ impl FollowerAcks {
     /// Like [`FollowerAcks::covers`], but treats a commit index in an in-flight request as acknowledged. A
     /// heartbeat with the same commit index would only queue up behind that request.
     pub(crate) fn will_cover(&self, member: NodeId, wanted: Ack) -> bool {
-        let in_flight = self.known.lock().commits_in_flight.get(&member).copied().flatten();
+        let in_flight = self.known.lock().commits_in_flight.get(&member).and_then(|(committed, _)| *committed);
         let committed = wanted.committed.filter(|committed| Some(*committed) > in_flight);
         self.covers(member, Ack { committed, ..wanted })
     }
@@ -156,7 +156,9 @@ impl FollowerAcks {
     /// Records that a request with this commit index is in flight to the member until the returned guard is
     /// dropped.
     pub(crate) fn send_commit(&self, member: NodeId, committed: Option<LogId>) -> impl Drop {
-        self.known.lock().commits_in_flight.insert(member, committed);
+        let mut known = self.known.lock();
+        let (newest, requests) = known.commits_in_flight.entry(member).or_default();
+        (*newest, *requests) = (committed, *requests + 1);
         CommitInFlight { acks: self, member }
     }
 
@@ -183,6 +185,10 @@ struct CommitInFlight<'a> {
 
 impl Drop for CommitInFlight<'_> {
     fn drop(&mut self) {
-        self.acks.known.lock().commits_in_flight.remove(&self.member);
+        let in_flight = &mut self.acks.known.lock().commits_in_flight;
+        match in_flight.get_mut(&self.member) {
+            Some((_, requests @ 2..)) => *requests -= 1,
+            _ => _ = in_flight.remove(&self.member),
+        }
     }
 }

@@ -16,9 +16,9 @@ const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-async fn distant() -> (Cluster, NodeId) {
+async fn distant(round_trip: Duration) -> (Cluster, NodeId) {
     let cluster = Cluster::new(1);
-    cluster.set_round_trip(ROUND_TRIP);
+    cluster.set_round_trip(round_trip);
     cluster.start_all(&NODES).await;
     let leader = cluster.leader().await;
     cluster.produce(leader, 0).await.unwrap();
@@ -45,15 +45,24 @@ async fn until_all_have(cluster: &Cluster, values: Range<u64>) {
 
 #[tokio::test(start_paused = true)]
 async fn each_write_of_a_series_takes_one_round_trip() {
-    let (cluster, leader) = distant().await;
+    let (cluster, leader) = distant(ROUND_TRIP).await;
     let latencies = write(&cluster, leader, 1..501).await;
     assert!(latencies[499] <= ROUND_TRIP + ms(2), "{latencies:?}");
     until_all_have(&cluster, 0..501).await;
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_distant_region_gets_each_commit_index_without_losing_the_pipeline() {
+    let (cluster, leader) = distant(ms(100)).await;
+    cluster.group(leader).expect_follower_readers();
+    let latencies = write(&cluster, leader, 1..1001).await;
+    assert!(latencies[990] <= ms(125), "{latencies:?}");
+    until_all_have(&cluster, 0..1001).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn requests_do_not_pile_up_at_a_slow_follower() {
-    let (cluster, leader) = distant().await;
+    let (cluster, leader) = distant(ROUND_TRIP).await;
     cluster.limit_capacity(ms(8));
     let latencies = write(&cluster, leader, 1..501).await;
     // One request at a time would give 1.5 times 28 ms, and a full pipeline over 96 ms.
@@ -63,7 +72,7 @@ async fn requests_do_not_pile_up_at_a_slow_follower() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_that_overtakes_another_is_not_taken_for_a_lost_log() {
-    let (cluster, leader) = distant().await;
+    let (cluster, leader) = distant(ROUND_TRIP).await;
     let disturb = async {
         for delay in [7, 0, 15, 0, 3, 0].into_iter().cycle().take(30) {
             NODES.into_iter().for_each(|node| cluster.slow(leader, node, ms(delay)));

@@ -72,9 +72,14 @@ impl WriteActivity {
 
     /// Waits until the group is quiet, or `has_entries` holds after an append. Cancel-safe.
     pub(crate) async fn until_quiet_or(&self, has_entries: impl Fn() -> bool) {
+        self.until(|| !self.is_busy() || has_entries()).await;
+    }
+
+    /// Waits until a condition holds, which only an append or the end of a series of writes may change. Cancel-safe.
+    pub(crate) async fn until(&self, condition: impl Fn() -> bool) {
         loop {
             let changed = self.changed.notified();
-            if !self.is_busy() || has_entries() {
+            if condition() {
                 return;
             }
             changed.await;

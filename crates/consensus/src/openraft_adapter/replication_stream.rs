@@ -138,7 +138,10 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
         if *is_for_heartbeats {
             return Ok(());
         }
-        until_log_passes(self.replica, self.sent.map(|(last, _)| last)).await;
+        // openraft's stream would wake this task for each commit of a busy group, only to have its request skipped.
+        if let Some((sent, _)) = self.sent {
+            network.activity.until_quiet_or(|| network.log.bounds().1 != Some(sent)).await;
+        }
         until_reachable(self.replica).await?;
         self.throttle.wait(network, target.node).await;
         Ok(())
@@ -154,7 +157,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
             let (replica, input) = (self.replica, &mut self.input);
             let next_request = async {
                 let Some((interval, (sent, sent_at))) = due else { return pending().await };
-                until_log_passes(replica, Some(sent)).await;
+                replica.network.activity.until(|| replica.network.log.bounds().1 != Some(sent)).await;
                 if sent_at.elapsed() < interval {
                     sleep_until(sent_at + interval).await;
                 }
@@ -179,7 +182,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
 
     fn send_pipelined(&mut self, request: Request) -> Result<(), RPCError<Types>> {
         if request.entries.is_empty() {
-            // openraft takes the response to the newest request for one to this, and renews the lease from now (R14).
+            // The log was ahead of openraft. It takes the response to the newest request for one to this, and renews the lease from now (R14).
             if !self.replica.is_acknowledged(self.wanted_ack(&request, None)) {
                 return Err(broken("the follower's support has lapsed while requests were in flight"));
             }
@@ -268,14 +271,6 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
             network.driver.wake(network.group);
         }
         request.prev_log_id
-    }
-}
-
-/// In a busy group, waits for an entry after `sent`. openraft's stream would also wake this task for each commit, only to
-/// have its request skipped. Cancel-safe.
-async fn until_log_passes(replica: &RemoteReplica, sent: Option<LogId>) {
-    if sent.is_some() {
-        replica.network.activity.until_quiet_or(|| replica.network.log.bounds().1 != sent).await;
     }
 }
 
