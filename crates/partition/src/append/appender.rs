@@ -14,7 +14,7 @@ use std::time::Duration;
 use highwater_records::BatchHeader;
 use highwater_types::{Offset, Term, TimestampMs};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::quorum_timeout::QuorumTimeout;
 use super::ready_tasks::run_ready_tasks;
@@ -46,6 +46,8 @@ pub(crate) struct Appender<R: Replica> {
     next_number: u64,
     /// When each in-flight batch that was built from individual records was proposed, oldest first.
     pub(super) built_in_flight: VecDeque<Instant>,
+    /// When the records at the head of `waiting` may follow these batches, if that is before one of them completes.
+    pub(super) builds_at: Option<Instant>,
     /// Whether the first request in `waiting` is waiting for log space.
     pub(super) waits_for_room: bool,
     /// Whether several requests were in progress at the same time shortly before this appender started.
@@ -91,6 +93,7 @@ impl<R: Replica> Appender<R> {
             duplicates: BTreeMap::new(),
             next_number: 0,
             built_in_flight: VecDeque::new(),
+            builds_at: None,
             waits_for_room: false,
             quorum_timeout: QuorumTimeout::new(),
             has_given_up: false,
@@ -125,7 +128,7 @@ impl<R: Replica> Appender<R> {
     async fn next_event(&mut self) {
         let is_awaited = !self.outstanding.is_empty() && (!self.has_given_up || !self.waiting.is_empty());
         let front = self.outstanding.front_mut().map(|(_, handle)| handle);
-        let queue = &self.partition.queue;
+        let (queue, builds_at) = (&self.partition.queue, self.builds_at);
         let replica = &self.partition.replica;
         tokio::select! {
             biased;
@@ -135,6 +138,7 @@ impl<R: Replica> Appender<R> {
                 self.quorum_timeout = QuorumTimeout::new();
             }
             () = queue.arrived() => {}
+            () = async { sleep_until(builds_at.unwrap_or_else(Instant::now)).await }, if builds_at.is_some() => {}
             () = replica.room_changed(), if self.waits_for_room => {}
             () = sleep(NO_ROOM_RETRY), if self.waits_for_room => {}
             () = self.quorum_timeout.wait_for_check(), if is_awaited => {
@@ -147,7 +151,7 @@ impl<R: Replica> Appender<R> {
 
     /// Proposes as many of the waiting requests as possible.
     async fn propose_waiting(&mut self) {
-        self.waits_for_room = false;
+        (self.waits_for_room, self.builds_at) = (false, None);
         if self.waiting.is_empty() || !self.settle().await {
             return;
         }

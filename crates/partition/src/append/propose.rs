@@ -212,15 +212,17 @@ impl<R: Replica> Appender<R> {
         ControlFlow::Continue(())
     }
 
-    /// Individual records are collected while an earlier batch of them waits for the disks, so batches grow with the load,
-    /// without a timer. They do not wait for a batch that is only travelling.
-    fn may_build_batch(&self) -> bool {
+    /// Individual records are collected while an earlier batch of them waits for the disks, so batches grow with the load.
+    /// They do not wait for a batch that is only travelling.
+    fn may_build_batch(&mut self) -> bool {
         let (Some(oldest), Some(newest)) = (self.built_in_flight.front(), self.built_in_flight.back()) else {
             return true;
         };
-        let round_trip = self.partition.replica.round_trip();
-        oldest.elapsed() < round_trip
-            && newest.elapsed() >= BUILT_INTERVAL_MIN.max(round_trip / BUILT_PER_ROUND_TRIP)
+        let (round_trip, now) = (self.partition.replica.round_trip(), Instant::now());
+        let due = now.max(*newest + BUILT_INTERVAL_MIN.max(round_trip / BUILT_PER_ROUND_TRIP));
+        let is_travelling = due < *oldest + round_trip;
+        self.builds_at = (is_travelling && due > now).then_some(due);
+        is_travelling && due == now
     }
 
     /// Checks a batch against its producer's most recent batches.

@@ -403,12 +403,13 @@ async fn records_wait_for_an_earlier_batch_only_once_it_has_had_its_round_trip()
     scenario.replica.hold();
     scenario.replica.set_round_trip(Duration::from_millis(80));
     let mut queued = Vec::new();
-    for _ in 0..100 {
+    // After each pause in milliseconds, so many batches are in flight.
+    for (pause, batches) in [(2, 1), (2, 1), (20, 2), (1, 3), (100, 4), (100, 4)] {
         let records = vec![new_record("a")];
         queued.push(scenario.partition.enqueue_records(records, in_a_minute()).await.unwrap());
-        tokio::time::sleep(Duration::from_millis(2)).await;
+        tokio::time::sleep(Duration::from_millis(pause)).await;
+        assert_eq!(scenario.replica.pending(), batches);
     }
-    assert_eq!(scenario.replica.pending(), 8);
     scenario.replica.release();
     for (pending, expected) in queued.into_iter().zip(0..) {
         assert_eq!(outcome_within(pending.outcome()).await.unwrap().base_offset, Offset(expected));
