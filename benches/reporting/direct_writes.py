@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterator
+import json
+import time
+from collections.abc import Iterator, Sequence
 
-from .measurement import SIZES, Turns, heading, kafka_load, row
-from .servers import Servers
+from .measurement import SIZES, Turns, heading, kafka_load, queue_load, row
+from .servers import Cluster, Servers
 
 LEVEL_WITHOUT = 18
 # Partitions, and the size of a value.
 WORKLOADS = [(1, 1024), (12, 1024), (100, 1024), (100, 100), (1000, 100)]
 # Bounds the disk space. Deleting a topic instead would erase the journal, whose new files slow down the next turn.
 RETENTION = "retention.ms=1"
+READ_RECORDS = 400_000
 
 
 def direct_writes(servers: Servers, rounds: int) -> Iterator[str]:
@@ -30,3 +33,37 @@ def direct_writes(servers: Servers, rounds: int) -> Iterator[str]:
             load(cluster, "-set", RETENTION)
         share = f"{direct / committed:.0%}"
         yield row(f"{partitions:,}", SIZES[size], turns.ours("rate"), turns.ratio("rate"), turns.ratio("cpu_us"), share)
+    yield ""
+    yield heading("workload", "figure", "with direct writes", "to without")
+    for other in [queues, reading, functools.partial(restart, servers)]:
+        yield from other(clusters, rounds)
+
+
+def queues(clusters: Sequence[Cluster], rounds: int) -> Iterator[str]:
+    turns = Turns(clusters, lambda cluster: queue_load(cluster, "-size=1024", "-messages=40000"), rounds)
+    for name, figure in [("published/s", "publish_rate"), ("consumed/s", "consume_rate")]:
+        yield row("a queue, 1 KiB", name, turns.ours(figure), turns.ratio(figure))
+
+
+def reading(clusters: Sequence[Cluster], rounds: int) -> Iterator[str]:
+    def read(cluster: Cluster) -> str:
+        began = time.monotonic()
+        kafka_load("read", cluster, "-read", READ_RECORDS)
+        return json.dumps({"records": READ_RECORDS, "rate": READ_RECORDS / (time.monotonic() - began)})
+
+    for cluster in clusters:
+        kafka_load("read", cluster, "-create", "-partitions=12")
+        kafka_load("read", cluster, "-size=1024", "-fill", READ_RECORDS)
+    turns = Turns(clusters, read, rounds)
+    yield row("reading 12 partitions, 1 KiB", "records/s", turns.ours("rate"), turns.ratio("rate"))
+
+
+def restart(servers: Servers, clusters: Sequence[Cluster], rounds: int) -> Iterator[str]:
+    """The clusters still have the partitions of the other rows."""
+    def load_and_crash(cluster: Cluster) -> str:
+        servers.command_line(cluster, "cluster", "status", "--wait=healthy")
+        figures = json.loads(kafka_load("direct-12-1024", cluster, "-size=1024", "-for=3s"))
+        return json.dumps(figures | {"seconds": servers.crash(cluster, len(cluster.pids))})
+
+    turns = Turns(clusters, load_and_crash, rounds, warm_ups=0)
+    yield row("restart after `kill -9` behind a full load", "seconds until ready", turns.ours("seconds"), turns.ratio("seconds"))

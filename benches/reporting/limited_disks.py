@@ -8,7 +8,6 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 from statistics import mean, median
 from typing import TypeVar
 
@@ -16,7 +15,6 @@ from .lengths import Lengths
 from .loop_disks import DiskLimits, DisksUnavailable, LoopDisk, limited, loop_disks, signals_deferred
 from .measurement import Turns, heading, kafka_load, rounded, row, spread, wait_until_quiet
 from .servers import Cluster, Servers, Zones
-from .tools import run
 
 NODES, DELAY_MS, VALUE_BYTES = 3, 1, 1024
 PARTITIONS = [12, 100]
@@ -56,9 +54,6 @@ class LimitedCluster:
     def trim(self) -> None:
         for disk in self.disks:
             disk.trim()
-
-    def bytes_in_topics(self, node: int) -> int:
-        return int(run(Path("du"), "--summarize", "--block-size=1", self.cluster.data[node - 1] / "topics").split()[0])
 
 
 def skipped_without_disks(table: Callable[[Servers, Options], Iterator[str]]) -> Callable[[Servers, Options], Iterator[str]]:

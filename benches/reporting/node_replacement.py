@@ -25,7 +25,7 @@ TAIL_SECONDS = 2
 @skipped_without_disks
 def node_replacement(servers: Servers, lengths: Lengths) -> Iterator[str]:
     with highwater_clusters(servers, DELAY_MS, lengths, keeps_records=True) as systems:
-        yield heading("build", "phase", "seconds", "records/s", "median", "99th percentile", "to before", "slowest", "copied")
+        yield heading("build", "phase", "seconds", "records/s", "median", "99th percentile", "to before", "slowest", "written by the new node")
         for system in systems:
             yield from measure(servers, system, lengths.is_short)
 
@@ -39,14 +39,15 @@ def measure(servers: Servers, system: LimitedCluster, is_short: bool) -> Iterato
         time.sleep(seconds)
         before = load.end_window()
         yield row(system.name, "before", *cells(before, before), "")
-        began = time.monotonic()
+        disk = system.disks[REPLACED_NODE - 1]
+        began, written_before = time.monotonic(), disk.bytes_written_without_sync()
         replace(servers, system)
         took = time.monotonic() - began
-        copied = system.bytes_in_topics(REPLACED_NODE)
+        written = disk.bytes_written_without_sync() - written_before
         time.sleep(TAIL_SECONDS)
         during = load.end_window() | {"seconds": took}
         load.stop()
-    yield row(system.name, "replacement", *cells(during, before), f"{rounded(copied / 1e6, DIGITS)} MB")
+    yield row(system.name, "replacement", *cells(during, before), f"{rounded(written / 1e6, DIGITS)} MB")
 
 
 def replace(servers: Servers, system: LimitedCluster) -> None:

@@ -228,13 +228,19 @@ class Servers:
 
     def restart_empty(self, cluster: Cluster, node: int) -> None:
         """Stops a node of `highwater_services`, and starts it with the same settings and an empty data directory."""
-        [program] = (program for program in self._running if program.pid == cluster.pids[node - 1])
+        program = self._program_of(cluster, node)
         program.stop()
         shutil.rmtree(cluster.data[node - 1])
         cluster.data[node - 1].mkdir()
-        program.start()
-        cluster.pids[node - 1] = program.pid
-        self.wait("the empty node to be ready", lambda: is_ready(cluster.ports["http"][node - 1]), seconds=CATCH_UP_SECONDS_MAX)
+        self._start_again(program, cluster, node)
+
+    def crash(self, cluster: Cluster, node: int) -> float:
+        """Kills a node of `highwater_services`, and starts it again. Returns the seconds until it is ready."""
+        program = self._program_of(cluster, node)
+        program.kill()
+        began = time.monotonic()
+        self._start_again(program, cluster, node)
+        return time.monotonic() - began
 
     def command_line(self, cluster: Cluster, *arguments: object) -> str:
         """Runs a command of `highwater` against a cluster without TLS."""
@@ -274,6 +280,15 @@ class Servers:
             else:
                 program.stop()
         shutil.rmtree(self._data, ignore_errors=True)
+
+    def _program_of(self, cluster: Cluster, node: int) -> Program:
+        [program] = (program for program in self._running if program.pid == cluster.pids[node - 1])
+        return program
+
+    def _start_again(self, program: Program, cluster: Cluster, node: int) -> None:
+        program.start()
+        cluster.pids[node - 1] = program.pid
+        self.wait("the node to be ready", lambda: is_ready(cluster.ports["http"][node - 1]), 0.01, CATCH_UP_SECONDS_MAX)
 
     def _new_folder(self, name: str, disk: Path | None = None) -> Path:
         folder = (disk or self._data) / name
