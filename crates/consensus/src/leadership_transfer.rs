@@ -96,6 +96,16 @@ impl RaftGroup {
         .await
     }
 
+    /// If this node has just asked a successor to take over, waits until it knows the new leader, for at most a second.
+    /// Returns at once if the group has no leader for another reason. Cancel-safe.
+    pub async fn until_successor_known(&self) {
+        let pending = self.shared.successor_due.lock().filter(|(_, due)| Instant::now() < *due);
+        let Some((term, due)) = pending else { return };
+        // In any case, the caller goes on with what is known by then.
+        let _ = timeout_at(due, self.watch().wait_for(|status| status.term > term && status.leader.is_some()))
+            .await;
+    }
+
     /// Step 3: instructs the successor to start an election and waits until the successor is elected.
     async fn ask_to_take_over(
         &self,
@@ -104,6 +114,7 @@ impl RaftGroup {
         last: Option<LogId>,
     ) -> Result<(), ConsensusError> {
         let deadline = Instant::now() + ELECTION_DEADLINE;
+        *self.shared.successor_due.lock() = Some((vote.term, deadline));
         self.shared.acks.begin_transfer(vote);
         let request = PeerRequest::TransferLeader(TransferLeader { vote, to: to.node, last });
         let answer = self.shared.transport.call(to, self.id(), request, ELECTION_DEADLINE).await;

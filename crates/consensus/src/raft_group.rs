@@ -99,6 +99,8 @@ pub(crate) struct Shared {
     pub(crate) history_copy: Arc<tokio::sync::Mutex<Option<Box<HistoryCopy>>>>,
     /// True during a leadership transfer, while proposals are paused.
     pub(crate) is_transferring: watch::Sender<bool>,
+    /// The term that the latest transfer ends, and the time by which the successor should be elected.
+    pub(crate) successor_due: Mutex<Option<(Term, Instant)>>,
     /// Prevents membership changes during the last step of a leadership transfer. A new membership entry could
     /// make the successor lose the election, because its log does not contain the entry yet. It could also
     /// remove this node from the voters.

@@ -30,6 +30,7 @@ impl<'a> ClusterView<'a> {
 
     delegate! { partitions: Partitions =>
         fn known_leader(topic: &str, index: PartitionIndex) -> Option<(NodeId, LeaderEpoch)>;
+        async fn next_leader(topic: &'a str, index: PartitionIndex) -> Option<(NodeId, LeaderEpoch)>;
         fn leader_elsewhere(topic: &str, index: PartitionIndex) -> Option<LeaderHint>;
     }
 

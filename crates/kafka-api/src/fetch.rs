@@ -47,7 +47,10 @@ impl Handler {
             false => self.read(call, &request, session.partitions(|_| true), max_wait).await,
         };
         let mut response = FetchResponse { session_id: session.id(), ..Default::default() };
-        for (partition, outcome) in partitions.iter().zip(outcomes) {
+        for (partition, mut outcome) in partitions.iter().zip(outcomes) {
+            if let Err(error) = &mut outcome {
+                Box::pin(self.wait_for_successor(error)).await;
+            }
             let data = self.partition_data(&request, partition, outcome, &mut response.node_endpoints);
             if session.note_sent(partition, &data) {
                 add(&mut response, partition, data);

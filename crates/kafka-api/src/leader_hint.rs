@@ -12,6 +12,23 @@ pub(crate) struct CurrentLeader {
 }
 
 impl Handler {
+    /// Holds an error back during the election of a planned leader change, so that the response can name the new leader.
+    /// Kafka has no moment without a leader then. A client that sees one asks for metadata, which franz-go does only
+    /// every five seconds.
+    pub(crate) async fn wait_for_successor(&self, error: &mut BrokerError) {
+        let (ErrorCode::LeaderNotAvailable | ErrorCode::FencedLeaderEpoch, Some(topic), Some(partition)) =
+            (error.code, &error.topic, error.partition)
+        else {
+            return;
+        };
+        let cluster = self.gateway.cluster();
+        let next = cluster.next_leader(topic, partition).await;
+        let is_elsewhere = next.is_some_and(|(leader, _)| leader != cluster.identity().1);
+        if is_elsewhere && error.code == ErrorCode::LeaderNotAvailable {
+            error.code = ErrorCode::NotLeader;
+        }
+    }
+
     /// Returns the leader that a client should use after this error. Returns `None` if the error was not caused
     /// by a leader change, or if the leader is unknown.
     pub(crate) fn leader_after(&self, error: &BrokerError) -> Option<CurrentLeader> {

@@ -213,7 +213,7 @@ impl Handler {
                 .into_iter()
                 .for_each(|producer| self.rejected_producers.lock().add(producer, topic, index));
         };
-        let (topic, error) = match state {
+        let (topic, mut error) = match state {
             BatchState::Queued(topic, pending) => match pending.await {
                 Ok(produced) => return succeeded(index, &produced),
                 Err(error) => (topic, error),
@@ -225,6 +225,7 @@ impl Handler {
             }
         };
         note_rejection(&topic.name);
+        Box::pin(self.wait_for_successor(&mut error)).await;
         let reason =
             if error.code == ErrorCode::UnknownProducerId { NOT_FIRST.to_owned() } else { error.to_string() };
         // After a sequence error, clients use the log start to find out whether retention has caused it.

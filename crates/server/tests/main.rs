@@ -45,6 +45,7 @@ mod kafka_classic_groups;
 mod kafka_committed_offsets;
 mod kafka_consumer_groups;
 mod kafka_fetch;
+mod kafka_leader_changes;
 mod kafka_metadata;
 mod kafka_offsets;
 mod kafka_partial_access;

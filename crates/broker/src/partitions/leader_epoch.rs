@@ -17,6 +17,16 @@ impl Partitions {
         Some((leader?, LeaderEpoch(i32::try_from(epoch).ok()?)))
     }
 
+    /// Like [`Partitions::known_leader`], but waits for the election if this node is handing the partition over.
+    /// Cancel-safe.
+    pub async fn next_leader(&self, topic: &str, index: PartitionIndex) -> Option<(NodeId, LeaderEpoch)> {
+        let id = PartitionId { topic: self.cluster.image().topic_by_name(topic)?.id, index };
+        if let Some(group) = self.replicas.group(id) {
+            group.until_successor_known().await;
+        }
+        self.known_leader(topic, index)
+    }
+
     /// Returns the latest epoch in a partition's log that is less than or equal to `epoch`, and its end offset.
     /// Returns `None` if `epoch` is newer than the current leader epoch.
     ///

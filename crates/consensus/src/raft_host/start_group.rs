@@ -257,6 +257,7 @@ impl RaftHost {
             fast_path: tokio::sync::Mutex::default(),
             history_copy: Arc::default(),
             is_transferring: watch::Sender::new(false),
+            successor_due: Mutex::default(),
             membership_lock: Arc::default(),
             transport: self.parts.transport.clone(),
             first_candidate: OnceLock::new(),

@@ -57,11 +57,19 @@ fn log_if_asked() {
 /// Starts three nodes. The first one bootstraps the cluster, and the others join it. On return, any one of them
 /// may fail.
 pub(crate) async fn three_nodes() -> Vec<TestNode> {
-    let first = TestNode::start().await;
-    let seed = first.node.grpc_address().to_string();
-    let mut nodes = vec![first];
-    for id in 2..=3 {
-        nodes.push(TestNode::join(id, &seed).await);
+    three_nodes_with(|config| config).await
+}
+
+/// Like [`three_nodes`], with a change to each node's configuration.
+pub(crate) async fn three_nodes_with(change: fn(NodeConfig) -> NodeConfig) -> Vec<TestNode> {
+    let mut nodes: Vec<TestNode> = Vec::new();
+    for id in 1..=3 {
+        let seeds = nodes.first().map(|first| first.node.grpc_address().to_string()).into_iter().collect();
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        nodes.push(
+            TestNode::start_in(directory, |config| change(NodeConfig { node: NodeId(id), seeds, ..config }))
+                .await,
+        );
     }
     until_healthy(&nodes[0], 3).await;
     nodes
