@@ -280,14 +280,15 @@ fn a_node_needs_its_journal_directory_until_the_journal_has_moved_back() {
     let configured = Configured::new(MINIMAL);
     let (journal, unmounted) = (configured.path().join("fast"), configured.path().join("unmounted"));
     let outside = ["--data-journal-dir", "fast"];
+    let founder = [("HIGHWATER_CLUSTER_FIRST_VOTERS", "7@127.0.0.1:7400")];
     let serve = |args: &[&str]| {
-        let mut node = Serving::start(configured.serve(args, &[]));
+        let mut node = Serving::start(configured.serve(args, &founder));
         node.said("gRPC");
         let (code, _, said) = node.stop();
         assert_eq!(code, Some(0), "{said:?}");
     };
     let refuse = |args: &[&str], expected: &str| {
-        let output = configured.run(args, &[]);
+        let output = configured.run(args, &founder);
         assert!(!output.status.success() && stderr(&output).contains(expected), "{}", stderr(&output));
     };
     refuse(&outside, "does not exist");
