@@ -35,8 +35,9 @@ def direct_writes(servers: Servers, rounds: int) -> Iterator[str]:
         yield row(f"{partitions:,}", SIZES[size], turns.ours("rate"), turns.ratio("rate"), turns.ratio("cpu_us"), share)
     yield ""
     yield heading("workload", "figure", "with direct writes", "to without")
-    for other in [queues, reading, functools.partial(restart, servers)]:
-        yield from other(clusters, rounds)
+    yield from queues(clusters, rounds)
+    yield from reading(clusters, rounds)
+    yield from restart(servers, clusters, rounds)
 
 
 def queues(clusters: Sequence[Cluster], rounds: int) -> Iterator[str]:
