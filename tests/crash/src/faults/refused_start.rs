@@ -71,7 +71,7 @@ pub async fn unusable_directory(directory: &Path) -> Result<(), TestError> {
     let whole = fs::read(&identity).map_err(TestError::io("reading the identity"))?;
     let text = String::from_utf8_lossy(&whole).into_owned();
     write(&identity, &with_later_format(&text))?;
-    refused_on(node.data(), &["format version 2", "reads up to 1", "newer one"])?;
+    refused_on(node.data(), &["format version 99", "reads up to 2", "newer one"])?;
     write(&identity, &text.replace("node 1", "node 2"))?;
     refused_on(node.data(), &["identity", "is damaged", "in an empty directory"])?;
     fs::remove_file(&identity).map_err(TestError::io("removing the identity"))?;
@@ -170,7 +170,7 @@ fn write(path: &Path, text: &str) -> Result<(), TestError> {
 
 /// Returns the identity file as a later version would write it, with a valid checksum.
 fn with_later_format(text: &str) -> String {
-    let body = text.replace("format 1", "format 2");
+    let body = text.replace("format 1", "format 99");
     let body = &body[..body.find("crc32c ").unwrap_or(body.len())];
     format!("{body}crc32c {:08x}\n", crc32c::crc32c(body.as_bytes()))
 }
