@@ -137,6 +137,38 @@ async fn a_node_whose_journal_is_damaged_comes_back_as_a_new_member_and_keeps_th
 }
 
 #[tokio::test]
+async fn a_node_with_one_replica_out_of_service_rejoins_and_gets_its_damaged_direct_write_back() {
+    let mut nodes = support::three_nodes().await;
+    let topic = nodes[0].create_replicated("orders", 1, 3, &[]).await;
+    support::until_led(&nodes[0], "orders").await;
+    let (third, mut log) = (nodes.pop().expect("three"), nodes[0].log().await);
+    let (place, segments) = (place(&third), third.partition_directory(&topic, 0));
+    let (large, small) = (vec![7; 900_000], [8; 99]);
+    let until_stored = async |directory: &Path, bytes: &[u8]| {
+        while !directory.exists() || find(directory, bytes).is_none() {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    append(&mut log, "orders", 0, &large).await;
+    soon("it has the large record", until_stored(&segments, &large[..99])).await;
+    append(&mut log, "orders", 0, &small).await;
+    soon("it has a later record", until_stored(&segments, &small)).await;
+    let wreck = third.wreck();
+    third.stop().await;
+    let segments = support::partition_directory(&wreck, &topic, 0);
+    let (file, position) = find(&segments, &large[..99]).expect("in a segment");
+    let mut damaged = fs::read(&file).expect("readable");
+    damaged[position + 1000] ^= 0x40;
+    fs::write(&file, damaged).expect("written");
+    let before = identity(&wreck, "incarnation");
+
+    let node = again(wreck, place, &nodes[0]).await;
+    assert_ne!(identity(&node.directory, "incarnation"), before);
+    support::until_healthy(&nodes[0], 3).await;
+    soon("it has the whole record again", until_stored(&segments, &large)).await;
+}
+
+#[tokio::test]
 async fn two_damaged_nodes_of_three_keep_their_data() {
     let (mut nodes, _) = with_segments(RECORDS).await;
     let third = nodes.pop().expect("three");

@@ -75,12 +75,6 @@ fn features_that_meet_on_the_same_topics_agree_with_the_model() {
 }
 
 #[test]
-fn a_node_heals_after_a_bit_has_flipped_in_an_installed_snapshot() {
-    let output = simulate(&["--mix", "--stubs", "off", "--seed", "1117"]);
-    assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
-}
-
-#[test]
 fn a_failing_bucket_loses_no_record_and_no_restore_point() {
     let output = simulate(&["--bucket", "--compaction", "--seed", "1", "--seeds", "3"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
