@@ -83,7 +83,7 @@ impl Backups {
         .map(drop)
     }
 
-    /// A coordinator that does not answer may have some.
+    /// Also true if a coordinator does not answer, because its transactions are then unknown.
     async fn may_have_transactions(&self) -> bool {
         let listed = timeout(ANSWER_WAIT, self.transactions.list(false)).await;
         !listed.is_ok_and(|(transactions, errors)| transactions.is_empty() && errors.is_empty())

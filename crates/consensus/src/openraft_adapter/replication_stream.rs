@@ -2,15 +2,11 @@
 //!
 //! A follower stores one request at a time. While its disk sets the pace, a second request in flight gains nothing, and
 //! entries that wait at the leader share a sync. While the distance sets the pace, requests are pipelined.
-//!
-//! ```text
-//!   leader    1   2   3   4   5   6       interval = max(follower's time for a request, round trip / 12)
-//!              ╲   ╲   ╲ ╱ ╲ ╱ ╲ ╱
-//!   follower    ╲___╲___╳___╳___╳
-//! ```
+//! With 20 ms of round trip and a follower that needs 3 ms for a request, the leader sends one every 3 ms.
 //!
 //! Invariants:
-//! - A request is pipelined only after a success in the same stream, so it is never part of a search.
+//! - A request is pipelined only after a success in the same stream, so never during the search for the end
+//!   of the follower's log.
 //! - openraft never learns of the conflict of a pipelined request. That request may have overtaken an earlier one.
 //! - A request without entries is never pipelined, because it takes another connection.
 
@@ -37,7 +33,7 @@ use crate::follower_acks::Ack;
 
 /// Maximum time to hold back requests to an unreachable node. After this time, they are sent anyway.
 const UNREACHABLE_PROBE: Duration = Duration::from_secs(5);
-/// The follower of any version queues 16.
+/// Stays below the 16 appends that a follower of any version queues for a group.
 const PIPELINED_MAX: u32 = 12;
 /// Larger requests take longer to store than to travel.
 const PIPELINED_BYTES_MAX: usize = 1 << 20;
@@ -182,7 +178,8 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
 
     fn send_pipelined(&mut self, request: Request) -> Result<(), RPCError<Types>> {
         if request.entries.is_empty() {
-            // The log was ahead of openraft. It takes the response to the newest request for one to this, and renews the lease from now (R14).
+            // openraft counts the response to the newest request as a response to this one too, and renews the lease from
+            // now. The follower's promise must cover that (R14).
             if !self.replica.is_acknowledged(self.wanted_ack(&request, None)) {
                 return Err(broken("the follower's support has lapsed while requests were in flight"));
             }
