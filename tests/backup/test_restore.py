@@ -393,7 +393,8 @@ def test_the_last_consistent_point_outlasts_its_retention_and_a_restore_names_it
     assert (restored["point"], restored["is_consistent"], read(empty, "t")) == (consistent, True, ["saved"])
 
 
-def test_a_point_that_may_have_torn_a_transaction_is_restored_only_by_its_number(directory, start):
+def with_torn_point(directory, start):
+    """Returns a cluster whose first point is consistent, and whose second has only a part of a transaction."""
     nodes = start(*[directory.url] * 3)
     nodes.run("cluster set backup.enable=true")
     nodes.run("topic create t --partitions 3 --replication-factor 1")
@@ -411,6 +412,19 @@ def test_a_point_that_may_have_torn_a_transaction_is_restored_only_by_its_number
     commit_to_all("torn")
     nodes.programs[nodes.json("partition describe t-0")["leader_node_id"] - 1].kill()
     nodes.run("backup create")
+    return nodes
+
+
+def test_naming_a_later_point_does_not_accept_the_torn_one_in_which_a_deleted_topic_was_last(directory, start):
+    nodes = with_torn_point(directory, start)
+    nodes.run("topic delete t --yes")
+    later = nodes.json("backup create")["point"]["number"]
+    refused = nodes.attempt(f"topic restore t --as copy --point {later}")
+    assert refused.returncode != 0 and "to accept torn transactions" in refused.stderr
+
+
+def test_a_point_that_may_have_torn_a_transaction_is_restored_only_by_its_number(directory, start):
+    nodes = with_torn_point(directory, start)
     assert "transactions may be torn" in nodes.attempt("topic restore t --as copy").stderr
     assert "copy" not in nodes.run("topic list")
     nodes.destroy()

@@ -115,7 +115,7 @@ impl Backups {
     pub fn restore_topic(&self, request: RestoreTopic) -> BoxFuture<'_, Result<Restored, BrokerError>> {
         Box::pin(async move {
             self.cluster.refresh().await?;
-            let is_named = request.point.number.is_some();
+            let named = request.point.number;
             let (mut id, archive) = (self.choose_point(request.point, true).await?, self.archive()?);
             let cluster_name = self.name_of(id.cluster).await?;
             let last_seen =
@@ -133,10 +133,8 @@ impl Backups {
                 );
                 return Err(BrokerError::invalid_request(message));
             };
-            let entries = point.entries_of(topic.id);
-            let answered = entries.iter().filter(|entry| !entry.is_stale).count();
-            let stale_partitions = topic.partitions.len().saturating_sub(answered);
-            if point.may_tear_transactions && stale_partitions > 0 && !is_named {
+            let stale_partitions = stale(&point, topic);
+            if point.may_tear_transactions && stale_partitions > 0 && named != Some(id.number) {
                 return Err(torn(id, last_consistent));
             }
             let source = RestoredFrom {
@@ -176,7 +174,7 @@ impl Backups {
                 topics: 1,
                 queues: 0,
                 users: 0,
-                bytes: bytes_of(entries),
+                bytes: bytes_of(point.entries_of(topic.id)),
                 stale_partitions,
                 pending_partitions: image.topic_by_name(&request.new_name).map_or(0, |topic| pending(topic)),
                 metadata_version: Some(image.version().0),
@@ -249,6 +247,12 @@ fn has_settings(topic: &TopicRecord, settings: &ConfigOverrides) -> bool {
     let mut wanted = topic.overrides.clone();
     wanted.extend(settings.clone());
     TopicConfig::from_overrides(&wanted).is_ok_and(|wanted| wanted == topic.config)
+}
+
+/// Counts the partitions that did not answer for the point.
+fn stale(point: &RestorePoint, topic: &TopicRecord) -> usize {
+    let answered = point.entries_of(topic.id).iter().filter(|entry| !entry.is_stale).count();
+    topic.partitions.len().saturating_sub(answered)
 }
 
 fn pending(topic: &TopicRecord) -> usize {
