@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use highwater_amqp::methods::ExchangeDeclare;
-use highwater_amqp::{ReplyCode, Table, Value};
+use highwater_amqp_wire::methods::ExchangeDeclare;
+use highwater_amqp_wire::{ReplyCode, Table, Value};
 use highwater_queues::message::argument;
 use highwater_routing::{Arguments, ExchangeKind, ExchangeProperties, Overflow, QueueOptions};
 use highwater_types::Gather as _;

@@ -12,8 +12,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_amqp::methods::{BasicQosOk, ChannelCloseOk, ChannelFlowOk, ConfirmSelectOk};
-use highwater_amqp::{ChannelNumber, Command, Method, ReplyCode};
+use highwater_amqp_wire::methods::{BasicQosOk, ChannelCloseOk, ChannelFlowOk, ConfirmSelectOk};
+use highwater_amqp_wire::{ChannelNumber, Command, Method, ReplyCode};
 use highwater_gateway::quotas::Counted;
 use highwater_queues::blocking::Blocking;
 use highwater_queues::publishing::Publishing;

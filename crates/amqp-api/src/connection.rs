@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_access::Transfer;
-use highwater_amqp::methods::{
+use highwater_amqp_wire::methods::{
     ChannelClose, ChannelCloseOk, ChannelOpenOk, ConnectionBlocked, ConnectionClose, ConnectionCloseOk,
     ConnectionUnblocked, ConnectionUpdateSecretOk,
 };
-use highwater_amqp::{
+use highwater_amqp_wire::{
     ChannelNumber, Command, CommandAssembler, Frame, FrameKind, Method, PROTOCOL_HEADER, ReplyCode,
 };
 use highwater_gateway::BytesPermit;

@@ -1,6 +1,6 @@
 //! Errors that close a channel or a connection, with the reply code that tells the client why.
 
-use highwater_amqp::{DecodeError, MethodId, ReplyCode};
+use highwater_amqp_wire::{DecodeError, MethodId, ReplyCode};
 use highwater_gateway::{BrokerError, QueueError};
 use highwater_routing::{RoutingError, RoutingErrorKind};
 use highwater_types::ErrorCode;

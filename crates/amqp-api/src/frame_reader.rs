@@ -3,7 +3,7 @@
 use std::io;
 
 use bytes::BytesMut;
-use highwater_amqp::{
+use highwater_amqp_wire::{
     ChannelNumber, DecodeError, Decoded, Frame, FrameLimits, UnsupportedProtocol, take_protocol_header,
 };
 use tokio::io::{AsyncRead, AsyncReadExt as _};

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_access::is_token;
-use highwater_amqp::methods::{
+use highwater_amqp_wire::methods::{
     ConnectionOpen, ConnectionOpenOk, ConnectionStart, ConnectionStartOk, ConnectionTune, ConnectionTuneOk,
     ConnectionUpdateSecret,
 };
-use highwater_amqp::{
+use highwater_amqp_wire::{
     ChannelNumber, CommandAssembler, FrameKind, FrameLimits, Method, ReplyCode, Table, Value,
 };
 use highwater_gateway::BrokerError;

@@ -5,7 +5,7 @@
 //!                 Outbox ◀─┘
 //! ```
 //!
-//! [`highwater_amqp`] encodes and decodes the frames. Clients can reach every queue through any node.
+//! [`highwater_amqp_wire`] encodes and decodes the frames. Clients can reach every queue through any node.
 
 mod arguments;
 mod channel;

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_amqp::{ChannelNumber, Content, FrameWriter, Method};
+use highwater_amqp_wire::{ChannelNumber, Content, FrameWriter, Method};
 use highwater_gateway::{OutboundBudget, OutboundBytes};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_listener::slow_readers::disconnect_when_slow;

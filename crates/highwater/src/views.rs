@@ -25,7 +25,7 @@ pub(crate) use configs::{config_table, configs_json};
 pub(crate) use group::{GroupProtocolView, GroupStateView, GroupView, LagView, lag_table};
 pub(crate) use group_partition::GroupPartitionView;
 pub(crate) use highwater_cli::args::PartitionName;
-pub(crate) use highwater_health::{ClusterStatus, NodeMode, NodeView};
+pub(crate) use highwater_diagnosis::{ClusterStatus, NodeMode, NodeView};
 pub(crate) use node::{node_table, render_node};
 pub(crate) use node_progress::NodeProgress;
 pub(crate) use partition::{PartitionView, partition_table};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_health::{ClusterStatus, Finding};
+use highwater_diagnosis::{ClusterStatus, Finding};
 use highwater_proto::v1;
 use highwater_proto::v1::transaction_service_client::TransactionServiceClient;
 use tokio::time::timeout;

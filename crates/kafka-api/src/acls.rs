@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use highwater_access::{AccessRule, Operation, Pattern, Permission, Resource, ResourceKind, RuleUser};
 use highwater_gateway::{AccessRecords, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::create_acls::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::create_acls::{
     AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
 };
-use highwater_kafka::messages::delete_acls::{
+use highwater_kafka_wire::messages::delete_acls::{
     DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest, DeleteAclsResponse,
 };
-use highwater_kafka::messages::describe_acls::{
+use highwater_kafka_wire::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use highwater_gateway::{AlterTopic, SettingChanges, TopicRef, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::{alter_configs as full, incremental_alter_configs as incremental};
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::{alter_configs as full, incremental_alter_configs as incremental};
 use highwater_types::ConfigOverrides;
 use highwater_types::topic_config::Setting;
 

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use highwater_gateway::to;
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::alter_replica_log_dirs::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
     AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse,
 };

@@ -1,9 +1,9 @@
 //! `ApiVersions`: the first request of most clients.
 
-use highwater_kafka::messages::api_versions::{
+use highwater_kafka_wire::messages::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
-use highwater_kafka::{Api, ErrorCode, Frame, RequestHeader, Version};
+use highwater_kafka_wire::{Api, ErrorCode, Frame, RequestHeader, Version};
 
 use crate::handler::{Call, Handler};
 

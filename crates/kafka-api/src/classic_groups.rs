@@ -9,13 +9,15 @@ use highwater_consumer_groups::classic::{
 };
 use highwater_consumer_groups::{Epoch, GroupName, GroupsError, InstanceId, MemberId};
 use highwater_gateway::to;
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use highwater_kafka::messages::join_group::{JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember};
-use highwater_kafka::messages::leave_group::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use highwater_kafka_wire::messages::join_group::{
+    JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember,
+};
+use highwater_kafka_wire::messages::leave_group::{
     LeaveGroupRequest, LeaveGroupResponse, MemberIdentity, MemberResponse,
 };
-use highwater_kafka::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
+use highwater_kafka_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
 use crate::errors;
 use crate::handler::{Call, Handler};

@@ -2,11 +2,11 @@
 
 use highwater_access::{Quota, QuotaEntity, QuotaKind};
 use highwater_gateway::to;
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::alter_client_quotas::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, AlterEntryData, AlterEntryResult, OpData,
 };
-use highwater_kafka::messages::describe_client_quotas::{
+use highwater_kafka_wire::messages::describe_client_quotas::{
     ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData, EntryData, ValueData,
 };
 

@@ -1,7 +1,7 @@
 //! A configuration entry, as reported to Kafka clients.
 
-use highwater_kafka::messages::create_topics::CreatableTopicConfigs;
-use highwater_kafka::messages::describe_configs::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
+use highwater_kafka_wire::messages::create_topics::CreatableTopicConfigs;
+use highwater_kafka_wire::messages::describe_configs::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
 use highwater_types::topic_config::{Setting, SettingType};
 
 /// Type of a value. The discriminants are the values in Kafka's protocol.

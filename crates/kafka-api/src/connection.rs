@@ -31,8 +31,8 @@ use highwater_gateway::forward::Origin;
 use highwater_gateway::inbound_budget::InboundBudget;
 use highwater_gateway::quotas::Counted;
 use highwater_gateway::{BrokerError, BytesPermit, ClientConnection};
-use highwater_kafka::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use highwater_kafka::{Api, DecodeError, ErrorCode, Frame, Reader, Request, RequestHeader, Version};
+use highwater_kafka_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use highwater_kafka_wire::{Api, DecodeError, ErrorCode, Frame, Reader, Request, RequestHeader, Version};
 use highwater_listener::connection::{ClientStream, Connection, ConnectionInfo};
 use highwater_types::limits::KAFKA_PIPELINED_REQUESTS_MAX;
 use highwater_types::mutant;
@@ -473,7 +473,7 @@ impl<R: AsyncRead + Unpin> Requests<R> {
 async fn start_produce(
     handler: Arc<Handler>,
     call: Call,
-    request: highwater_kafka::messages::produce::ProduceRequest,
+    request: highwater_kafka_wire::messages::produce::ProduceRequest,
     counted: Counted,
     pause: Duration,
 ) -> Response {

@@ -4,8 +4,8 @@ use futures_util::future::join_all;
 use highwater_access::Resource;
 use highwater_consumer_groups::{Member as GroupMember, PartitionSet};
 use highwater_gateway::{GroupDescription, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::consumer_group_describe::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::consumer_group_describe::{
     Assignment, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup, Member,
     TopicPartitions,
 };

@@ -15,8 +15,8 @@ use highwater_consumer_groups::{
     MemberId, PartitionSet,
 };
 use highwater_gateway::{BrokerError, Grant, Heartbeat, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::consumer_group_heartbeat::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
 use highwater_types::{PartitionId, TopicId};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use highwater_gateway::{AddPartitions, TopicRef, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::create_partitions::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic, CreatePartitionsTopicResult,
 };
 use highwater_types::limits::KAFKA_CHANGES_AT_ONCE;

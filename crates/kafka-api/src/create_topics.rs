@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use highwater_gateway::{ChangedDefaults, CreateTopic, CreatedTopic, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::create_topics::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
 use highwater_types::limits::{KAFKA_CHANGES_AT_ONCE, PARTITIONS_PER_REQUEST_MAX};

@@ -6,7 +6,7 @@
 use highwater_gateway::BytesPermit;
 use highwater_gateway::compute::in_place;
 use highwater_gateway::inbound_budget::{InboundBudget, NoRoom};
-use highwater_kafka::{Api, DecodeError, Reader, Request, Version};
+use highwater_kafka_wire::{Api, DecodeError, Reader, Request, Version};
 
 /// Enough for about 10,000 partitions, which are handled within milliseconds.
 const SHORT_ARRAYS_BYTES_MAX: usize = 512 << 10;

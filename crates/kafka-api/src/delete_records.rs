@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use highwater_gateway::{BrokerError, DeleteRecords, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::delete_records::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse,
     DeleteRecordsTopic, DeleteRecordsTopicResult,
 };

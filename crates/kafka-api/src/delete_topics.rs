@@ -2,8 +2,8 @@
 
 use futures_util::{StreamExt as _, stream};
 use highwater_gateway::{Grant, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::delete_topics::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
 use highwater_types::TopicId;

@@ -1,8 +1,8 @@
 //! `DescribeCluster`: the nodes of the cluster.
 
 use highwater_access::Resource;
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::describe_cluster::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
 

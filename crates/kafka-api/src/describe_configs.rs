@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use highwater_gateway::{SettingsRecords, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::describe_configs::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
 };
 use highwater_types::limits::{GROUPS_WITH_SETTINGS_MAX, PARTITIONS_PER_CLUSTER_MAX};

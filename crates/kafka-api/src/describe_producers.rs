@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_gateway::{ActiveProducer, BrokerError, Grant, to};
-use highwater_kafka::messages::describe_producers::{
+use highwater_kafka_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState, TopicRequest,
     TopicResponse,
 };

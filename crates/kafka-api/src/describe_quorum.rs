@@ -1,8 +1,8 @@
 //! `DescribeQuorum`: the voters and observers of the cluster's metadata, as seen by the metadata leader.
 
 use highwater_gateway::{MetadataQuorum, MetadataReplica, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::describe_quorum::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, PartitionData, PartitionDataResponse,
     ReplicaState, TopicData, TopicDataResponse,
 };

@@ -2,8 +2,8 @@
 
 use futures_util::future::join_all;
 use highwater_gateway::{OffsetLookup, OffsetQuery, ShareProgress, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::describe_share_group_offsets::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, RequestGroup, RequestTopic,
     ResponseGroup, ResponsePartition, ResponseTopic,
 };

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use highwater_access::Resource;
 use highwater_gateway::{PartitionDescription, TopicDescription};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::describe_topic_partitions::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };

@@ -4,7 +4,7 @@
 //! `log.retention.ms`. The metadata contains them under the names of the topic settings, such as `retention.ms`.
 
 use highwater_gateway::{Grant, SettingChanges, SettingsRecords, SettingsScope, to};
-use highwater_kafka::ErrorCode as Kafka;
+use highwater_kafka_wire::ErrorCode as Kafka;
 use highwater_types::ConfigOverrides;
 use highwater_types::dynamic_settings::{
     CONSUMER_ASSIGNMENT_INTERVAL, CONSUMER_HEARTBEAT_INTERVAL, CONSUMER_SESSION_TIMEOUT, GROUP_SETTINGS,

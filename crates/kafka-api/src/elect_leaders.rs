@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, stream};
 use highwater_gateway::{Grant, PartitionRef, PreferredElection, TopicRef, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::elect_leaders::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };
 use highwater_types::limits::KAFKA_CHANGES_AT_ONCE;

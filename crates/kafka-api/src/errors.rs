@@ -3,7 +3,7 @@
 
 use highwater_access::ResourceKind;
 use highwater_gateway::BrokerError;
-use highwater_kafka::{Api, ErrorCode as Kafka};
+use highwater_kafka_wire::{Api, ErrorCode as Kafka};
 use highwater_types::{ErrorCode, mutant};
 
 use crate::handler::Call;

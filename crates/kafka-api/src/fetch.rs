@@ -8,8 +8,8 @@ mod changed_partitions;
 use std::time::Duration;
 
 use highwater_gateway::{BrokerError, Fetch, FetchPartition, Isolation, PartitionRead};
-use highwater_kafka::Records;
-use highwater_kafka::messages::fetch::{
+use highwater_kafka_wire::Records;
+use highwater_kafka_wire::messages::fetch::{
     AbortedTransaction, FetchRequest, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint,
     PartitionData,
 };

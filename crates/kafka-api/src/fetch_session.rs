@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_gateway::{EndWatch, EndWatcher};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::fetch::{FetchPartition, FetchRequest, ForgottenTopic, PartitionData};
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::fetch::{FetchPartition, FetchRequest, ForgottenTopic, PartitionData};
 use highwater_types::Gather as _;
 use highwater_types::Offset;
 use highwater_types::limits::{KAFKA_SESSION_PARTITIONS_MAX, PARTITIONS_PER_REQUEST_MAX};
@@ -214,7 +214,7 @@ impl SessionBudget {
 
 #[cfg(test)]
 mod tests {
-    use highwater_kafka::messages::fetch::FetchTopic;
+    use highwater_kafka_wire::messages::fetch::FetchTopic;
 
     use super::*;
 

@@ -4,8 +4,8 @@
 //! again. That commit has no leader epochs, and looks like a tool's reset. Kafka accepts it if the group is empty. After a
 //! restore, all groups are empty, and the positions may be among the lost records. The group would then skip new ones.
 
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::offset_commit::OffsetCommitRequest;
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::offset_commit::OffsetCommitRequest;
 use parking_lot::Mutex;
 
 use crate::handler::Call;

@@ -1,7 +1,7 @@
 //! `GetTelemetrySubscriptions`: tells clients that the node collects none of their metrics. Without this API,
 //! Java clients repeatedly log a warning.
 
-use highwater_kafka::messages::get_telemetry_subscriptions::{
+use highwater_kafka_wire::messages::get_telemetry_subscriptions::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
 };
 use highwater_types::draw_uuid;

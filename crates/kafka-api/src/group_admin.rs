@@ -6,14 +6,14 @@ use highwater_access::Resource;
 use highwater_consumer_groups::classic::{CONSUMER_PROTOCOL_TYPE, encode_assignment, encode_subscription};
 use highwater_consumer_groups::{Group, GroupKind, GroupPhase, Member};
 use highwater_gateway::{GroupDescription, GroupSummary, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::delete_groups::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };
-use highwater_kafka::messages::describe_groups::{
+use highwater_kafka_wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
-use highwater_kafka::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use highwater_kafka_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use highwater_types::TopicName;
 
 use crate::authorized_operations as operations;

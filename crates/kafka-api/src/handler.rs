@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 
 use highwater_consumer_groups::GroupName;
 use highwater_gateway::{Action, BrokerError, ClientConnection, Gateway, Grant, Session, TopicDescription, to};
-use highwater_kafka::{ErrorCode as Kafka, Frame, Message, Request, RequestHeader, Version};
+use highwater_kafka_wire::{ErrorCode as Kafka, Frame, Message, Request, RequestHeader, Version};
 use highwater_queues::QueueEngine;
 use tokio::sync::Mutex;
 use tokio::time::Instant;

@@ -1,8 +1,8 @@
 //! `InitProducerId`: assigns an id to an idempotent or transactional producer.
 
 use highwater_gateway::to;
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use highwater_transactions::Init;
 use highwater_types::ErrorCode;
 

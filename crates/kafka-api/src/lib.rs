@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Kafka clients find leaders and coordinators themselves, so their requests are never forwarded. As in Kafka, a topic or
-//! group that the client may not use fails without the others. [`highwater_kafka`] encodes and decodes the messages.
+//! group that the client may not use fails without the others. [`highwater_kafka_wire`] encodes and decodes the messages.
 
 mod acls;
 mod alter_configs;

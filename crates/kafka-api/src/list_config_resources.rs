@@ -2,8 +2,8 @@
 //! settings of their own.
 
 use highwater_gateway::{SettingsScope, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::list_config_resources::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::list_config_resources::{
     ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
 

@@ -1,8 +1,8 @@
 //! `ListOffsets`: finds offsets by position or timestamp, in the partitions that this node leads.
 
 use highwater_gateway::{BrokerError, FoundOffset, Grant, OffsetLookup, OffsetQuery, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::list_offsets::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopic, ListOffsetsTopicResponse,
 };

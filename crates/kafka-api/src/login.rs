@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use highwater_access::{Mechanism, ScramExchange};
 use highwater_gateway::BrokerError;
 use highwater_gateway::access::{Access, PasswordLogin, Principal, wrong_password};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use highwater_kafka::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use highwater_kafka_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 
 /// Mechanism with which a client sends its password.
 const PLAIN: &str = "PLAIN";

@@ -3,8 +3,8 @@
 
 use highwater_access::Resource;
 use highwater_gateway::{KafkaBroker, PartitionDescription, TopicDescription};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::metadata::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
     MetadataResponseTopic,
 };

@@ -2,8 +2,8 @@
 
 use highwater_consumer_groups::{Committer, Epoch, InstanceId, MemberId};
 use highwater_gateway::{CommitOffsets, InTransaction, NewOffset, PartitionRef, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::offset_commit::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };

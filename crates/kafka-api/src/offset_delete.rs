@@ -1,8 +1,8 @@
 //! `OffsetDelete`: deletes a group's committed offsets.
 
 use highwater_gateway::{BrokerError, PartitionRef, TopicRef, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::offset_delete::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestTopic, OffsetDeleteResponse, OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
 };

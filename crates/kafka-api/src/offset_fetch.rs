@@ -6,8 +6,8 @@
 use futures_util::future::join_all;
 use highwater_consumer_groups::{Epoch, MemberId};
 use highwater_gateway::{BrokerError, FetchedOffset, Grant, OffsetReader, PartitionRef, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::offset_fetch::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
     OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,

@@ -2,7 +2,7 @@
 //! the records that they have read are still in the log.
 
 use highwater_gateway::{BrokerError, Grant, to};
-use highwater_kafka::messages::offset_for_leader_epoch::{
+use highwater_kafka_wire::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
     OffsetForLeaderTopic, OffsetForLeaderTopicResult,
 };

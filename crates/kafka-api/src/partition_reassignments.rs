@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_gateway::{Grant, MovingPartition, PartitionRef, TopicRef, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::alter_partition_reassignments::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
     ReassignablePartitionResponse, ReassignableTopic, ReassignableTopicResponse,
 };
-use highwater_kafka::messages::list_partition_reassignments::{
+use highwater_kafka_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, OngoingPartitionReassignment,
     OngoingTopicReassignment,
 };

@@ -11,8 +11,8 @@ use highwater_gateway::quotas::Counted;
 use highwater_gateway::{
     BrokerError, FirstSequence, InTransaction, PendingProduce, Produced, Submission, TopicRef, TopicWriter,
 };
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::produce::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse,
     ProduceRequest, ProduceResponse, TopicProduceData, TopicProduceResponse,
 };

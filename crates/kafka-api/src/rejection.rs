@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_gateway::BrokerError;
-use highwater_kafka::ErrorCode as Kafka;
+use highwater_kafka_wire::ErrorCode as Kafka;
 use highwater_queues::share_consumer::AcknowledgeError;
 use highwater_types::ErrorCode;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_kafka::Api;
+use highwater_kafka_wire::Api;
 use highwater_types::{Distribution, Histogram};
 
 /// Upper bound of the first histogram bucket, in microseconds.

@@ -4,7 +4,7 @@
 use std::io;
 
 use highwater_gateway::OutboundBudget;
-use highwater_kafka::Frame;
+use highwater_kafka_wire::Frame;
 use highwater_listener::connection::ConnectionInfo;
 use highwater_listener::slow_readers::disconnect_when_slow;
 use highwater_listener::vectored_write::write_slices;

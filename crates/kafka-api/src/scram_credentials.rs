@@ -5,12 +5,12 @@ use std::num::NonZeroU32;
 
 use highwater_access::{ITERATIONS_ACCEPTED, Mechanism, ScramCredential};
 use highwater_gateway::{Grant, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::alter_user_scram_credentials::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
     ScramCredentialUpsertion,
 };
-use highwater_kafka::messages::describe_user_scram_credentials::{
+use highwater_kafka_wire::messages::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult,
 };

@@ -4,11 +4,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use highwater_gateway::to;
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::share_acknowledge::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::share_acknowledge::{
     PartitionData, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };
-use highwater_kafka::messages::share_fetch::AcknowledgementBatch;
+use highwater_kafka_wire::messages::share_fetch::AcknowledgementBatch;
 use highwater_queues::share_consumer::Acknowledgement;
 use highwater_types::Offset;
 use highwater_types::dynamic_settings::SHARE_RECORD_LOCK_DURATION;

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_gateway::{BrokerError, to};
-use highwater_kafka::messages::fetch::NodeEndpoint;
-use highwater_kafka::messages::share_fetch::{
+use highwater_kafka_wire::messages::fetch::NodeEndpoint;
+use highwater_kafka_wire::messages::share_fetch::{
     AcquiredRecords, LeaderIdAndEpoch, PartitionData, ShareFetchRequest, ShareFetchResponse,
     ShareFetchableTopicResponse,
 };
-use highwater_kafka::{ErrorCode as Kafka, Records};
+use highwater_kafka_wire::{ErrorCode as Kafka, Records};
 use highwater_queues::share_consumer::{Acquired, FetchLimits};
 use highwater_types::dynamic_settings::SHARE_RECORD_LOCK_DURATION;
 use highwater_types::limits::{FETCH_BYTES_MAX, FETCH_WAIT_MS_MAX};

@@ -3,8 +3,8 @@
 use futures_util::future::join_all;
 use highwater_access::Resource;
 use highwater_gateway::to;
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::share_group_describe::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::share_group_describe::{
     DescribedGroup, Member, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
 use highwater_types::ErrorCode;

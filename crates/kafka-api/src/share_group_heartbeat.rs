@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use highwater_consumer_groups::{GroupName, MemberId, Subscription};
 use highwater_gateway::{Grant, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::share_group_heartbeat::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
 use highwater_types::TopicName;

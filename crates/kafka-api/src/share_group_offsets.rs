@@ -1,13 +1,15 @@
 //! `AlterShareGroupOffsets` and `DeleteShareGroupOffsets`: reset or forget the progress of a share group (KIP-932).
 
 use highwater_gateway::{PartitionRef, TopicRef, to};
-use highwater_kafka::messages::alter_share_group_offsets::{
+use highwater_kafka_wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
 };
-use highwater_kafka::messages::delete_share_group_offsets::{
+use highwater_kafka_wire::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
 };
-use highwater_kafka::messages::{alter_share_group_offsets as alter, delete_share_group_offsets as delete};
+use highwater_kafka_wire::messages::{
+    alter_share_group_offsets as alter, delete_share_group_offsets as delete,
+};
 use highwater_types::Offset;
 
 use crate::handler::Call;

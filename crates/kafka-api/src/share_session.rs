@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_consumer_groups::{GroupName, MemberId};
-use highwater_kafka::ErrorCode as Kafka;
+use highwater_kafka_wire::ErrorCode as Kafka;
 use highwater_queues::share_consumer::shared_partitions::SharedPartitions;
 use tokio::sync::Mutex;
 use tokio::time::sleep;

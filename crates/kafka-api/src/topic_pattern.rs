@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use highwater_consumer_groups::Subscription;
 use highwater_gateway::Session;
-use highwater_kafka::ErrorCode as Kafka;
+use highwater_kafka_wire::ErrorCode as Kafka;
 use highwater_types::TopicName;
 use regex::{Regex, RegexBuilder};
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use highwater_gateway::to;
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::describe_transactions::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,
 };
-use highwater_kafka::messages::list_transactions::{
+use highwater_kafka_wire::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionListing,
 };
-use highwater_kafka::messages::write_txn_markers::{
+use highwater_kafka_wire::messages::write_txn_markers::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
     WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };

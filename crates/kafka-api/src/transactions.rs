@@ -1,13 +1,13 @@
 //! `AddPartitionsToTxn`, `AddOffsetsToTxn` and `EndTxn`: what a transactional producer asks its coordinator.
 
 use highwater_gateway::{PartitionRef, TopicRef, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use highwater_kafka::messages::add_partitions_to_txn::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use highwater_kafka_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
     AddPartitionsToTxnTopicResult,
 };
-use highwater_kafka::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use highwater_kafka_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use highwater_transactions::{End, Producer};
 use highwater_types::{ProducerEpoch, ProducerId};
 

@@ -1,11 +1,11 @@
 //! `TxnOffsetCommit`: an `OffsetCommit` that takes effect with its transaction.
 
 use highwater_gateway::{InTransaction, to};
-use highwater_kafka::ErrorCode as Kafka;
-use highwater_kafka::messages::offset_commit::{
+use highwater_kafka_wire::ErrorCode as Kafka;
+use highwater_kafka_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use highwater_kafka::messages::txn_offset_commit::{
+use highwater_kafka_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponseTopic,
 };
 

@@ -2,7 +2,7 @@
 //! from both kinds of consumers. All clients can therefore share a queue.
 
 use bytes::Bytes;
-use highwater_amqp::{Content, Properties, ShortString, Table, Value};
+use highwater_amqp_wire::{Content, Properties, ShortString, Table, Value};
 use highwater_broker::BrokerError;
 use highwater_proto::v1;
 use highwater_routing::{DEFAULT_EXCHANGE, Queue};

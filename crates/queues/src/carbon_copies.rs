@@ -1,7 +1,7 @@
 //! Carbon copies: further routing keys of a message, in its headers `CC` and `BCC`. Each exchange uses all
 //! keys, but each queue gets the message only once. Consumers see `CC`, but not `BCC`.
 
-use highwater_amqp::{Properties, Table, Value};
+use highwater_amqp_wire::{Properties, Table, Value};
 
 /// A header with routing keys is not an array.
 #[derive(Debug, thiserror::Error)]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_amqp::Content;
+use highwater_amqp_wire::Content;
 use highwater_broker::{Broker, Routes};
 use highwater_proto::v1;
 use highwater_routing::message_delay;

@@ -1,7 +1,7 @@
 //! The `x-death` header of dead letters. It lists how often a message was removed from each queue, and for which
 //! reason.
 
-use highwater_amqp::{Array, Fields, Table, Value, name_of_text};
+use highwater_amqp_wire::{Array, Fields, Table, Value, name_of_text};
 use highwater_types::TimestampMs;
 
 use crate::carbon_copies::visible_copy_keys;

@@ -1,6 +1,6 @@
 //! When messages expire or exceed their delivery limit, and which ones the upkeep of their queue must know about.
 
-use highwater_amqp::Properties;
+use highwater_amqp_wire::Properties;
 use highwater_gateway::convert::record_format::timestamp_ms;
 use highwater_records::Record;
 use highwater_routing::{Overflow, Queue};

@@ -5,7 +5,7 @@
 //! clients can consume records written by Kafka clients.
 
 use bytes::{Bytes, BytesMut};
-use highwater_amqp::{Content, Properties, Table, Value, name_of_text, text_of_name};
+use highwater_amqp_wire::{Content, Properties, Table, Value, name_of_text, text_of_name};
 use highwater_gateway::convert::record_format::structured;
 use highwater_proto::v1;
 use highwater_records::Record;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_amqp::Content;
+use highwater_amqp_wire::Content;
 use highwater_broker::{BrokerError, QueueError, REPLY_ADDRESS_PREFIX, Routes};
 use highwater_gateway::quotas::Counted;
 use highwater_gateway::to;

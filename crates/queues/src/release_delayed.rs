@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use highwater_amqp::{Properties, Value};
+use highwater_amqp_wire::{Properties, Value};
 use highwater_broker::{Broker, BrokerError};
 use highwater_proto::v1;
 use highwater_routing::{DEFAULT_EXCHANGE, DELAY_HEADER, Queue, message_delay};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_amqp::Properties;
+use highwater_amqp_wire::Properties;
 use highwater_broker::{Broker, BrokerError, QueueError, QueueOnTopic, REPLY_ADDRESS_PREFIX, Routes};
 use highwater_gateway::access::Rights;
 use highwater_gateway::{Action, to};

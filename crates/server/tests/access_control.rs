@@ -4,20 +4,24 @@
 use bytes::{Buf as _, BufMut as _, Bytes};
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
-use highwater_kafka::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
-use highwater_kafka::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse};
-use highwater_kafka::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
-use highwater_kafka::messages::describe_client_quotas::{
+use highwater_kafka_wire::messages::create_topics::{
+    CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
+};
+use highwater_kafka_wire::messages::delete_topics::{
+    DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
+};
+use highwater_kafka_wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
+use highwater_kafka_wire::messages::describe_client_quotas::{
     DescribeClientQuotasRequest, DescribeClientQuotasResponse,
 };
-use highwater_kafka::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
-use highwater_kafka::messages::list_offsets::{
+use highwater_kafka_wire::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
+use highwater_kafka_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use highwater_kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use highwater_kafka::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use highwater_kafka::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
-use highwater_kafka::{Api, ErrorCode as Kafka, Reader, Request as KafkaRequest};
+use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use highwater_kafka_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use highwater_kafka_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use highwater_kafka_wire::{Api, ErrorCode as Kafka, Reader, Request as KafkaRequest};
 use highwater_proto::internal::v1 as internal;
 use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
 use highwater_proto::v1::access_service_client::AccessServiceClient;

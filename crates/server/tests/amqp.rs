@@ -3,12 +3,12 @@
 
 use std::time::{Duration, Instant};
 
-use highwater_amqp::methods::{
+use highwater_amqp_wire::methods::{
     BasicAck, BasicConsume, BasicPublish, ChannelOpen, ConnectionOpen, ConnectionStartOk, ConnectionTuneOk,
     ExchangeDeclare, QueueBind, QueueDeclare, QueueDeclareOk, TxCommit, TxCommitOk, TxRollback, TxRollbackOk,
     TxSelect,
 };
-use highwater_amqp::{
+use highwater_amqp_wire::{
     ChannelNumber, FrameWriter, Method, PROTOCOL_HEADER, Properties, ReplyCode, Secret, Table, Value,
 };
 use highwater_proto::v1::{DeleteRecordsPartition, DeleteRecordsRequest};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use highwater_amqp::methods::{
+use highwater_amqp_wire::methods::{
     BasicGet, BasicPublish, ExchangeBind, ExchangeDeclare, ExchangeDelete, ExchangeUnbind, QueueBind,
     QueueDeclare, QueueDelete, QueuePurge, QueueUnbind,
 };
-use highwater_amqp::{Array, Method, MethodId, Properties, ReplyCode, Table, Value};
+use highwater_amqp_wire::{Array, Method, MethodId, Properties, ReplyCode, Table, Value};
 use highwater_proto::v1::{
     AccessOperation, AccessRule, ChangeAccessRulesRequest, ResourceKind, RevokeCertificatesRequest,
 };

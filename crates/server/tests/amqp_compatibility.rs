@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use highwater_amqp::methods::{
+use highwater_amqp_wire::methods::{
     BasicCancel, BasicConsume, BasicPublish, BasicQos, ChannelClose, ConnectionClose, ConnectionUpdateSecret,
     ExchangeBind, ExchangeDeclare, QueueBind, QueueDeclare, QueueDelete,
 };
-use highwater_amqp::{Array, Method, Properties, Secret, Table, Value};
+use highwater_amqp_wire::{Array, Method, Properties, Secret, Table, Value};
 use highwater_storage::disk::SimDisk;
 use tokio::net::TcpStream;
 use tokio::time::sleep;
@@ -502,7 +502,7 @@ async fn a_routing_key_that_is_not_utf_8_is_matched_and_delivered_byte_for_byte(
     let node = start().await;
     let mut client = AmqpClient::connect(&node).await;
     let (queue, exchange) = (client.declare("jobs", Table::default()).await, "amq.direct".to_owned());
-    let [bound, other] = [b"id.\xff", b"id.\xfe"].map(|key| highwater_amqp::text_of_name(key));
+    let [bound, other] = [b"id.\xff", b"id.\xfe"].map(|key| highwater_amqp_wire::text_of_name(key));
     let bind =
         QueueBind { queue, exchange: exchange.clone(), routing_key: bound.clone(), ..Default::default() };
     client.call(bind).await.expect("bound");

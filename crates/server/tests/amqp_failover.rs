@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use highwater_amqp::methods::{
+use highwater_amqp_wire::methods::{
     BasicConsume, BasicPublish, ExchangeDeclare, QueueBind, QueueDeclare, QueueDelete,
 };
-use highwater_amqp::{Properties, ReplyCode, Table, Value};
+use highwater_amqp_wire::{Properties, ReplyCode, Table, Value};
 use highwater_consumer_groups::GroupName;
 use highwater_server::{NodeConfig, NodeEnvironment};
 use highwater_types::NodeId;

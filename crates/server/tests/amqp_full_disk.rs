@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use highwater_amqp::methods::ConnectionClose;
-use highwater_amqp::{Method, Table};
+use highwater_amqp_wire::methods::ConnectionClose;
+use highwater_amqp_wire::{Method, Table};
 use highwater_storage::disk::SimDisk;
 use highwater_types::ErrorCode;
 use tokio::time::sleep;

@@ -3,10 +3,16 @@
 //!
 //! The test replaces the logging of its process, so it runs in a process of its own.
 
-use highwater_kafka::Api;
-use highwater_kafka::messages::alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse};
-use highwater_kafka::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
-use highwater_kafka::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse};
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::alter_client_quotas::{
+    AlterClientQuotasRequest, AlterClientQuotasResponse,
+};
+use highwater_kafka_wire::messages::create_topics::{
+    CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
+};
+use highwater_kafka_wire::messages::delete_topics::{
+    DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
+};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;

@@ -2,14 +2,14 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use highwater_amqp::ReplyCode;
-use highwater_amqp::methods::BasicQos;
-use highwater_kafka::Api;
-use highwater_kafka::messages::alter_user_scram_credentials::{
+use highwater_amqp_wire::ReplyCode;
+use highwater_amqp_wire::methods::BasicQos;
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ScramCredentialUpsertion,
 };
-use highwater_kafka::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use highwater_kafka::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use highwater_kafka_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use highwater_kafka_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::{Client, ClientConfig, ProducerConfig, ProducerRecord};
-use highwater_kafka::messages::fetch::{
+use highwater_kafka_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
-use highwater_kafka::messages::metadata::{MetadataRequest, MetadataResponse};
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
+use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_server::NodeConfig;
 use highwater_types::{NodeId, PartitionIndex};
 use parking_lot::Mutex;

@@ -1,10 +1,10 @@
 //! Tests that a topic's `compression.type` decides the stored codec, whichever protocol brings the records.
 
 use bytes::Bytes;
-use highwater_kafka::messages::produce::{
+use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_proto::v1;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
 use highwater_records::{BatchBuilder, Compression, split_batches};

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use highwater_amqp::methods::{BasicPublish, ExchangeDeclare, QueueBind};
-use highwater_amqp::{Array, Properties, ReplyCode, Table, Value};
+use highwater_amqp_wire::methods::{BasicPublish, ExchangeDeclare, QueueBind};
+use highwater_amqp_wire::{Array, Properties, ReplyCode, Table, Value};
 use highwater_client::{Client, ClientError, ErrorCode};
 
 use crate::support::amqp_client::{AmqpClient, Delivery, with_amqp};

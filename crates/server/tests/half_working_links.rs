@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use highwater_kafka::Api;
-use highwater_kafka::messages::metadata::{MetadataRequest, MetadataResponse};
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_proto::v1;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;

@@ -2,18 +2,20 @@
 
 use std::fmt::Debug;
 
-use highwater_kafka::messages::consumer_group_describe::{
+use highwater_kafka_wire::messages::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
 };
-use highwater_kafka::messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
-use highwater_kafka::messages::describe_share_group_offsets::{
+use highwater_kafka_wire::messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
+use highwater_kafka_wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, RequestGroup, RequestTopic,
 };
-use highwater_kafka::messages::share_group_describe::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
-use highwater_kafka::messages::share_group_heartbeat::{
+use highwater_kafka_wire::messages::share_group_describe::{
+    ShareGroupDescribeRequest, ShareGroupDescribeResponse,
+};
+use highwater_kafka_wire::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
-use highwater_kafka::{Api, ErrorCode as Kafka};
+use highwater_kafka_wire::{Api, ErrorCode as Kafka};
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;

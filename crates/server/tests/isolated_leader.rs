@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use highwater_kafka::Api;
-use highwater_kafka::messages::metadata::{MetadataRequest, MetadataResponse};
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use tokio::sync::mpsc;
@@ -188,7 +188,7 @@ async fn an_isolated_node_names_all_brokers_and_sends_its_clients_away() {
     let (mut client, request) = (KafkaClient::connect(&nodes[0]).await, MetadataRequest::default());
     let metadata: MetadataResponse = client.call(Api::Metadata, &request).await;
     assert_eq!(metadata.brokers.len(), 3);
-    assert_eq!(publisher.closed().await, highwater_amqp::ReplyCode::ConnectionForced.code());
+    assert_eq!(publisher.closed().await, highwater_amqp_wire::ReplyCode::ConnectionForced.code());
     client.send(Api::Metadata, 12, &request).await;
     assert_eq!(client.receive_encoded().await, None);
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use highwater_kafka::messages::{
+use highwater_kafka_wire::messages::{
     add_offsets_to_txn, add_partitions_to_txn, alter_client_quotas, alter_configs,
     alter_partition_reassignments, alter_replica_log_dirs, alter_share_group_offsets,
     alter_user_scram_credentials, consumer_group_describe, consumer_group_heartbeat, create_acls,
@@ -18,7 +18,7 @@ use highwater_kafka::messages::{
     offset_fetch, offset_for_leader_epoch, produce, share_acknowledge, share_fetch, share_group_describe,
     share_group_heartbeat, sync_group, txn_offset_commit, write_txn_markers,
 };
-use highwater_kafka::{Api, ErrorCode as Kafka};
+use highwater_kafka_wire::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use uuid::Uuid;

@@ -1,11 +1,11 @@
 //! Tests that the access rules that Kafka's tools add apply, and that these tools and Highwater's own administer the
 //! same rules.
 
-use highwater_kafka::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
-use highwater_kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse};
-use highwater_kafka::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
-use highwater_kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use highwater_kafka::{Api, ErrorCode as Kafka};
+use highwater_kafka_wire::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
+use highwater_kafka_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse};
+use highwater_kafka_wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
+use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use highwater_kafka_wire::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
 use highwater_proto::v1::access_service_client::AccessServiceClient;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
@@ -104,7 +104,7 @@ async fn without_logins_a_denial_applies_to_every_protocol_until_it_is_removed()
     node.create("orders", 1, &[]).await;
     node.create("orders-elsewhere", 1, &[]).await;
     let mut worker = AmqpClient::connect(&node).await;
-    worker.declare("jobs", highwater_amqp::Table::default()).await;
+    worker.declare("jobs", highwater_amqp_wire::Table::default()).await;
     let (mut kafka, log) = (KafkaClient::connect(&node).await, node.log().await);
     let groups = GroupServiceClient::new(node.connect().await);
     for group in ["billing", "payroll"] {

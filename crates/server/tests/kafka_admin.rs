@@ -3,50 +3,52 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_kafka::messages::alter_configs::{AlterConfigsRequest, AlterConfigsResponse};
-use highwater_kafka::messages::alter_partition_reassignments::{
+use highwater_kafka_wire::messages::alter_configs::{AlterConfigsRequest, AlterConfigsResponse};
+use highwater_kafka_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
     ReassignableTopic,
 };
-use highwater_kafka::messages::alter_replica_log_dirs::{
+use highwater_kafka_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse,
 };
-use highwater_kafka::messages::create_partitions::{
+use highwater_kafka_wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
 };
-use highwater_kafka::messages::create_topics::{
+use highwater_kafka_wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatableTopicResult,
     CreateTopicsRequest, CreateTopicsResponse,
 };
-use highwater_kafka::messages::delete_records::{
+use highwater_kafka_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
-use highwater_kafka::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse};
-use highwater_kafka::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
-use highwater_kafka::messages::describe_configs::{
+use highwater_kafka_wire::messages::delete_topics::{
+    DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
+};
+use highwater_kafka_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use highwater_kafka_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
 };
-use highwater_kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
-use highwater_kafka::messages::describe_producers::{
+use highwater_kafka_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+use highwater_kafka_wire::messages::describe_producers::{
     self, DescribeProducersRequest, DescribeProducersResponse,
 };
-use highwater_kafka::messages::describe_quorum::{self, DescribeQuorumRequest, DescribeQuorumResponse};
-use highwater_kafka::messages::describe_topic_partitions::{
+use highwater_kafka_wire::messages::describe_quorum::{self, DescribeQuorumRequest, DescribeQuorumResponse};
+use highwater_kafka_wire::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
 };
-use highwater_kafka::messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
-use highwater_kafka::messages::incremental_alter_configs::{
+use highwater_kafka_wire::messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
+use highwater_kafka_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
-use highwater_kafka::messages::list_config_resources::{
+use highwater_kafka_wire::messages::list_config_resources::{
     ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
-use highwater_kafka::messages::list_partition_reassignments::{
+use highwater_kafka_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
-use highwater_kafka::messages::metadata::{MetadataRequest, MetadataResponse};
-use highwater_kafka::messages::{alter_configs, elect_leaders};
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
+use highwater_kafka_wire::messages::{alter_configs, elect_leaders};
+use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_proto::v1::ConfigSource;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
@@ -528,7 +530,7 @@ async fn the_cluster_its_resources_and_its_partitions_are_listed() {
     assert_eq!(pages, ["a-0 a-1", "b-0 b-1", "b-2"]);
     let cursor = Some(Cursor { topic_name: "a".to_owned(), partition_index: -1 });
     let topics =
-        vec![highwater_kafka::messages::describe_topic_partitions::TopicRequest { name: "a".to_owned() }];
+        vec![highwater_kafka_wire::messages::describe_topic_partitions::TopicRequest { name: "a".to_owned() }];
     let invalid = DescribeTopicPartitionsRequest { topics, cursor, ..Default::default() };
     let rejected: DescribeTopicPartitionsResponse = client.call(Api::DescribeTopicPartitions, &invalid).await;
     assert_eq!(rejected.topics[0].error_code, ErrorCode::InvalidRequest.code());

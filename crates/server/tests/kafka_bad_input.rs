@@ -1,11 +1,11 @@
 //! Tests connections to the Kafka listener that send something else than Kafka's requests, or only a part of a request.
 //! The node closes such a connection and logs what it received. Other clients are not affected.
 
-use highwater_kafka::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use highwater_kafka::messages::produce::{
+use highwater_kafka_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_storage::disk::SimDisk;

@@ -4,16 +4,20 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_kafka::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
-use highwater_kafka::messages::describe_groups::{
+use highwater_kafka_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
+use highwater_kafka_wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
 };
-use highwater_kafka::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use highwater_kafka::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
-use highwater_kafka::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
-use highwater_kafka::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
-use highwater_kafka::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use highwater_kafka_wire::messages::join_group::{
+    JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
+};
+use highwater_kafka_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
+use highwater_kafka_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use highwater_kafka_wire::messages::sync_group::{
+    SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
+};
+use highwater_kafka_wire::{Api, ErrorCode};
 
 use crate::support::kafka_client::KafkaClient;
 use crate::support::{TestNode, soon, with_kafka};

@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use highwater_kafka::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use highwater_kafka::messages::offset_commit::{
+use highwater_kafka_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use highwater_kafka_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
-use highwater_kafka::messages::offset_delete::{
+use highwater_kafka_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic, OffsetDeleteResponse,
 };
-use highwater_kafka::messages::offset_fetch::{
+use highwater_kafka_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
     OffsetFetchResponse, OffsetFetchResponseTopics,
 };
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use uuid::Uuid;
@@ -81,7 +81,7 @@ async fn fetch(
 /// Returns one row per partition: topic, partition index, offset and error code.
 fn flat(topics: &[OffsetFetchResponseTopics]) -> Vec<(String, i32, i64, i16)> {
     let partitions = topics.iter().flat_map(|topic| {
-        let row = |partition: &highwater_kafka::messages::offset_fetch::OffsetFetchResponsePartitions| {
+        let row = |partition: &highwater_kafka_wire::messages::offset_fetch::OffsetFetchResponsePartitions| {
             (topic.name.clone(), partition.partition_index, partition.committed_offset, partition.error_code)
         };
         topic.partitions.iter().map(row).collect::<Vec<_>>()

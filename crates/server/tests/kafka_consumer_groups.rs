@@ -3,20 +3,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use highwater_kafka::messages::consumer_group_describe::{
+use highwater_kafka_wire::messages::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
 };
-use highwater_kafka::messages::consumer_group_heartbeat::{
+use highwater_kafka_wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-use highwater_kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use highwater_kafka::messages::offset_commit::{
+use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use highwater_kafka_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
-use highwater_kafka::messages::offset_fetch::{
+use highwater_kafka_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
 };
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_server::NodeConfig;
 use uuid::Uuid;
 

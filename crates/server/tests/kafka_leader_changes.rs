@@ -1,10 +1,10 @@
 //! Tests what Kafka's clients see when a leader is moved on purpose.
 
-use highwater_kafka::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use highwater_kafka::messages::produce::{
+use highwater_kafka_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_proto::v1;
 
 use crate::support::clusters::leader;

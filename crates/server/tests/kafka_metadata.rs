@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use highwater_kafka::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use highwater_kafka::messages::create_topics::{
+use highwater_kafka_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use highwater_kafka_wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
-use highwater_kafka::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
-use highwater_kafka::messages::describe_configs::{
+use highwater_kafka_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use highwater_kafka_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
-use highwater_kafka::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use highwater_kafka::messages::get_telemetry_subscriptions::{
+use highwater_kafka_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use highwater_kafka_wire::messages::get_telemetry_subscriptions::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
 };
-use highwater_kafka::messages::metadata::{
+use highwater_kafka_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
 };
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_server::NodeConfig;
 use tokio::time::sleep;
 

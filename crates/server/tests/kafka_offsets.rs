@@ -1,14 +1,14 @@
 //! Tests queries for offsets and leader epochs over Kafka's protocol: `ListOffsets` and `OffsetForLeaderEpoch`.
 
-use highwater_kafka::messages::list_offsets::{
+use highwater_kafka_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopic,
 };
-use highwater_kafka::messages::offset_for_leader_epoch::{
+use highwater_kafka_wire::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 };
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_types::TimestampMs;
 
 use crate::support::kafka_client::KafkaClient;

@@ -1,10 +1,10 @@
 //! Tests Kafka requests for several topics, of which the user may use only some.
 
-use highwater_kafka::messages::{
+use highwater_kafka_wire::messages::{
     alter_configs, alter_share_group_offsets as alter, create_partitions, delete_topics, fetch, metadata,
     offset_commit, offset_fetch,
 };
-use highwater_kafka::{Api, ErrorCode as Kafka};
+use highwater_kafka_wire::{Api, ErrorCode as Kafka};
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::{self, AccessOperation, ResourceKind};
 use uuid::Uuid;

@@ -1,13 +1,13 @@
 //! Tests idempotent producers that use Kafka's protocol.
 
-use highwater_kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use highwater_kafka::messages::list_offsets::{
+use highwater_kafka_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use highwater_kafka_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use highwater_kafka::messages::produce::{
+use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_records::BatchBuilder;
 use highwater_types::{Clock as _, ProducerEpoch, ProducerId, Sequence, SystemClock};
 

@@ -3,9 +3,11 @@
 
 use std::time::Duration;
 
-use highwater_kafka::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
-use highwater_kafka::messages::share_group_describe::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
-use highwater_kafka::{Api, ErrorCode as Kafka};
+use highwater_kafka_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use highwater_kafka_wire::messages::share_group_describe::{
+    ShareGroupDescribeRequest, ShareGroupDescribeResponse,
+};
+use highwater_kafka_wire::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use highwater_kafka::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
-use highwater_kafka::messages::{alter_share_group_offsets as alter, delete_share_group_offsets as delete};
-use highwater_kafka::{Api, ErrorCode as Kafka};
+use highwater_kafka_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
+use highwater_kafka_wire::messages::{
+    alter_share_group_offsets as alter, delete_share_group_offsets as delete,
+};
+use highwater_kafka_wire::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 

@@ -1,26 +1,26 @@
 //! Tests what Kafka's clients see of transactions, with both versions of KIP-890.
 
 use highwater_client::{Admin, Client, TopicPartition, v1};
-use highwater_kafka::messages::add_partitions_to_txn::{
+use highwater_kafka_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
-use highwater_kafka::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-use highwater_kafka::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use highwater_kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use highwater_kafka::messages::list_offsets::{
+use highwater_kafka_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use highwater_kafka_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use highwater_kafka_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use highwater_kafka_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use highwater_kafka::messages::offset_fetch::{
+use highwater_kafka_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestTopic, OffsetFetchResponse,
 };
-use highwater_kafka::messages::produce::{
+use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use highwater_kafka::messages::txn_offset_commit::{
+use highwater_kafka_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 };
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_records::BatchBuilder;
 use highwater_types::{Clock as _, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, SystemClock};
 

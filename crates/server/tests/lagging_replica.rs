@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use highwater_client::Client;
-use highwater_kafka::Api;
-use highwater_kafka::messages::metadata::{MetadataRequest, MetadataResponse};
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
 use tempfile::TempDir;

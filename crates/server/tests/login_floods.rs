@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use highwater_client::{Client as HighwaterClient, ClientConfig, Producer, ProducerConfig, ProducerRecord};
-use highwater_kafka::Api;
-use highwater_kafka::messages::metadata::{MetadataRequest, MetadataResponse};
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_server::NodeConfig;
 use highwater_tls::TlsConnector;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};

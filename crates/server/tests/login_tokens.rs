@@ -2,13 +2,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use highwater_amqp::methods::{BasicPublish, BasicQos, ConnectionUpdateSecret};
-use highwater_amqp::{Method, Properties, ReplyCode, Secret, Table};
+use highwater_amqp_wire::methods::{BasicPublish, BasicQos, ConnectionUpdateSecret};
+use highwater_amqp_wire::{Method, Properties, ReplyCode, Secret, Table};
 use highwater_client::{ClientConfig, Login};
-use highwater_kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use highwater_kafka::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use highwater_kafka::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
-use highwater_kafka::{Api, ErrorCode as Kafka};
+use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use highwater_kafka_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use highwater_kafka_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use highwater_kafka_wire::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_server::NodeConfig;

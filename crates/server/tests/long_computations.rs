@@ -5,8 +5,8 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use highwater_kafka::Api;
-use highwater_kafka::messages::list_offsets::{ListOffsetsRequest, ListOffsetsTopic};
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::list_offsets::{ListOffsetsRequest, ListOffsetsTopic};
 use highwater_proto::v1;
 use highwater_server::NodeConfig;
 use tokio::runtime::Builder;

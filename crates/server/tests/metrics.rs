@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use highwater_client::{Client, NewQueue, ProducerRecord, TransactionConfig};
-use highwater_kafka::Api;
-use highwater_kafka::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_server::NodeConfig;

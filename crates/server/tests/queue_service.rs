@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use highwater_amqp::methods::{BasicPublish, QueueDeclare};
-use highwater_amqp::{Properties, Table, Value};
+use highwater_amqp_wire::methods::{BasicPublish, QueueDeclare};
+use highwater_amqp_wire::{Properties, Table, Value};
 use highwater_proto::v1;
 use highwater_proto::v1::take_messages_request::Message as Wanted;
 use tokio::time::sleep;

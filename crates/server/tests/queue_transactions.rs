@@ -1,8 +1,8 @@
 //! Queues whose logs contain transactions: markers and aborted records are no messages, but those behind an open
 //! transaction are.
 
-use highwater_amqp::methods::{QueueDelete, QueuePurge};
-use highwater_amqp::{Method, ReplyCode, Value};
+use highwater_amqp_wire::methods::{QueueDelete, QueuePurge};
+use highwater_amqp_wire::{Method, ReplyCode, Value};
 use highwater_client::{Client, ProducerRecord, Transaction, TransactionConfig, TransactionalProducer};
 
 use crate::support::amqp_client::{AmqpClient, with_amqp};

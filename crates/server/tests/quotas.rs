@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use futures_util::stream;
-use highwater_amqp::Table;
-use highwater_kafka::messages::alter_client_quotas::{
+use highwater_amqp_wire::Table;
+use highwater_kafka_wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, AlterEntryData, OpData,
 };
-use highwater_kafka::messages::describe_client_quotas::{
+use highwater_kafka_wire::messages::describe_client_quotas::{
     ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData, ValueData,
 };
-use highwater_kafka::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use highwater_kafka::messages::produce::{
+use highwater_kafka_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use highwater_kafka::{Api, ErrorCode as Kafka};
+use highwater_kafka_wire::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
 use highwater_proto::v1::access_service_client::AccessServiceClient;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;

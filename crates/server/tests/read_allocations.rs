@@ -10,8 +10,8 @@ use std::alloc::System;
 use std::process::Command;
 
 use bytes::Bytes;
-use highwater_kafka::Api;
-use highwater_kafka::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use highwater_proto::v1;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::subscribe_request::Message as RequestMessage;

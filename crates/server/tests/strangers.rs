@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use highwater_amqp::PROTOCOL_HEADER;
-use highwater_kafka::Api;
-use highwater_kafka::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use highwater_kafka::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use highwater_amqp_wire::PROTOCOL_HEADER;
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use highwater_kafka_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
 use highwater_proto::internal::v1::{BirthRequest, IdentifyRequest, IdentifyResponse, NodeState};
 use highwater_proto::v1;

@@ -6,8 +6,8 @@ use highwater_client::{
     Client, ClientError, GroupConsumerConfig, Offset, PartitionIndex, ProducerRecord, TopicPartition,
     Transaction, TransactionConfig, TransactionalProducer, v1,
 };
-use highwater_kafka::Api;
-use highwater_kafka::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use highwater_records::split_compacted_batches;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;

@@ -5,9 +5,9 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::Violation;
 use highwater_client::Client;
 use highwater_crash::TestError;
-use highwater_promises::Violation;
 use highwater_table_load::{Broken, SECRET, TableLoad};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;

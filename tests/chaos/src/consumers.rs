@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::{Reader, Violation};
 use highwater_client::v1::OffsetPlace;
 use highwater_client::{
     Client, ClientError, ConsumedBatch, Consumer, ConsumerConfig, OutOfRange, StartPosition,
 };
 use highwater_crash::TestError;
 use highwater_crash::record::read_batch;
-use highwater_promises::{Reader, Violation};
 use highwater_types::{Offset, PartitionIndex};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};

@@ -13,9 +13,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::{GroupStats, Violation};
 use highwater_client::Client;
 use highwater_crash::TestError;
-use highwater_promises::{GroupStats, Violation};
 use highwater_types::Offset;
 use parking_lot::MutexGuard;
 use rand::rngs::SmallRng;

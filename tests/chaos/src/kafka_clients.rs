@@ -13,11 +13,11 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::Violation;
 use highwater_client::v1::OffsetPlace;
 use highwater_client::{Client, ConsumerConfig, StartPosition};
 use highwater_crash::TestError;
 use highwater_crash::command::run;
-use highwater_promises::Violation;
 use highwater_types::{Offset, PartitionIndex};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};

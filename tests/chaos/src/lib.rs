@@ -5,7 +5,7 @@
 //! them. Meanwhile, [`producers`], [`consumers`], a consumer [`group`], the workers of a [`queue`] and a
 //! [`watermark_probe`] generate load, together with [Apache Kafka clients](kafka_clients). One topic is [repeatedly deleted and
 //! recreated](recreated_topic). Half of the runs use TLS, and their clients [log in](secrets). The
-//! `highwater-promises` library checks everything the clients observe. The code for the nodes, the disks and
+//! `highwater-checker` library checks everything the clients observe. The code for the nodes, the disks and
 //! most faults is shared with the crash tests.
 //!
 //! Each run uses its own [`namespaces`] and leaves nothing behind.

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use highwater_checker::{RecordId, Violation};
 use highwater_client::{ClientError, Delivery, Producer, ProducerConfig, ProducerRecord};
 use highwater_crash::{TestError, record};
-use highwater_promises::{RecordId, Violation};
 use highwater_types::PartitionIndex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;

@@ -3,7 +3,7 @@
 //! well.
 //!
 //! At the end, the queue must become empty, a worker must have finished each confirmed message, and each rejected message
-//! must be among the dead letters. `highwater-promises` describes the other checks.
+//! must be among the dead letters. `highwater-checker` describes the other checks.
 
 pub(crate) mod events;
 mod state;
@@ -13,9 +13,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use highwater_checker::{Delivery, MessageOutcome, QueueHistory, QueueStats, RecordId, Violation};
 use highwater_client::{Client, ClientError, NewQueue, Queue};
 use highwater_crash::TestError;
-use highwater_promises::{Delivery, MessageOutcome, QueueHistory, QueueStats, RecordId, Violation};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};

@@ -14,10 +14,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use highwater_checker::Violation;
 use highwater_client::v1::DeleteTopicRequest;
 use highwater_client::{Client, ClientError};
 use highwater_crash::TestError;
-use highwater_promises::Violation;
 use highwater_types::{ErrorCode, Offset};
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::Violation;
 use highwater_crash::TestError;
 use highwater_crash::binary::binary;
 use highwater_crash::faults::requirements;
-use highwater_promises::Violation;
 use highwater_transaction_load::TransactionLoad;
 use highwater_types::Offset;
 use tokio::time::Instant;

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicU64;
 
-use highwater_promises::{History, Violation};
+use highwater_checker::{History, Violation};
 use parking_lot::Mutex;
 
 use crate::recreated_topic::Incarnation;

@@ -5,8 +5,8 @@ use std::fmt;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
+use highwater_checker::{GroupStats, RecordStats, Report, Violation};
 use highwater_crash::command::run;
-use highwater_promises::{GroupStats, RecordStats, Report, Violation};
 
 use crate::kafka_clients::KafkaStats;
 use crate::queue::QueueTotals;

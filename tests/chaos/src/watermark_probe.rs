@@ -5,9 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::Floor;
 use highwater_client::v1::OffsetPlace;
 use highwater_client::{Client, ClientError};
-use highwater_promises::Floor;
 use highwater_types::PartitionIndex;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;

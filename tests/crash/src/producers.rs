@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use highwater_checker::RecordId;
 use highwater_client::{Client, ClientConfig, Delivery, Producer, ProducerConfig, ProducerRecord};
-use highwater_promises::RecordId;
 use highwater_types::{Offset, PartitionIndex};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_checker::{History, ReadBatch, Reader};
 use highwater_client::v1::OffsetPlace;
 use highwater_client::{Client, ConsumerConfig, StartPosition};
-use highwater_promises::{History, ReadBatch, Reader};
 use highwater_types::{Offset, PartitionIndex};
 
 use crate::TestError;

@@ -2,8 +2,8 @@
 //! so a test can verify records without storing them.
 
 use bytes::Bytes;
+use highwater_checker::{ReadBatch, RecordId};
 use highwater_client::ConsumedBatch;
-use highwater_promises::{ReadBatch, RecordId};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 

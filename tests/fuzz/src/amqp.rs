@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use bytes::BytesMut;
-use highwater_amqp::methods::{BasicConsume, BasicPublish, ConnectionStartOk, QueueDeclare};
-use highwater_amqp::{
+use highwater_amqp_wire::methods::{BasicConsume, BasicPublish, ConnectionStartOk, QueueDeclare};
+use highwater_amqp_wire::{
     Array, ChannelNumber, Command, CommandAssembler, Content, Decoded, Frame, FrameLimits, FrameWriter,
     Properties, Table, Value,
 };

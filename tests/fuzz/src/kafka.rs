@@ -1,14 +1,14 @@
 //! Fuzz target for requests from Kafka clients. The Kafka port can receive arbitrary bytes.
 
 use bytes::Bytes;
-use highwater_kafka::messages::{
+use highwater_kafka_wire::messages::{
     create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
     fetch::{FetchPartition, FetchRequest, FetchTopic},
     join_group::{JoinGroupRequest, JoinGroupRequestProtocol},
     metadata::{MetadataRequest, MetadataRequestTopic},
     produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
 };
-use highwater_kafka::{Api, Frame, Message, Reader, Request, RequestHeader};
+use highwater_kafka_wire::{Api, Frame, Message, Reader, Request, RequestHeader};
 
 /// Size of the length prefix of a frame. The target expects requests without this prefix.
 const LENGTH_BYTES: usize = 4;

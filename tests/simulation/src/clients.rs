@@ -28,9 +28,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_archive::SimBucket;
+use highwater_checker::{History, ReadBatch, RecordId, Violation};
 use highwater_client::v1::CreateTopicRequest;
 use highwater_client::{Client, ClientConfig, ConsumedBatch};
-use highwater_promises::{History, ReadBatch, RecordId, Violation};
 use highwater_types::PartitionIndex;
 use parking_lot::Mutex;
 use tokio::sync::watch;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use highwater_promises::{GroupHistory, GroupViolation, History};
+use highwater_checker::{GroupHistory, GroupViolation, History};
 use highwater_types::Offset;
 use parking_lot::Mutex;
 

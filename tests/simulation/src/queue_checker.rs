@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_client::QueueMessage;
-use highwater_promises::{
+use highwater_checker::{
     Delivery, History, KnownLength, MessageOutcome, QueueHistory, QueueStats, QueueViolation, RecordId,
     Violation,
 };
+use highwater_client::QueueMessage;
 use highwater_types::Offset;
 use parking_lot::Mutex;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_amqp::ReplyCode;
-use highwater_amqp::methods::BasicRecoverOk;
+use highwater_amqp_wire::ReplyCode;
+use highwater_amqp_wire::methods::BasicRecoverOk;
 use highwater_queues::message::{PublishedMessage, set_delivery_count};
 use highwater_queues::{Held, Rejectable};
 

@@ -7,8 +7,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use highwater_amqp::ReplyCode;
-use highwater_amqp::methods::{
+use highwater_amqp_wire::ReplyCode;
+use highwater_amqp_wire::methods::{
     BasicCancel, BasicCancelOk, BasicConsume, BasicConsumeOk, BasicDeliver, BasicGet, BasicGetEmpty, BasicGetOk,
 };
 use highwater_gateway::{BrokerError, to};

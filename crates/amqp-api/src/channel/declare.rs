@@ -1,10 +1,10 @@
 //! Declares and deletes exchanges and queues, and binds them.
 
-use highwater_amqp::methods::{
+use highwater_amqp_wire::methods::{
     ExchangeBindOk, ExchangeDeclare, ExchangeDeclareOk, ExchangeDelete, ExchangeDeleteOk, ExchangeUnbindOk,
     QueueBindOk, QueueDeclare, QueueDeclareOk, QueueDelete, QueueDeleteOk, QueuePurgeOk, QueueUnbindOk,
 };
-use highwater_amqp::{Method, ReplyCode, Table};
+use highwater_amqp_wire::{Method, ReplyCode, Table};
 use highwater_consumer_groups::share::ShareBacklog;
 use highwater_gateway::to;
 use highwater_routing::{Binding, Destination, Queue, QueueProperties};

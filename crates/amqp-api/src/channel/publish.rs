@@ -1,7 +1,7 @@
 //! Publishes the client's messages: finds their queues, appends them, and confirms them once they are durable.
 
-use highwater_amqp::methods::{BasicAck, BasicNack, BasicPublish, BasicReturn};
-use highwater_amqp::{Content, Method, Properties, ReplyCode};
+use highwater_amqp_wire::methods::{BasicAck, BasicNack, BasicPublish, BasicReturn};
+use highwater_amqp_wire::{Content, Method, Properties, ReplyCode};
 use highwater_gateway::quotas::Counted;
 use highwater_queues::carbon_copies::take_copy_keys;
 use highwater_queues::confirms::Confirm;

@@ -2,8 +2,8 @@
 //! node replaces the name with the client's address. Whoever gets the request publishes the reply to the address.
 
 use bytes::Bytes;
-use highwater_amqp::methods::{BasicConsume, BasicConsumeOk, BasicDeliver};
-use highwater_amqp::{Properties, ReplyCode};
+use highwater_amqp_wire::methods::{BasicConsume, BasicConsumeOk, BasicDeliver};
+use highwater_amqp_wire::{Properties, ReplyCode};
 use highwater_gateway::ReplyMailbox;
 use highwater_proto::v1;
 use highwater_queues::message::{content_bytes, read_record};

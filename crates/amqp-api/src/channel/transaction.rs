@@ -3,8 +3,8 @@
 //! The messages are stored first, then the acknowledgements. If the node fails in between, nothing is lost, but messages
 //! are delivered again. Like in RabbitMQ, a transaction with several queues is not atomic.
 
-use highwater_amqp::ReplyCode;
-use highwater_amqp::methods::{TxCommitOk, TxRollbackOk, TxSelectOk};
+use highwater_amqp_wire::ReplyCode;
+use highwater_amqp_wire::methods::{TxCommitOk, TxRollbackOk, TxSelectOk};
 use highwater_gateway::{ByteBudget, BytesPermit};
 use highwater_types::limits::AMQP_TRANSACTION_BYTES_MAX;
 

@@ -11,10 +11,10 @@ mod summary;
 
 use std::time::Duration;
 
+use highwater_checker::History;
 use highwater_cli::error::CliError;
 use highwater_cli::output::print_text;
 use highwater_client::{Client, ClientConfig, v1};
-use highwater_promises::History;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::dev::{Layout, LocalCluster, NodeSignal, send_signal};

@@ -1,7 +1,7 @@
 //! Output of `cluster status`: problems and notices with advice on what to do, followed by the nodes.
 
 use highwater_cli::output::{Screen, Tone, bytes, counted};
-use highwater_health::{Backup, Balancing, ClusterStatus};
+use highwater_diagnosis::{Backup, Balancing, ClusterStatus};
 
 use super::node::node_table;
 use super::{cluster_label, ids};

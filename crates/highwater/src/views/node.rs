@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_cli::output::{Cell, Screen, Table, Tone, bytes, span};
-use highwater_health::{MetadataRole, NodeMode, NodeView};
+use highwater_diagnosis::{MetadataRole, NodeMode, NodeView};
 
 /// Returns the node's state in one or two words.
 fn state(node: &NodeView) -> Cell {

@@ -2,8 +2,10 @@
 
 use std::net::TcpStream;
 
-use highwater_kafka::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
-use highwater_kafka::{Api, ErrorCode};
+use highwater_kafka_wire::messages::join_group::{
+    JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
+};
+use highwater_kafka_wire::{Api, ErrorCode};
 
 use crate::released::kafka_call;
 

@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use highwater_kafka::{Api, Frame, Message, RequestHeader};
+use highwater_kafka_wire::{Api, Frame, Message, RequestHeader};
 
 /// Sends a request in the given version, and returns the response.
 pub(crate) fn call<A: Message>(node: &mut TcpStream, api: Api, version: i16, request: &impl Message) -> A {

@@ -5,8 +5,8 @@ use std::net::TcpStream;
 use std::path::Path;
 
 use highwater_client::Client;
-use highwater_kafka::Api;
-use highwater_kafka::messages::describe_share_group_offsets::{
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, RequestGroup,
 };
 use serde_json::Value;

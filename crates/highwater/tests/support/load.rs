@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use highwater_checker::{History, ReadBatch, Reader, RecordId, Violation};
 use highwater_client::{Client, ClientConfig, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition};
-use highwater_promises::{History, ReadBatch, Reader, RecordId, Violation};
 use highwater_types::PartitionIndex;
 use tokio::runtime::Runtime;
 use tokio::task::{JoinHandle, JoinSet};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_gateway::PartitionRead;
-use highwater_kafka::messages::fetch::FetchRequest;
+use highwater_kafka_wire::messages::fetch::FetchRequest;
 use tokio::time::Instant;
 
 use super::{Reads, isolation_of};

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
-use highwater_amqp::methods::{
+use highwater_amqp_wire::methods::{
     BasicAck, BasicConsume, BasicGet, BasicPublish, BasicQos, BasicReject, ChannelCloseOk, ChannelOpen,
     ConfirmSelect, ConnectionClose, ConnectionCloseOk, ConnectionOpen, ConnectionStartOk, ConnectionTuneOk,
     ExchangeDeclare, QueueBind, QueueDeclare, QueueDeclareOk,
 };
-use highwater_amqp::{
+use highwater_amqp_wire::{
     ChannelNumber, Command, CommandAssembler, Content, Decoded, Frame, FrameKind, FrameLimits, FrameWriter,
     Method, PROTOCOL_HEADER, Properties, Secret, Table, Value,
 };

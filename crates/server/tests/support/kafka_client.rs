@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use highwater_kafka::messages::incremental_alter_configs::{
+use highwater_kafka_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
-use highwater_kafka::{Api, Frame, Message, RequestHeader, Version};
+use highwater_kafka_wire::{Api, Frame, Message, RequestHeader, Version};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio::net::TcpStream;
 

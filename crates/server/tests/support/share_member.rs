@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use highwater_kafka::Api;
-use highwater_kafka::messages::share_acknowledge::{
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
 };
-use highwater_kafka::messages::share_fetch::{
+use highwater_kafka_wire::messages::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest, ShareFetchResponse,
 };
-use highwater_kafka::messages::share_group_heartbeat::{
+use highwater_kafka_wire::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
 use highwater_records::split_compacted_batches;

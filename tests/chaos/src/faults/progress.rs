@@ -3,10 +3,10 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use highwater_checker::RecordId;
 use highwater_client::v1::{GetClusterStatusResponse, NodeStatus};
 use highwater_client::{ProducerConfig, ProducerRecord};
 use highwater_crash::{TestError, record};
-use highwater_promises::RecordId;
 use highwater_types::PartitionIndex;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 

@@ -5,8 +5,8 @@ use std::io::PipeReader;
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 
+use highwater_checker::{GroupHistory, GroupStats, GroupViolation, Violation};
 use highwater_crash::TestError;
-use highwater_promises::{GroupHistory, GroupStats, GroupViolation, Violation};
 use highwater_types::Offset;
 use parking_lot::Mutex;
 use tokio::time::Instant;

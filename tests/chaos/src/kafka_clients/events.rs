@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_promises::Violation;
+use highwater_checker::Violation;
 use serde::Deserialize;
 
 use super::KafkaStats;

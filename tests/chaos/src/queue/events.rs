@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use highwater_promises::RecordId;
+use highwater_checker::RecordId;
 use highwater_types::Offset;
 use serde::{Deserialize, Serialize};
 

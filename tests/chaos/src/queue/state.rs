@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_promises::{Delivery, KnownLength, MessageOutcome, QueueHistory, QueueViolation, RecordId};
+use highwater_checker::{Delivery, KnownLength, MessageOutcome, QueueHistory, QueueViolation, RecordId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

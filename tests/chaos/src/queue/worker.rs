@@ -4,8 +4,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use highwater_checker::RecordId;
 use highwater_client::{Client, HeldMessage, Queue};
-use highwater_promises::RecordId;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::watch;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use highwater_checker::{Reader, Violation};
 use highwater_client::{Client, ClientError, ConsumerConfig, StartPosition};
-use highwater_promises::{Reader, Violation};
 use highwater_types::{Offset, PartitionIndex};
 use tokio::time::sleep;
 

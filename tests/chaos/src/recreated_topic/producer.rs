@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use highwater_checker::{RecordId, Violation};
 use highwater_client::{Client, ClientError, Delivery, Producer, ProducerConfig, ProducerRecord};
 use highwater_crash::{TestError, record};
-use highwater_promises::{RecordId, Violation};
 use highwater_types::PartitionIndex;
 use tokio::task::JoinSet;
 use tokio::time::sleep;

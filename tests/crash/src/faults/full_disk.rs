@@ -7,11 +7,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_checker::RecordId;
 use highwater_client::v1::{AlterTopicConfigsRequest, DeleteRecordsPartition, DeleteRecordsRequest};
 use highwater_client::{
     Client, ClientError, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartPosition,
 };
-use highwater_promises::RecordId;
 use highwater_types::{ErrorCode, PartitionIndex, limits};
 
 use super::{bounds, check, check_contains, check_exit, printed, wait_until};

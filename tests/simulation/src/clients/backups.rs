@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_archive::{BucketFaults, RestorePoint, SimBucket};
+use highwater_checker::Violation;
 use highwater_client::v1::{self, OffsetPlace};
 use highwater_client::{Client, ClientError, ConsumerConfig, Record, StartPosition};
-use highwater_promises::Violation;
 use highwater_types::{Offset, PartitionIndex, RestorePointId};
 use tokio::time::{sleep, timeout};
 

@@ -9,17 +9,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::{Client, Consumer, ConsumerConfig, OutOfRange, StartPosition};
-use highwater_kafka::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use highwater_kafka::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use highwater_kafka::messages::join_group::{
+use highwater_kafka_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use highwater_kafka_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use highwater_kafka_wire::messages::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, JoinGroupResponseMember,
 };
-use highwater_kafka::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
-use highwater_kafka::messages::offset_commit::{
+use highwater_kafka_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
+use highwater_kafka_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
-use highwater_kafka::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
-use highwater_kafka::{Api, ErrorCode, Message};
+use highwater_kafka_wire::messages::sync_group::{
+    SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
+};
+use highwater_kafka_wire::{Api, ErrorCode, Message};
 use highwater_types::Offset;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 

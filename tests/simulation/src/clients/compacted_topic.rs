@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_kafka::Api;
-use highwater_kafka::messages::incremental_alter_configs::{
+use highwater_kafka_wire::Api;
+use highwater_kafka_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 use highwater_table_load::TableLoad;

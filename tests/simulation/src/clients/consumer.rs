@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::{Reader, Violation};
 use highwater_client::{ClientError, Consumer, ConsumerConfig, StartPosition};
-use highwater_promises::{Reader, Violation};
 use highwater_types::{ErrorCode, Offset};
 use tokio::time::{sleep, timeout};
 

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::{Reader, RecordId};
 use highwater_client::v1::{OffsetPlace, PartitionProblem};
 use highwater_client::{Client, ClientError, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition};
-use highwater_promises::{Reader, RecordId};
 use highwater_types::Offset;
 use tokio::time::{sleep, timeout};
 

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use highwater_kafka::{Api, Frame, Message, RequestHeader};
+use highwater_kafka_wire::{Api, Frame, Message, RequestHeader};
 use highwater_peer::PeerStream;
 use highwater_tls::Application;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

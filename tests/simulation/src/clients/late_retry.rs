@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use highwater_kafka::messages::produce::{
+use highwater_checker::{RecordId, Violation};
+use highwater_kafka_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use highwater_kafka::{Api, Message};
-use highwater_promises::{RecordId, Violation};
+use highwater_kafka_wire::{Api, Message};
 use highwater_records::BatchBuilder;
 use highwater_types::{Clock as _, Offset, ProducerEpoch, ProducerId, Sequence};
 use tokio::time::{sleep, timeout};

@@ -14,9 +14,9 @@ pub(crate) mod stubs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::Violation;
 use highwater_client::v1::{CreateQueueRequest, CreateTopicRequest, QueueOverflow};
 use highwater_client::{Client, ClientError};
-use highwater_promises::Violation;
 use highwater_types::PartitionIndex;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};

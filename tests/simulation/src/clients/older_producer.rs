@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use highwater_kafka::messages::add_partitions_to_txn::{
+use highwater_checker::TransactionOutcome;
+use highwater_kafka_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
-use highwater_kafka::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-use highwater_kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use highwater_kafka::messages::produce::{
+use highwater_kafka_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use highwater_kafka_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use highwater_kafka::{Api, ErrorCode, Message};
-use highwater_promises::TransactionOutcome;
+use highwater_kafka_wire::{Api, ErrorCode, Message};
 use highwater_records::BatchBuilder;
 use highwater_transaction_load::{Ledger, PARTITIONS, TOPIC, TRANSACTION_TIMEOUT};
 use highwater_types::{ProducerEpoch, ProducerId, Sequence, TimestampMs};

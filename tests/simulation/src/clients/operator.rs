@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::Violation;
 use highwater_client::Client;
 use highwater_client::v1::AlterClusterSettingsRequest;
-use highwater_promises::Violation;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{CALL_TIMEOUT, Shared};

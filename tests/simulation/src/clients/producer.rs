@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::{RecordId, Violation};
 use highwater_client::{ClientError, Delivery, ProducerConfig, ProducerRecord};
-use highwater_promises::{RecordId, Violation};
 use tokio::time::{Instant, sleep};
 
 use super::operator::PAUSE_MAX;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use highwater_checker::{RecordId, Violation};
 use highwater_client::v1::NodeStatus;
 use highwater_client::{Client, Producer, ProducerConfig, ProducerRecord};
-use highwater_promises::{RecordId, Violation};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::{CALL_TIMEOUT, Shared, value_of};

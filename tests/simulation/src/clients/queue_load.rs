@@ -5,9 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::RecordId;
 use highwater_client::v1::{OffsetPlace, TransferLeaderRequest};
 use highwater_client::{Client, ClientError, NewQueue, QueueMessage, QueueWorkerConfig};
-use highwater_promises::RecordId;
 use highwater_types::topic_name::GROUPS_TOPIC;
 use highwater_types::{Offset, PartitionIndex};
 use tokio::time::{sleep, timeout};

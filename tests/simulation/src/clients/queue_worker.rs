@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use highwater_checker::{RecordId, Violation};
 use highwater_client::{ClientError, HeldMessage, Queue};
-use highwater_promises::{RecordId, Violation};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::queue_load::QUEUE;

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use highwater_checker::Violation;
 use highwater_client::v1::{CreateTopicRequest, OffsetPlace, ReplaceNodeRequest};
 use highwater_client::{Client, ClientError, ProducerConfig, ProducerRecord};
-use highwater_promises::Violation;
 use highwater_types::{Offset, PartitionIndex};
 use tokio::time::{sleep, timeout};
 

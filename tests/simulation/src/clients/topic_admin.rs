@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::{Floor, Violation};
 use highwater_client::v1::{
     CreateTopicRequest, DeleteRecordsPartition, DeleteRecordsRequest, DeleteTopicRequest, delete_records_result,
 };
 use highwater_client::{Client, ClientError, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition};
-use highwater_promises::{Floor, Violation};
 use highwater_types::{ErrorCode, Offset};
 use tokio::time::{sleep, timeout};
 

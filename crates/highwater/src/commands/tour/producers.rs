@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use highwater_checker::{History, RecordId};
 use highwater_cli::error::CliError;
 use highwater_client::{Client, ClientError, Delivery, Producer, ProducerConfig, ProducerRecord};
-use highwater_promises::{History, RecordId};
 use highwater_types::{Offset, PartitionIndex};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use highwater_checker::{History, ReadBatch, Reader, RecordId};
 use highwater_cli::error::CliError;
 use highwater_client::{Client, ConsumerConfig, StartPosition};
-use highwater_promises::{History, ReadBatch, Reader, RecordId};
 use highwater_types::{Offset, PartitionIndex};
 use tokio::time::timeout;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use highwater_checker::{Report, Violation};
 use highwater_cli::output::{Table, bytes};
-use highwater_promises::{Report, Violation};
 use tokio::time::Instant;
 
 use super::producers::Produced;

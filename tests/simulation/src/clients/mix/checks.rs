@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use highwater_checker::Violation;
 use highwater_client::v1::OffsetPlace;
 use highwater_client::{ConsumerConfig, StartPosition};
-use highwater_promises::Violation;
 use highwater_types::{ErrorCode, Offset};
 use parking_lot::Mutex;
 use tokio::time::timeout;

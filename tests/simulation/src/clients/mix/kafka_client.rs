@@ -3,24 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use highwater_kafka::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use highwater_kafka::messages::add_partitions_to_txn::{
+use highwater_checker::Violation;
+use highwater_kafka_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use highwater_kafka_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
-use highwater_kafka::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-use highwater_kafka::messages::fetch::{
+use highwater_kafka_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use highwater_kafka_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
-use highwater_kafka::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use highwater_kafka::messages::produce::{
+use highwater_kafka_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use highwater_kafka::messages::txn_offset_commit::{
+use highwater_kafka_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 };
-use highwater_kafka::{Api, Message};
-use highwater_promises::Violation;
+use highwater_kafka_wire::{Api, Message};
 use highwater_records::{BatchBuilder, split_compacted_batches};
 use highwater_types::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use parking_lot::Mutex;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_promises::Violation;
+use highwater_checker::Violation;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::model::Log;

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::future::ready;
 
+use highwater_checker::{RecordId, Violation};
 use highwater_client::v1::{
     CommitRequest, EndTransactionRequest, InitTransactionsRequest, NewRecord, StoredRecord, WriteRequest,
 };
-use highwater_promises::{RecordId, Violation};
 use highwater_types::ErrorCode;
 use parking_lot::Mutex;
 

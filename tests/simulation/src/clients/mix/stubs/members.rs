@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::time::Duration;
 
+use highwater_checker::Violation;
 use highwater_client::v1::{CommitRequest, PollRequest, PollResponse};
-use highwater_promises::Violation;
 use highwater_types::ErrorCode;
 use parking_lot::Mutex;
 use tokio::time::sleep;

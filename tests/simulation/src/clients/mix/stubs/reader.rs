@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use highwater_checker::{ReadBatch, Reader, RecordId, Violation};
 use highwater_client::v1::{ReadRequest, ReadResponse, StoredRecord, WriteResponse};
-use highwater_promises::{ReadBatch, Reader, RecordId, Violation};
 use highwater_types::{Offset, PartitionIndex};
 use tokio::time::sleep;
 

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
+use highwater_checker::Violation;
 use highwater_client::v1::record_service_client::RecordServiceClient;
 use highwater_client::v1::transaction_service_client::TransactionServiceClient;
 use highwater_client::v1::work_service_client::WorkServiceClient;
 use highwater_client::v1::{self, ErrorDetail};
-use highwater_promises::Violation;
 use highwater_types::ErrorCode;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use highwater_checker::{RecordId, Violation};
 use highwater_client::v1::{ExtendRequest, LeasedMessage, Outcome, SettleRequest, TakeRequest};
-use highwater_promises::{RecordId, Violation};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 

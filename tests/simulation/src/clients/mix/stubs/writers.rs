@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use highwater_checker::{RecordId, Violation};
 use highwater_client::v1::{AddPartitionsRequest, InitWriterRequest, NewRecord, WriteRequest};
-use highwater_promises::{RecordId, Violation};
 use highwater_records::partition_for_key;
 use highwater_types::{ErrorCode, Offset};
 use tokio::time::{sleep, timeout};

@@ -1,8 +1,8 @@
 //! Compares the encoding with byte-exact examples, based on the AMQP 0-9-1 specification and RabbitMQ's errata.
 
 use bytes::{Bytes, BytesMut};
-use highwater_amqp::methods::{BasicAck, BasicDeliver, BasicPublish, ConnectionClose, QueueDeclare};
-use highwater_amqp::{
+use highwater_amqp_wire::methods::{BasicAck, BasicDeliver, BasicPublish, ConnectionClose, QueueDeclare};
+use highwater_amqp_wire::{
     Array, ChannelNumber, Command, Content, Decoded, Frame, FrameKind, FrameWriter, Method, Properties,
     ReplyCode, Table, UnsupportedProtocol, Value, take_protocol_header,
 };

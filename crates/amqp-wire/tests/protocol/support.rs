@@ -1,7 +1,7 @@
 //! Decodes frames and commands as a listener does.
 
 use bytes::BytesMut;
-use highwater_amqp::{
+use highwater_amqp_wire::{
     ChannelNumber, Command, CommandAssembler, DecodeError, Decoded, Frame, FrameLimits, FrameWriter,
 };
 

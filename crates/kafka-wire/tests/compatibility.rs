@@ -4,8 +4,8 @@ use std::fmt::Debug;
 use std::ops::RangeInclusive;
 
 use bytes::{Bytes, BytesMut};
-use highwater_kafka::messages::*;
-use highwater_kafka::{Api, Frame, Message, Reader, Version};
+use highwater_kafka_wire::messages::*;
+use highwater_kafka_wire::{Api, Frame, Message, Reader, Version};
 use kafka_protocol::messages as theirs;
 use kafka_protocol::protocol::{Decodable, Encodable, Message as TheirMessage};
 

@@ -1,8 +1,8 @@
 //! Tests truncated, oversized and misplaced input from clients.
 
 use bytes::{Bytes, BytesMut};
-use highwater_amqp::methods::{BasicPublish, QueuePurge};
-use highwater_amqp::{
+use highwater_amqp_wire::methods::{BasicPublish, QueuePurge};
+use highwater_amqp_wire::{
     ChannelNumber, CommandAssembler, Content, DecodeError, Decoded, Frame, FrameKind, FrameWriter, Malformed,
     Method, Properties, ReplyCode, Table,
 };

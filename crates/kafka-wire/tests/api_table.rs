@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
-use highwater_kafka::Api;
+use highwater_kafka_wire::Api;
 
 const FIRST_LINE: &str = "| API | versions |\n| --- | --- |\n";
 

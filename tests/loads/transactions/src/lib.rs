@@ -9,9 +9,9 @@ mod writer;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_checker::Violation;
 use highwater_client::v1::TransferLeaderRequest;
 use highwater_client::{Client, ClientError, NewTopic, TransactionConfig, TransactionalProducer};
-use highwater_promises::Violation;
 use highwater_types::topic_name::GROUPS_TOPIC;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};

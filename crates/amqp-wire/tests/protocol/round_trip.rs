@@ -1,8 +1,8 @@
 //! Tests that decoding returns exactly what was encoded, no matter where the received bytes are split.
 
 use bytes::{Bytes, BytesMut};
-use highwater_amqp::methods::{BasicDeliver, QueueBind};
-use highwater_amqp::{
+use highwater_amqp_wire::methods::{BasicDeliver, QueueBind};
+use highwater_amqp_wire::{
     Array, ChannelNumber, Command, CommandAssembler, Content, Decoded, Frame, FrameWriter, Properties,
     ShortString, Table, Value,
 };

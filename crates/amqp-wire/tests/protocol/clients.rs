@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 
 use bytes::{Bytes, BytesMut};
-use highwater_amqp::methods::BasicPublish;
-use highwater_amqp::{
+use highwater_amqp_wire::methods::BasicPublish;
+use highwater_amqp_wire::{
     Command, CommandAssembler, Content, Decoded, Frame, FrameWriter, Method, Table, Value, take_protocol_header,
 };
 
