@@ -13,10 +13,9 @@ pub mod retry_notice;
 pub mod runtime;
 pub mod serve_config;
 
-use highwater_system::allocator::Allocator;
 use mimalloc::MiMalloc;
 
 /// Nodes often allocate memory in one thread and free it in another. This causes lock contention in the C
 /// library's allocator, but not in mimalloc.
 #[global_allocator]
-static ALLOCATOR: Allocator<MiMalloc> = Allocator(MiMalloc);
+static ALLOCATOR: MiMalloc = MiMalloc;

@@ -164,9 +164,9 @@ impl RaftGroup {
         candidate: NodeId,
         last: Option<LogId>,
     ) -> Option<VoteReply> {
-        let vote = Vote { term: Term(vote.term.0 + 1), node: candidate, committed: false };
-        let request = VoteRequest { vote, last, is_leadership_transfer: true };
-        match self.informed_core().await.ok()?.vote(convert::raft_vote_request(request)).await {
+        let next = Vote { term: Term(vote.term.0 + 1), node: candidate, committed: false };
+        let request = VoteRequest { vote: next, last, is_leadership_transfer: true };
+        match self.informed_core().await.ok()?.vote(convert::raft_vote_request(request, Some(vote))).await {
             Ok(reply) => Some(convert::vote_reply(&reply)),
             Err(error) => {
                 tracing::debug!(group = %self.id(), %error, "the leadership could not be ended");

@@ -92,6 +92,6 @@ fn status_of(metrics: &RaftServerMetrics<Types>, applied_term: Term) -> RaftGrou
         is_serving: is_leader && (applied_term == term || mutant!(EarlyLeader)),
         quarantined: None,
         voters: membership.get_joint_config().iter().map(set).collect(),
-        learners: Arc::new(membership.learner_ids().map(NodeId).gather()),
+        learners: Arc::new(membership.non_write_voter_ids().map(NodeId).gather()),
     }
 }

@@ -11,8 +11,6 @@ pub enum Mutant {
     AckBeforeFsync = 1,
     /// A leader counts followers toward the majority before they respond.
     AckBeforeMajority,
-    /// A restarted leader continues to lead in its old term.
-    LeaderRestore,
     /// A checkpoint claims that entries are durable although they were only written, not synced.
     AppliedPastDurable,
     /// Corruption in the middle of the journal is treated as the journal's end, and everything after it is
@@ -169,10 +167,9 @@ pub enum Mutant {
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 75] = [
+    pub const ALL: [Self; 74] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
-        Self::LeaderRestore,
         Self::AppliedPastDurable,
         Self::TruncateMidLog,
         Self::LostVote,

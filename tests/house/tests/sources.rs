@@ -73,12 +73,7 @@ fn every_package_inherits_lints_and_fields_from_the_workspace() {
         if !inherits_lints {
             wrong.push(format!("{}: the lints", member.name));
         }
-        // A patched package must keep the version of the published package.
-        let is_patch = member.manifest_path.starts_with(root().join("patches"));
         for field in ["version", "edition", "rust-version", "license", "publish"] {
-            if is_patch && field == "version" {
-                continue;
-            }
             let is_published = field == "publish" && member.is_published();
             if !is_published && !text.contains(&format!("\n{field}.workspace = true\n")) {
                 wrong.push(format!("{}: {field}", member.name));

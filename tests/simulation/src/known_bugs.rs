@@ -125,7 +125,6 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
             vec![FaultKind::Blackout, FaultKind::PowerCut, FaultKind::CutInWrite, FaultKind::SlowDisk]
         }
         Mutant::AckBeforeMajority => vec![FaultKind::Isolate, FaultKind::Kill],
-        Mutant::LeaderRestore => vec![FaultKind::PowerCut, FaultKind::CutInWrite, FaultKind::SlowDisk],
         Mutant::LostVote | Mutant::OlderVote => {
             vec![FaultKind::Kill, FaultKind::PowerCut, FaultKind::CutPair, FaultKind::Isolate]
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_types::{RaftGroupId, mutant};
+use highwater_types::RaftGroupId;
 use openraft::{Config, SnapshotPolicy};
 
 use crate::error::ConsensusError;
@@ -35,9 +35,9 @@ pub(crate) fn core_config(group: RaftGroupId) -> Result<Arc<Config>, ConsensusEr
         heartbeat_interval: if is_metadata { 250 } else { 200 },
         election_timeout_min: if is_metadata { 1000 } else { VOTE_DEADLINE_MS },
         election_timeout_max: u64::try_from(lease(group).as_millis()).unwrap_or(u64::MAX),
-        // In a crash, a leader may lose the unsynced tail of its log, so it must not resume its term after a
-        // restart (R11).
-        enable_leader_restore: Some(mutant!(LeaderRestore)),
+        // A former leader would campaign at once when it starts. The driver must decide that, because the replica may
+        // have lost entries in a power cut (R20).
+        enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
         // The log itself is the data. Only retention decides what is purged, whether or not a snapshot exists
         // (R17).
@@ -46,8 +46,6 @@ pub(crate) fn core_config(group: RaftGroupId) -> Result<Arc<Config>, ConsensusEr
         max_payload_entries: ENTRIES_PER_REQUEST_MAX,
         api_channel_size: Some(CORE_QUEUE_LEN),
         notification_channel_size: Some(CORE_QUEUE_LEN),
-        // Nothing reads these statistics. Their six buffers would take 24 KiB in each group.
-        log_stage_capacity: Some(1),
         ..Config::default()
     };
     config.validate().map(Arc::new).map_err(|error| ConsensusError::Failed { reason: error.to_string() })

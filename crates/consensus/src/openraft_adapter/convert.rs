@@ -8,7 +8,7 @@ use highwater_types::{NodeId, RaftIndex, Term};
 use openraft::alias::{EntryOf, LogIdOf, SnapshotOf, VoteOf};
 use openraft::errors::{ClientWriteError, Fatal, RaftError};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest as RaftVoteRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest as RaftVoteRequest,
     VoteResponse,
 };
 use openraft::{EntryPayload, Snapshot, SnapshotMeta, StoredMembership};
@@ -123,37 +123,50 @@ pub(crate) fn raft_append(append: AppendEntries) -> Result<AppendEntriesRequest<
     })
 }
 
-pub(crate) fn append_reply(reply: AppendEntriesResponse<Types>) -> AppendReply {
-    match reply {
-        AppendEntriesResponse::Success => AppendReply::Stored,
-        AppendEntriesResponse::PartialSuccess(id) => AppendReply::StoredUpTo(id.as_ref().map(log_id)),
-        AppendEntriesResponse::Conflict => AppendReply::Conflict,
-        AppendEntriesResponse::HigherVote(newer) => AppendReply::HigherVote(vote(&newer)),
+/// Converts the core's answer to an append. The core stores all entries of a request, or none.
+pub(crate) fn append_reply(result: AppendResult<Types>) -> AppendReply {
+    match result {
+        Ok(_) => AppendReply::Stored,
+        Err(AppendError::Conflict { .. }) => AppendReply::Conflict,
+        Err(AppendError::HigherVote(newer)) => AppendReply::HigherVote(vote(&newer)),
     }
 }
 
-pub(crate) fn raft_append_reply(reply: AppendReply) -> AppendEntriesResponse<Types> {
-    match reply {
-        AppendReply::Stored => AppendEntriesResponse::Success,
-        AppendReply::StoredUpTo(id) => AppendEntriesResponse::PartialSuccess(id.map(raft_log_id)),
-        AppendReply::Conflict => AppendEntriesResponse::Conflict,
-        AppendReply::HigherVote(newer) => AppendEntriesResponse::HigherVote(raft_vote(newer)),
-    }
+/// Converts a follower's reply to a request whose entries follow `previous` and end with `last`. Returns `None` for a
+/// conflict with the start of the log, which no correct follower reports.
+pub(crate) fn raft_append_result(
+    reply: AppendReply,
+    previous: Option<LogId>,
+    last: Option<LogId>,
+) -> Option<AppendResult<Types>> {
+    Some(match reply {
+        AppendReply::Stored => Ok(last.map(raft_log_id)),
+        AppendReply::StoredUpTo(id) => Ok(id.map(raft_log_id)),
+        AppendReply::Conflict => Err(AppendError::Conflict { log_id: raft_log_id(previous?), hint: None }),
+        AppendReply::HigherVote(newer) => Err(AppendError::HigherVote(raft_vote(newer))),
+    })
 }
 
 pub(crate) fn vote_request(request: &RaftVoteRequest<Types>) -> VoteRequest {
     VoteRequest {
         vote: vote(&request.vote),
         last: request.last_log_id.as_ref().map(log_id),
-        is_leadership_transfer: request.leadership_transfer,
+        is_leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
-pub(crate) fn raft_vote_request(vote_request: VoteRequest) -> RaftVoteRequest<Types> {
+/// The inverse of [`vote_request`], on a replica whose own vote is `own`.
+///
+/// openraft ignores a leader's lease only for that leader's successor, and a request does not name the leader. But a
+/// successor campaigns in the term after its leader's, and a term has at most one leader.
+pub(crate) fn raft_vote_request(request: VoteRequest, own: Option<Vote>) -> RaftVoteRequest<Types> {
+    let is_predecessor = |own: &Vote| request.vote.term.0.checked_sub(1) == Some(own.term.0);
     RaftVoteRequest {
-        vote: raft_vote(vote_request.vote),
-        last_log_id: vote_request.last.map(raft_log_id),
-        leadership_transfer: vote_request.is_leadership_transfer,
+        vote: raft_vote(request.vote),
+        last_log_id: request.last.map(raft_log_id),
+        leadership_transfer_from: own
+            .filter(|own| request.is_leadership_transfer && is_predecessor(own))
+            .map(raft_vote),
     }
 }
 

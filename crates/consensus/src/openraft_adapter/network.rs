@@ -13,8 +13,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, v2::RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest as RaftVoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest as RaftVoteRequest, VoteResponse,
 };
 use openraft::{AnyError, OptionalSend};
 use parking_lot::Mutex;
@@ -115,10 +115,9 @@ impl RemoteReplica {
         &self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Appended {
         let mut request = convert::append(request)
             .map_err(|error| RPCError::Unreachable(Unreachable::new(&AnyError::new(&error))))?;
-        self.check_still_leads(request.vote.term)?;
         let is_heartbeat = request.entries.is_empty();
         if let Some(committed) = request.committed.as_mut().filter(|_| !is_heartbeat) {
             let bytes = request.entries.iter().map(|entry| entry.payload.size_bytes()).sum();
@@ -127,36 +126,38 @@ impl RemoteReplica {
         // Look up the current period of support before sending the request. The acknowledgement counts only if
         // the follower's node has supported this node without interruption since this point.
         let run = self.network.liveness.support_from(self.target.node, Duration::ZERO);
-        let last = request.entries.last().map(|entry| entry.id);
-        let mut ack =
-            Ack { vote: request.vote, stored: last.or(request.previous), committed: request.committed, run };
+        let previous = request.previous;
+        let last = request.entries.last().map(|entry| entry.id).or(previous);
+        let mut ack = Ack { vote: request.vote, stored: last, committed: request.committed, run };
         let wanted =
             || Ack { committed: ack.committed.filter(|_| !self.network.activity.is_renewing_lease()), ..ack };
         if is_heartbeat && self.is_acknowledged(wanted()) {
-            return Ok(AppendEntriesResponse::Success);
+            return Ok(Ok(last.map(convert::raft_log_id)));
         }
         let _in_flight =
             (!is_heartbeat).then(|| self.network.acks.send_commit(self.target.node, request.committed));
         let deadline = if is_heartbeat { option.soft_ttl() } else { APPEND_DEADLINE };
         let called = self.call(RPCTypes::AppendEntries, PeerRequest::AppendEntries(request), deadline).await;
+        self.check_still_leads(ack.vote.term)?;
         let reply = match called.inspect_err(|_| self.note_failure()) {
             Ok(PeerReply::AppendEntries(reply)) => reply,
             Err(_) if mutant!(AckBeforeMajority) => AppendReply::Stored,
             Err(error) => return Err(error),
             Ok(_) => return Err(self.mismatch()),
         };
+        let result = convert::raft_append_result(reply, previous, last).ok_or_else(|| self.mismatch())?;
         match reply {
             AppendReply::Stored => {}
             AppendReply::StoredUpTo(upto) => ack.stored = upto,
             AppendReply::Conflict => (ack.stored, ack.committed) = (None, None),
             AppendReply::HigherVote(_) => {
                 self.network.acks.forget(self.target.node);
-                return Ok(convert::raft_append_reply(reply));
+                return Ok(result);
             }
         }
         self.network.activity.flush.release(ack.stored);
         self.network.acks.record(self.target.node, ack);
-        Ok(convert::raft_append_reply(reply))
+        Ok(result)
     }
 
     async fn call(
@@ -214,11 +215,10 @@ impl RemoteReplica {
         is_unreached || (gives_way && !is_followed())
     }
 
-    /// Returns an error if this node has entered a later term since the request's stream began.
+    /// Returns an error if this node has entered a later term since it sent a request.
     ///
-    /// openraft reads the commit index after its own check. If the node is deposed and elected again in between, the old stream
-    /// sends the new commit index. A follower that is still in the old term would then commit entries that were overwritten.
-    /// The core saves a vote before it publishes a commit index of the new term, so this check is not too early.
+    /// openraft lets the requests of a closed stream run to their end. A late reply must not replace what the follower
+    /// has acknowledged in the later term.
     fn check_still_leads(&self, term: Term) -> Result<(), RPCError<Types>> {
         if self.network.log.vote().is_none_or(|vote| vote.term <= term) {
             return Ok(());
@@ -265,11 +265,7 @@ impl RemoteReplica {
 impl RaftNetworkV2<Types> for Peer {
     type SnapshotData = Bytes;
 
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<Types>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    async fn append_entries(&mut self, request: AppendEntriesRequest<Types>, option: RPCOption) -> Appended {
         self.replica.append_entries(request, option).await
     }
 

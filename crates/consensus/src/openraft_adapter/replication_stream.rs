@@ -21,7 +21,7 @@ use highwater_types::RaftGroupId;
 use openraft::alias::{EntryOf, LogIdOf};
 use openraft::errors::{NetworkError, RPCError};
 use openraft::network::RPCOption;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use openraft::{AnyError, EntryPayload};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -41,7 +41,7 @@ const PIPELINED_BYTES_MAX: usize = 1 << 20;
 const INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 /// Response to one request in a replication stream.
-pub(super) type Appended = Result<StreamAppendResult<Types>, RPCError<Types>>;
+pub(super) type Appended = Result<AppendResult<Types>, RPCError<Types>>;
 type Request = AppendEntriesRequest<Types>;
 
 /// The replication to one follower, until a request fails or openraft starts another stream.
@@ -65,7 +65,7 @@ struct Response {
     last: Option<LogIdOf<Types>>,
     bytes: usize,
     latency: Duration,
-    reply: Result<AppendEntriesResponse<Types>, RPCError<Types>>,
+    reply: Appended,
 }
 
 impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
@@ -190,7 +190,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
         self.in_flight.push_back(Box::pin(async move {
             let mut response = response.await;
             // openraft would conclude that the follower has lost entries which it has just acknowledged.
-            if matches!(response.reply, Ok(AppendEntriesResponse::Conflict)) {
+            if matches!(response.reply, Ok(Err(AppendError::Conflict { .. }))) {
                 response.reply = Err(broken("a request has overtaken an earlier one"));
             }
             response
@@ -215,14 +215,14 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
     fn receive(&mut self, response: Response) -> Appended {
         let Response { previous, last, bytes, latency, reply } = response;
         let reply = reply?;
-        let is_whole = matches!(reply, AppendEntriesResponse::Success);
+        let is_whole = reply == Ok(last);
         self.throttle.answered(previous.as_ref(), last.filter(|_| is_whole).as_ref());
         self.in_flight_bytes -= bytes;
         self.latency = Some(latency);
         if !is_whole {
             self.end();
         }
-        Ok(reply.into_stream_result(previous, last))
+        Ok(reply)
     }
 
     /// Abandons the requests in flight. The follower may still store them.

@@ -7,7 +7,7 @@ use highwater_records::{Batch, StampedBatch};
 use highwater_types::Offset;
 use openraft::impls::{BoxedErrorSource, InlineBatch, OneshotResponder, Vote, leader_id_std};
 use openraft::vote::RaftLeaderId;
-use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
+use openraft::{ChangeMembers, EntryPayload, Membership, OptionalSend, RaftTypeConfig};
 
 use crate::membership::MemberInfo;
 use crate::openraft_adapter::runtime::Runtime;
@@ -26,7 +26,9 @@ impl RaftTypeConfig for Types {
     type Term = u64;
     type LeaderId = leader_id_std::LeaderId<u64, u64>;
     type Vote = Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Self::D, Self::NodeId, Self::Node>;
+    type Membership = Membership<Self::NodeId, Self::Node>;
+    type MembershipEdit = ChangeMembers<Self::NodeId, Self::Node>;
+    type Payload = EntryPayload<Self::D, Self::Membership>;
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = Runtime;
     type Responder<T>

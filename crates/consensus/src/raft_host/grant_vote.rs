@@ -33,7 +33,8 @@ impl RaftHost {
         if is_promised || !group.shared.identity.may_vote_for(request.last) {
             return Ok(not_granted(group));
         }
-        let reply = core.vote(convert::raft_vote_request(request)).await.map_err(raft_error)?;
+        let reply =
+            core.vote(convert::raft_vote_request(request, group.log().vote())).await.map_err(raft_error)?;
         Ok(PeerReply::Vote(convert::vote_reply(&reply)))
     }
 
@@ -49,7 +50,8 @@ impl RaftHost {
         if self.is_promised(group, candidate) || !group.shared.identity.may_vote_for(request.last) {
             return Ok(not_granted(group));
         }
-        let reply = core.pre_vote(convert::raft_vote_request(request)).await.map_err(raft_error)?;
+        let reply =
+            core.pre_vote(convert::raft_vote_request(request, group.log().vote())).await.map_err(raft_error)?;
         Ok(PeerReply::Vote(convert::vote_reply(&reply)))
     }
 

@@ -155,7 +155,8 @@ async fn receive_append(
     append: AppendEntries,
 ) -> Result<PeerReply, RefusedRequest> {
     sent_by(from, append.vote.node)?;
-    // Nodes of earlier versions can send this; see `RemoteReplica::check_still_leads`.
+    // A leader of version 0.3.0 or earlier can send this, if it is deposed and elected again while it reads the entries.
+    // This replica would then commit entries that were overwritten.
     if let Some(committed) = append.committed.filter(|committed| committed.term > append.vote.term) {
         return Err(malformed(format!("it commits {committed}, which is of a later term than its leader")));
     }
@@ -215,8 +216,6 @@ async fn receive_snapshot(
     let (vote, snapshot) = convert::raft_snapshot(transfer).map_err(|error| malformed(error.to_string()))?;
     let core = group.informed_core().await?;
     let reply = core.install_full_snapshot(vote, snapshot).await.map_err(|fatal| fatal_error(&fatal))?;
-    // If this replica already has the snapshot's entries, openraft answers before they are durable. The leader would count them.
-    group.log().sync().await.map_err(|_| ConsensusError::Stopped)?;
     Ok(PeerReply::Snapshot(convert::vote(&reply.vote)))
 }
 

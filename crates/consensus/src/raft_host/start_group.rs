@@ -9,7 +9,6 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use highwater_storage::segment::DamagedSegment;
 use highwater_storage::{Applier, Entry, Payload, RaftLog, RaftLogOptions};
-use highwater_system::allocator::with_sparse_buffers;
 use highwater_types::{Gather as _, NodeId, RaftGroupId, Term};
 use openraft::Raft;
 use parking_lot::Mutex;
@@ -161,13 +160,13 @@ impl RaftHost {
                 log_store.clone(),
                 machine,
             );
-            let raft = with_random(self.parts.random.clone(), with_sparse_buffers(raft)).await.map_err(
-                |fatal| match (log_store.damage(), apply_retry.failure()) {
+            let raft = with_random(self.parts.random.clone(), raft).await.map_err(|error| {
+                match (log_store.damage(), apply_retry.failure()) {
                     (Some(damage), _) => ConsensusError::Quarantined { reason: damage.to_owned() },
                     (None, Some(failure)) => ConsensusError::Log(failure),
-                    (None, None) => fatal_error(&fatal),
-                },
-            )?;
+                    (None, None) => ConsensusError::Failed { reason: error.to_string() },
+                }
+            })?;
             apply_retry.started();
             let (status_sender, status) = watch::channel(RaftGroupStatus::default());
             let publisher = StatusPublisher {
