@@ -235,7 +235,7 @@ fn decode(
     Ok((
         producers,
         compaction.unwrap_or_default().into(),
-        transactions.map(Into::into).unwrap_or_default(),
+        transactions.map(TransactionState::restore).transpose()?.unwrap_or_default(),
         manifest,
     ))
 }

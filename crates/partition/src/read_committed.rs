@@ -1,5 +1,6 @@
 //! Decides which of the fetched batches belong to aborted transactions (T5).
 
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,11 +12,11 @@ use crate::replica::Replica;
 use crate::transaction_state::SHORT_BYTES_MAX;
 use crate::{Fetched, Partition, PartitionError};
 
-/// Most markers are within the first step.
+/// A look ahead reads this much at a time, because most markers are that near.
 const LOOK_AHEAD_STEP_BYTES: usize = 64 << 10;
-/// Has a margin, because batches can grow when compaction compresses them again.
+/// Twice the longest short transaction, because batches can grow when compaction compresses them again.
 const LOOK_AHEAD_BYTES_MAX: u64 = 2 * SHORT_BYTES_MAX;
-/// The other partitions of a fetch wait as well.
+/// The wait for a download is short, because the other partitions of a fetch wait as well.
 const DOWNLOAD_WAIT: Duration = Duration::from_millis(100);
 
 /// What a reader sees of transactions.
@@ -28,6 +29,14 @@ pub enum Isolation {
     /// The same without these batches, for a reader that knows nothing of transactions. For it,
     /// [`Fetched::next_offset`] can advance without any batch.
     Filtered,
+}
+
+/// Whether a read knows the outcome of each transaction in its batches.
+#[derive(PartialEq, Eq)]
+enum Outcomes {
+    Known,
+    /// The part of the log that has the markers is still being downloaded.
+    Downloading,
 }
 
 impl Isolation {
@@ -54,23 +63,18 @@ impl<R: Replica> Partition<R> {
         // A read of the history does not stop at the last stable offset.
         batches.retain(|batch| batch.base_offset() < fetched.last_stable_offset.offset());
         fetched.next_offset = fetched.next_offset.min(fetched.last_stable_offset.offset());
-        let (end, mut scan) = (fetched.next_offset, TransactionScan::default());
+        let end = fetched.next_offset;
+        let mut scan = TransactionScan::default();
         batches.iter().for_each(|batch| scan.add(batch, end));
-        if !scan.is_decided() {
-            let (short_aborts, log_start) = {
-                let state = self.inner.applied.transactions.lock();
-                scan.abort_known(&state.long_aborts);
-                (state.short_aborts.clone(), state.log_start)
-            };
-            if short_aborts.start < end && end <= short_aborts.end && !self.look_ahead(&mut scan, end).await? {
-                (fetched.batches, fetched.next_offset, fetched.is_downloading) = (Vec::new(), offset, true);
-                return Ok(());
-            }
-            if offset < log_start {
-                return Err(changed(offset));
-            }
+        if !scan.is_decided() && self.find_outcomes(&mut scan, offset..end).await? == Outcomes::Downloading {
+            fetched.batches = Vec::new();
+            fetched.next_offset = offset;
+            fetched.is_downloading = true;
+            return Ok(());
         }
-        if (dropped_below..self.compaction_goals().drop_tombstones_below).contains(&offset.max(dropped_below)) {
+        // If the goal has passed these batches during the read, their aborts may be forgotten already (C5).
+        let dropped_meanwhile = dropped_below..self.compaction_goals().drop_tombstones_below;
+        if dropped_meanwhile.contains(&offset.max(dropped_below)) {
             return Err(changed(offset));
         }
         if isolation == Isolation::Filtered {
@@ -81,7 +85,8 @@ impl<R: Replica> Partition<R> {
             fetched.aborted.sort_unstable();
         }
         if batches.len() < count {
-            (fetched.batches, fetched.has_gaps) = (batches.into_iter().map(Batch::into_bytes).collect(), true);
+            fetched.batches = batches.into_iter().map(Batch::into_bytes).collect();
+            fetched.has_gaps = true;
         }
         // Compaction has removed all that was left before an open transaction. Kafka's consumers advance only by batches.
         if isolation == Isolation::Committed
@@ -95,11 +100,33 @@ impl<R: Replica> Partition<R> {
         Ok(())
     }
 
+    /// Decides the transactions whose markers are not within the offsets that were read.
+    async fn find_outcomes(
+        &self,
+        scan: &mut TransactionScan,
+        read: Range<Offset>,
+    ) -> Result<Outcomes, PartitionError> {
+        let may_have_short_aborts;
+        let log_start;
+        {
+            let state = self.inner.applied.transactions.lock();
+            scan.abort_known(&state.long_aborts);
+            may_have_short_aborts = state.short_aborts.start < read.end && read.end <= state.short_aborts.end;
+            log_start = state.log_start;
+        }
+        if may_have_short_aborts && self.look_ahead(scan, read.end).await? == Outcomes::Downloading {
+            return Ok(Outcomes::Downloading);
+        }
+        // The aborts below the start of the log are forgotten.
+        if read.start < log_start { Err(changed(read.start)) } else { Ok(Outcomes::Known) }
+    }
+
     /// Looks for the markers of the batches below `end`. A transaction whose marker is not near is committed.
-    /// Returns `false` if they are still being downloaded.
-    async fn look_ahead(&self, scan: &mut TransactionScan, end: Offset) -> Result<bool, PartitionError> {
+    async fn look_ahead(&self, scan: &mut TransactionScan, end: Offset) -> Result<Outcomes, PartitionError> {
         let deadline = Instant::now() + DOWNLOAD_WAIT;
-        let (below, mut next, mut bytes) = (self.inner.replica.watermarks().high_watermark(), end, 0);
+        let below = self.inner.replica.watermarks().high_watermark();
+        let mut next = end;
+        let mut bytes = 0;
         while !scan.is_decided() && bytes < LOOK_AHEAD_BYTES_MAX {
             if next >= below {
                 return Err(changed(end));
@@ -108,13 +135,14 @@ impl<R: Replica> Partition<R> {
                 Ok(read) => read,
                 Err(download) => match timeout_at(deadline, download.wait()).await {
                     Ok(()) => continue,
-                    Err(_) => return Ok(false),
+                    Err(_) => return Ok(Outcomes::Downloading),
                 },
             };
             parse(next, &read.slices)?.iter().for_each(|batch| scan.add(batch, end));
-            (next, bytes) = (if read.is_empty() { below } else { read.next_offset }, bytes + read.bytes as u64);
+            next = if read.is_empty() { below } else { read.next_offset };
+            bytes += read.bytes as u64;
         }
-        Ok(true)
+        Ok(Outcomes::Known)
     }
 }
 

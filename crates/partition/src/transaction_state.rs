@@ -2,7 +2,7 @@
 //! records are. No clock and no I/O.
 //!
 //! Invariants:
-//! - `open` has the first offset of each producer's open transaction.
+//! - `open` has the first offset of each producer's open transaction, and `last_markers` that of its last marker.
 //! - A producer's admission is after its last marker.
 //! - An aborted transaction is in `long_aborts`, or its marker follows its first batch within [`SHORT_BYTES_MAX`] (T5).
 
@@ -34,24 +34,34 @@ pub struct TransactionState {
     pub(crate) log_start: Offset,
     /// The offset after the last record that is neither a marker, aborted nor open. `None` before the first transaction.
     pub(crate) records_end: Option<Offset>,
+    /// The size of the batches that this replica has applied. Only differences matter.
     applied_bytes: u64,
 }
 
 #[derive(Debug, Clone, Copy, Default, Hash)]
 struct Entry {
     open: Option<Open>,
+    /// The newest transaction whose marker is in the log.
     ended: TransactionNumber,
     last_marker: Option<Offset>,
     /// What the coordinator has told this node. Not replicated, so a new leader asks again.
-    admission: Option<(ProducerEpoch, TransactionNumber)>,
+    admission: Option<Admission>,
     /// Like `ended`, but also counts a marker that is only proposed. Its decision is durable, whatever becomes of the proposal.
     decided: TransactionNumber,
+}
+
+/// Lets the batches of one epoch in, until the marker with this number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct Admission {
+    epoch: ProducerEpoch,
+    number: TransactionNumber,
 }
 
 #[derive(Debug, Clone, Copy, Hash)]
 struct Open {
     epoch: ProducerEpoch,
     first: Offset,
+    /// The offset after its last record so far.
     next: Offset,
     /// Bytes of the log before the first batch. Unknown after a snapshot.
     position: Option<u64>,
@@ -62,11 +72,12 @@ struct Open {
 pub struct OpenTransaction {
     /// Also names the coordinator.
     pub producer: ProducerId,
-    /// As in its batches.
+    /// The epoch in its batches.
     pub epoch: ProducerEpoch,
     /// Readers of committed records wait here.
     pub first_offset: Offset,
-    admission: Option<(ProducerEpoch, TransactionNumber)>,
+    /// A new admission makes the value differ, so that the transaction is not aborted as an orphan.
+    admission: Option<Admission>,
 }
 
 /// What becomes of a marker.
@@ -83,7 +94,8 @@ pub enum MarkerVerdict {
 impl TransactionState {
     /// Applies a committed batch. Call this for each one from the first transactional batch on.
     pub fn apply(&mut self, header: &BatchHeader, marker: Option<Marker>) {
-        let (offset, next) = (header.base_offset, header.next_offset());
+        let offset = header.base_offset;
+        let next = header.next_offset();
         self.records_end.get_or_insert(offset);
         if let Some(marker) = marker {
             self.apply_marker(marker, offset);
@@ -113,15 +125,8 @@ impl TransactionState {
             self.open.remove(&open.first);
             if marker.is_commit {
                 self.records_end = self.records_end.max(Some(open.next));
-            } else if open.position.is_some_and(|position| self.applied_bytes - position <= SHORT_BYTES_MAX) {
-                let first = if self.short_aborts.is_empty() {
-                    open.first
-                } else {
-                    open.first.min(self.short_aborts.start)
-                };
-                self.short_aborts = first..offset;
             } else {
-                self.long_aborts.insert(marker.producer, open.first..offset);
+                self.note_abort(marker.producer, open, offset);
             }
         }
         if self.last_markers.len() > PRODUCERS_PER_PARTITION_MAX {
@@ -129,20 +134,30 @@ impl TransactionState {
         }
     }
 
+    /// Remembers a long transaction by itself, and a short one only as a part of one span (T5).
+    fn note_abort(&mut self, producer: ProducerId, open: Open, marker: Offset) {
+        let is_short = open.position.is_some_and(|position| self.applied_bytes - position <= SHORT_BYTES_MAX);
+        if !is_short {
+            self.long_aborts.insert(producer, open.first..marker);
+        } else if self.short_aborts.is_empty() {
+            self.short_aborts = open.first..marker;
+        } else {
+            self.short_aborts = open.first.min(self.short_aborts.start)..marker;
+        }
+    }
+
     /// Notes that the coordinator has enlisted the partition. Has no effect if the marker has overtaken this news (T1).
     pub fn admit(&mut self, producer: ProducerId, epoch: ProducerEpoch, number: TransactionNumber) {
         let entry = self.producers.entry(producer).or_default();
-        if number.is_after(entry.admission.map_or(entry.decided, |(_, admitted)| admitted))
-            || mutant!(LateBatchAdmitted)
-        {
-            entry.admission = Some((epoch, number));
+        if number.is_after(entry.newest()) || mutant!(LateBatchAdmitted) {
+            entry.admission = Some(Admission { epoch, number });
         }
     }
 
     /// Returns whether a batch may be appended now, because its marker is certain to follow.
     pub fn admits(&self, producer: ProducerId, epoch: ProducerEpoch) -> bool {
         self.producers.get(&producer).is_some_and(|entry| {
-            entry.admission.is_some_and(|(admitted, _)| admitted == epoch)
+            entry.admission.is_some_and(|admission| admission.epoch == epoch)
                 && entry.open.is_none_or(|open| open.epoch == epoch)
         })
     }
@@ -150,22 +165,24 @@ impl TransactionState {
     /// Decides about a coordinator's marker. From now on, its transaction gets no further batch.
     pub fn check_marker(&mut self, marker: Marker) -> MarkerVerdict {
         let entry = self.producers.entry(marker.producer).or_default();
-        let newest = entry.admission.map_or(entry.decided, |(_, admitted)| admitted);
-        if (!marker.number.is_after(entry.ended) || newest.is_after(marker.number))
-            && !mutant!(LateMarkerWritten)
-        {
+        let newest = entry.newest();
+        let is_late = !marker.number.is_after(entry.ended) || newest.is_after(marker.number);
+        if is_late && !mutant!(LateMarkerWritten) {
             return MarkerVerdict::Repeated;
         }
         if entry.open.is_some() && newest == TransactionNumber::NONE {
             return MarkerVerdict::Unverified;
         }
         entry.decide(marker.number);
+        assert!(entry.admission.is_none() || mutant!(LateMarkerWritten), "a batch could follow {marker:?}");
         MarkerVerdict::New
     }
 
     /// Returns the marker for a transaction that its coordinator does not know, unless something has happened to it since.
     pub(crate) fn abort_orphan(&mut self, orphan: OpenTransaction) -> Option<Marker> {
-        self.open_of(orphan.producer).filter(|open| *open == orphan)?;
+        if self.open_of(orphan.producer) != Some(orphan) {
+            return None;
+        }
         self.producers.get_mut(&orphan.producer)?.admission = None;
         Some(Marker {
             producer: orphan.producer,
@@ -177,7 +194,11 @@ impl TransactionState {
 
     /// Returns the open transactions, oldest first.
     pub fn open(&self) -> impl Iterator<Item = OpenTransaction> {
-        self.open.values().filter_map(|producer| self.open_of(*producer))
+        self.open.iter().map(|(first, producer)| {
+            let open = self.open_of(*producer).expect("`open` names only producers with an open transaction");
+            assert_eq!(open.first_offset, *first, "readers would stop at the wrong offset for {producer}");
+            open
+        })
     }
 
     pub(crate) fn open_of(&self, producer: ProducerId) -> Option<OpenTransaction> {
@@ -196,15 +217,16 @@ impl TransactionState {
     pub(crate) fn prepare_restore(&mut self, log_start: Offset) {
         self.log_start = log_start;
         self.last_markers.clear();
-        self.producers.retain(|_, entry| {
+        self.producers.retain(|_, entry| entry.open.is_some());
+        for entry in self.producers.values_mut() {
             *entry = Entry { open: entry.open, ..Entry::default() };
-            entry.open.is_some()
-        });
+        }
     }
 
     fn forget_longest_idle(&mut self) {
-        let (_, producer) = self.last_markers.pop_first().expect("there is a marker");
+        let (marker, producer) = self.last_markers.pop_first().expect("there is a marker");
         let entry = &self.producers[&producer];
+        assert_eq!(entry.last_marker, Some(marker), "`last_markers` is outdated for {producer}");
         if entry.open.is_none() && entry.admission.is_none() && entry.decided == entry.ended {
             self.producers.remove(&producer);
         }
@@ -212,10 +234,16 @@ impl TransactionState {
 }
 
 impl Entry {
+    /// Returns the newest transaction that this node has heard of.
+    fn newest(&self) -> TransactionNumber {
+        self.admission.map_or(self.decided, |admission| admission.number)
+    }
+
+    /// Notes that a transaction has an outcome, which ends its admission and any earlier one.
     fn decide(&mut self, number: TransactionNumber) {
         if number.is_after(self.decided) {
             self.decided = number;
         }
-        self.admission.take_if(|(_, admitted)| !admitted.is_after(number));
+        self.admission.take_if(|admission| !admission.number.is_after(number));
     }
 }

@@ -30,9 +30,8 @@ impl<R: Replica> Partition<R> {
     /// The watermarks must be read first: a transaction counts as open before they include its first batch.
     pub(crate) fn stable_within(&self, watermarks: highwater_storage::Watermarks) -> LastStableOffset {
         let first_open = self.inner.applied.first_open().filter(|_| !mutant!(OpenRecordsRead));
-        LastStableOffset(first_open.map_or(watermarks.high_watermark(), |first| {
-            first.clamp(watermarks.log_start(), watermarks.high_watermark())
-        }))
+        let end = watermarks.high_watermark();
+        LastStableOffset(first_open.map_or(end, |first| first.clamp(watermarks.log_start(), end)))
     }
 
     /// Returns the offset after which there are only markers, aborted records and open ones. `None` without transactions.

@@ -1,5 +1,6 @@
 //! The transactions in a partition's snapshot.
 
+use highwater_storage::RestoreError;
 use highwater_types::{Offset, ProducerEpoch, ProducerId, TransactionNumber, mutant};
 use prost::Message;
 
@@ -39,10 +40,10 @@ struct Span {
     producer: i64,
     #[prost(int64, tag = "2")]
     first: i64,
-    /// Exclusive.
+    /// The offset after the span.
     #[prost(int64, tag = "3")]
     end: i64,
-    /// Only of an open transaction.
+    /// An aborted transaction needs no epoch, and has 0.
     #[prost(int32, tag = "4")]
     epoch: i32,
 }
@@ -77,34 +78,31 @@ impl TransactionState {
             log_start: self.log_start.0,
         })
     }
-}
 
-impl From<TransactionsMessage> for TransactionState {
-    fn from(message: TransactionsMessage) -> Self {
+    pub(crate) fn restore(message: TransactionsMessage) -> Result<Self, RestoreError> {
         let mut state = Self {
             log_start: Offset(message.log_start),
             records_end: Some(Offset(message.records_end)),
             ..Self::default()
         };
         for marker in message.last_markers {
-            let (ended, last_marker) = (TransactionNumber(marker.number), Some(Offset(marker.offset)));
-            state.producers.insert(
-                ProducerId(marker.producer),
-                Entry { ended, decided: ended, last_marker, ..Entry::default() },
-            );
+            let entry = state.producers.entry(ProducerId(marker.producer)).or_default();
+            entry.ended = TransactionNumber(marker.number);
+            entry.decided = entry.ended;
+            entry.last_marker = Some(Offset(marker.offset));
         }
-        state.last_markers.extend(
-            state.producers.iter().filter_map(|(producer, entry)| Some((entry.last_marker?, *producer))),
-        );
         for Span { producer, first, end, epoch } in message.open {
-            let open = Open {
-                epoch: ProducerEpoch(epoch as i16),
-                first: Offset(first),
-                next: Offset(end),
-                position: None,
-            };
+            let epoch = i16::try_from(epoch).map_err(|_| {
+                RestoreError(format!("the open transaction of producer {producer} has the epoch {epoch}"))
+            })?;
+            let open =
+                Open { epoch: ProducerEpoch(epoch), first: Offset(first), next: Offset(end), position: None };
             state.producers.entry(ProducerId(producer)).or_default().open = Some(open);
-            state.open.insert(open.first, ProducerId(producer));
+        }
+        // The indexes come from the entries, so that they agree with them whatever the snapshot repeats.
+        for (producer, entry) in &state.producers {
+            state.last_markers.extend(entry.last_marker.map(|marker| (marker, *producer)));
+            state.open.extend(entry.open.map(|open| (open.first, *producer)));
         }
         if !mutant!(AbortsForgotten) {
             state.short_aborts = Offset(message.short_aborts_start)..Offset(message.short_aborts_end);
@@ -112,6 +110,6 @@ impl From<TransactionsMessage> for TransactionState {
                 state.long_aborts.insert(ProducerId(span.producer), Offset(span.first)..Offset(span.end));
             }
         }
-        state
+        Ok(state)
     }
 }
