@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use highwater_gateway::quotas::Counted;
 use highwater_gateway::{
     BrokerError, FirstSequence, InTransaction, PendingProduce, Produced, Submission, TopicRef, TopicWriter,
@@ -30,7 +30,7 @@ use crate::rejected_producers::{ProducerBatch, UNKNOWN_TOPIC};
 
 /// Value of `acks` with which a client waits for the replicas.
 const ACKS_ALL: i16 = -1;
-/// Time that such a batch has to reach the log, even if the request has a shorter timeout.
+/// Time that a batch with `acks=all` has to reach the log, even if the request has a shorter timeout.
 const APPEND_TIMEOUT_MS_MIN: u64 = 1000;
 /// A request with this many batches waits in the partitions' queues until the connection's earlier requests are
 /// answered, as every request does in Kafka. The requests behind it then share its rounds of replication, so a node
@@ -41,9 +41,13 @@ const HELD_BATCHES_MIN: usize = 8;
 const ENLISTS_SINCE: i16 = 12;
 /// Reason for rejecting a batch that is not allowed to be its producer's first one.
 const NOT_FIRST: &str = "the partition does not know this producer, and an earlier batch may still be missing; send the batches again, in order";
+/// Reason for rejecting all batches of a topic.
+const NOT_ALLOWED: &str = "the user has no right to write to this topic, or to use this transactional id";
 
 /// A request's batches, queued in their partitions.
-pub(crate) struct SubmittedProduce(Vec<SubmittedTopic>);
+pub(crate) struct SubmittedProduce {
+    topics: Vec<SubmittedTopic>,
+}
 
 struct SubmittedTopic {
     name: String,
@@ -59,6 +63,8 @@ struct SubmittedBatch {
 }
 
 enum BatchState {
+    /// Not queued yet; see [`Submission::Waiting`]. Occurs only within [`Handler::submit_produce`].
+    Waiting(TopicRef, BoxFuture<'static, Result<PendingProduce, BrokerError>>),
     Queued(TopicRef, PendingProduce),
     /// Rejected by the broker.
     Failed(TopicRef, BrokerError),
@@ -66,17 +72,51 @@ enum BatchState {
     Invalid(Kafka, &'static str),
 }
 
-impl BatchState {
+impl SubmittedProduce {
+    fn batches(&mut self) -> impl Iterator<Item = &mut SubmittedBatch> {
+        self.topics.iter_mut().flat_map(|topic| &mut topic.partitions)
+    }
+
     fn release(&mut self) {
-        if let Self::Queued(_, pending) = self {
-            pending.release();
+        self.batches().for_each(|batch| batch.state.release());
+    }
+
+    /// The batches wait together, so that the waits do not add up, and a transaction's partitions share an entry of the
+    /// coordinator's log.
+    async fn wait_until_queued(&mut self) {
+        let mut waits = Vec::new();
+        for batch in self.batches() {
+            if batch.state.is_waiting() {
+                waits.push(batch.state.wait_until_queued());
+            }
+        }
+        join_all(waits).await;
+    }
+}
+
+impl BatchState {
+    fn new(topic: TopicRef, submission: Result<Submission, BrokerError>) -> Self {
+        match submission {
+            Ok(Submission::Waiting(queued)) => Self::Waiting(topic, queued),
+            Ok(Submission::Queued(pending)) => Self::Queued(topic, pending),
+            Err(error) => Self::Failed(topic, error),
         }
     }
 
-    fn new(topic: TopicRef, queued: Result<PendingProduce, BrokerError>) -> Self {
-        match queued {
-            Ok(pending) => Self::Queued(topic, pending),
-            Err(error) => Self::Failed(topic, error),
+    fn is_waiting(&self) -> bool {
+        matches!(self, Self::Waiting(..))
+    }
+
+    async fn wait_until_queued(&mut self) {
+        if let Self::Waiting(topic, queued) = self {
+            let submission = queued.await.map(Submission::Queued);
+            *self = Self::new(topic.clone(), submission);
+        }
+    }
+
+    fn release(&mut self) {
+        if let Self::Queued(_, pending) = self {
+            pending.release();
         }
     }
 }
@@ -95,18 +135,16 @@ impl Handler {
         // Some clients send an empty id instead of none.
         let transaction =
             request.transactional_id.filter(|id| !id.is_empty()).map(|id| InTransaction { id, is_announced });
+        let batch_count: usize = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
+        let is_held = batch_count >= HELD_BATCHES_MIN;
+        let mut has_waiting = false;
         let mut topics = Vec::with_capacity(request.topic_data.len());
-        let mut waiting = Vec::new();
-        let is_held = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum::<usize>()
-            >= HELD_BATCHES_MIN;
         for TopicProduceData { name, topic_id, partition_data } in request.topic_data {
             let writer = match self.topic_ref(&name, topic_id) {
-                Ok(topic) => call.session.writer(topic, transaction.clone(), counted).map_err(|error| {
-                    (
-                        errors::produce_code(&error),
-                        "the user has no right to write to this topic, or to use this transactional id",
-                    )
-                }),
+                Ok(topic) => call
+                    .session
+                    .writer(topic, transaction.clone(), counted)
+                    .map_err(|error| (errors::produce_code(&error), NOT_ALLOWED)),
                 Err(code) => Err((code, "no topic has this id")),
             };
             let mut partitions = Vec::with_capacity(partition_data.len());
@@ -117,36 +155,28 @@ impl Handler {
                     (Some((code, reason)), _) => BatchState::Invalid(code, reason),
                     (None, Err((code, reason))) => BatchState::Invalid(*code, reason),
                     (None, Ok(writer)) => {
-                        match self.submit_batch(call, writer, index, batch, producer, deadline).await {
-                            Ok(Submission::Waiting(queued)) => {
-                                let (place, topic) = ((topics.len(), partitions.len()), writer.topic().clone());
-                                waiting.push(async move { (place, BatchState::new(topic, queued.await)) });
-                                BatchState::Invalid(Kafka::NotEnoughReplicas, "the batch is not queued yet")
-                            }
-                            Ok(Submission::Queued(pending)) => {
-                                BatchState::Queued(writer.topic().clone(), pending)
-                            }
-                            Err(error) => BatchState::Failed(writer.topic().clone(), error),
-                        }
+                        let submission =
+                            self.submit_batch(call, writer, index, batch, producer, deadline).await;
+                        BatchState::new(writer.topic().clone(), submission)
                     }
                 };
                 if !is_held {
                     state.release();
                 }
+                has_waiting |= state.is_waiting();
                 partitions.push(SubmittedBatch { index, producer, state });
             }
             topics.push(SubmittedTopic { name, id: topic_id, partitions });
         }
-        // A partition without a majority must not hold up the others.
-        if !waiting.is_empty() && transaction.is_none() {
-            topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(|batch| batch.state.release());
+        let mut submitted = SubmittedProduce { topics };
+        if has_waiting {
+            // A partition without a majority must not hold up the others.
+            if transaction.is_none() {
+                submitted.release();
+            }
+            submitted.wait_until_queued().await;
         }
-        // Together, so that the waits do not add up, and a transaction's partitions share an entry of the coordinator's
-        // log.
-        for ((topic, partition), state) in join_all(waiting).await {
-            topics[topic].partitions[partition].state = state;
-        }
-        SubmittedProduce(topics)
+        submitted
     }
 
     /// Hands a batch to its partition.
@@ -160,7 +190,8 @@ impl Handler {
         deadline: Instant,
     ) -> Result<Submission, BrokerError> {
         let partition = writer.partition(partition_index(index));
-        let (topic, location) = (writer.topic(), partition.location());
+        let topic = writer.topic();
+        let location = partition.location();
         let resumes =
             |batch: &ProducerBatch| batch.sequence != Sequence(0) && !location.knows_producer(batch.producer);
         let first = match producer.filter(resumes) {
@@ -185,9 +216,9 @@ impl Handler {
         call: &Call,
         mut submitted: SubmittedProduce,
     ) -> ProduceResponse {
-        submitted.0.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(|batch| batch.state.release());
+        submitted.release();
         let mut response = ProduceResponse::default();
-        for SubmittedTopic { name, id, partitions } in submitted.0 {
+        for SubmittedTopic { name, id, partitions } in submitted.topics {
             let mut partition_responses = Vec::with_capacity(partitions.len());
             // The last batch usually commits last. Waiting for it first saves a wake-up for each of the others.
             for batch in partitions.into_iter().rev() {
@@ -214,6 +245,9 @@ impl Handler {
                 .for_each(|producer| self.rejected_producers.lock().add(producer, topic, index));
         };
         let (topic, mut error) = match state {
+            BatchState::Waiting(..) => {
+                unreachable!("`submit_produce` waits until each batch is queued or rejected")
+            }
             BatchState::Queued(topic, pending) => match pending.await {
                 Ok(produced) => return succeeded(index, &produced),
                 Err(error) => (topic, error),
