@@ -1,5 +1,6 @@
 //! `highwater transaction`: finds the transactions that hold readers back, and aborts them.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -37,17 +38,15 @@ pub(crate) async fn run(
     client: &Client,
     format: OutputFormat,
 ) -> Result<(), CliError> {
-    let admin = client.admin();
     match command {
         TransactionCommand::List { all } => {
-            let mut list = admin.list_transactions(all).await?;
-            list.transactions.sort_by_key(|transaction| std::cmp::Reverse(transaction.age_ms));
-            match format {
-                OutputFormat::Json => print_json(&list.transactions.iter().map(view).collect::<Vec<_>>())?,
-                OutputFormat::Table if !list.transactions.is_empty() => print_text(&table(&list.transactions))?,
-                OutputFormat::Table if all => say("no transactional ids"),
-                OutputFormat::Table => say("no unfinished transactions; --all also lists the idle ids"),
-            }
+            let list = client.admin().list_transactions(all).await?;
+            let if_empty = if all {
+                "no transactional ids"
+            } else {
+                "no unfinished transactions; --all also lists the idle ids"
+            };
+            print_list(list.transactions, if_empty, format)?;
             let errors: Vec<_> = list.errors.into_iter().map(Into::into).collect();
             if errors.is_empty() {
                 Ok(())
@@ -56,24 +55,43 @@ pub(crate) async fn run(
             }
         }
         TransactionCommand::Describe { id } => describe(&id, client, format).await,
-        TransactionCommand::Abort { id } => {
-            let transaction = admin.describe_transaction(&id).await?.transaction.unwrap_or_default();
-            if transaction.age_ms.is_some() {
-                warn_before(
-                    "an abort discards the transaction's records. If a Flink checkpoint includes them, Flink does not \
-                     write them again: restart the job instead, which commits them",
-                )
-                .await;
-            }
-            admin.abort_transaction(&transaction).await?;
-            describe(&id, client, format).await
-        }
+        TransactionCommand::Abort { id } => abort(&id, client, format).await,
     }
+}
+
+fn print_list(
+    mut transactions: Vec<TransactionSummary>,
+    if_empty: &str,
+    format: OutputFormat,
+) -> Result<(), CliError> {
+    transactions.sort_by_key(|transaction| Reverse(transaction.age_ms));
+    match format {
+        OutputFormat::Json => print_json(&transactions.iter().map(view).collect::<Vec<_>>())?,
+        OutputFormat::Table if transactions.is_empty() => say(if_empty),
+        OutputFormat::Table => print_text(&table(&transactions))?,
+    }
+    Ok(())
+}
+
+async fn abort(id: &str, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+    let admin = client.admin();
+    let transaction = admin.describe_transaction(id).await?.transaction.unwrap_or_default();
+    let is_unfinished = transaction.age_ms.is_some();
+    if is_unfinished {
+        warn_before(
+            "an abort discards the transaction's records. If a Flink checkpoint includes them, Flink does not \
+             write them again: restart the job instead, which commits them",
+        )
+        .await;
+    }
+    admin.abort_transaction(&transaction).await?;
+    describe(id, client, format).await
 }
 
 async fn describe(id: &str, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let described = client.admin().describe_transaction(id).await?;
-    let (transaction, partitions) = (described.transaction.unwrap_or_default(), described.partitions.iter());
+    let transaction = described.transaction.unwrap_or_default();
+    let partitions = described.partitions.iter();
     if format == OutputFormat::Json {
         let mut view = view(&transaction);
         view["partitions"] =
