@@ -10,7 +10,7 @@ use highwater_checker::Violation;
 use highwater_crash::TestError;
 use highwater_crash::binary::binary;
 use highwater_crash::faults::requirements;
-use highwater_transaction_load::TransactionLoad;
+use highwater_transaction_load::{Leaders, TransactionLoad};
 use highwater_types::Offset;
 use tokio::time::Instant;
 
@@ -122,7 +122,7 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
             Arc::default(),
             plan.seed,
             TRANSACTION_PAUSE_MAX,
-            false,
+            Leaders::LeftAlone,
         ));
     }
     let effects = BTreeMap::new();

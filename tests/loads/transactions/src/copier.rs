@@ -56,7 +56,8 @@ impl Actor {
 }
 
 pub(crate) async fn has_caught_up(client: &Client) -> Result<(), String> {
-    let group = call(client.admin().describe_group(GROUP, true)).await?;
+    let include_lag = true;
+    let group = call(client.admin().describe_group(GROUP, include_lag)).await?;
     let lags: Vec<_> = group.partitions.iter().map(|partition| partition.lag).collect();
     if lags == [Some(0); PARTITIONS as usize] { Ok(()) } else { Err(format!("the copiers lag by {lags:?}")) }
 }

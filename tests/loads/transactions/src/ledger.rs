@@ -41,7 +41,9 @@ impl Ledger {
     }
 
     pub(crate) fn read_all(&self, topic: &str, records: &[Record]) -> Result<usize, Broken> {
-        self.broken.get().cloned().map_or(Ok(()), Err)?;
+        if let Some(broken) = self.broken.get() {
+            return Err(broken.clone());
+        }
         self.history
             .lock()
             .read_all(parse(records).collect())
@@ -63,7 +65,7 @@ fn parse(records: &[Record]) -> impl Iterator<Item = TransactionRecord> {
     records.iter().filter_map(|record| record.value.as_deref()).map(|value| {
         let value = String::from_utf8_lossy(value);
         let (transaction, index) = value.split_once('.').unwrap_or_default();
-        let [transaction, index] = [transaction, index].map(|number| number.parse().unwrap_or(usize::MAX));
-        TransactionRecord { transaction, index }
+        let number = |text: &str| text.parse().unwrap_or(usize::MAX);
+        TransactionRecord { transaction: number(transaction), index: number(index) }
     })
 }

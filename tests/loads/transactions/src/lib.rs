@@ -22,11 +22,12 @@ pub use ledger::{Broken, Ledger};
 
 /// Other producers may write here too, if they use the [`Ledger`].
 pub const TOPIC: &str = "ledger";
-/// Of both topics.
+/// The number of partitions of each of the two topics.
 pub const PARTITIONS: u32 = 3;
-/// Shorter than many faults.
+/// The timeout is shorter than many faults, so that some transactions run into it.
 pub const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2);
 const COPIES: &str = "ledger-copies";
+/// A call that a fault has swallowed is given up after this time.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -36,6 +37,15 @@ pub struct TransactionLoad {
     ledger: Arc<Ledger>,
     copiers: JoinSet<()>,
     others: JoinSet<()>,
+}
+
+/// Whether the load itself moves the leaders of its partitions, and the coordinators.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Leaders {
+    /// Only the caller's faults move them.
+    LeftAlone,
+    /// One of the clients keeps transferring them.
+    Moved,
 }
 
 /// Creates the topics. Tries until they exist.
@@ -53,13 +63,13 @@ pub async fn create_topics(client: &Client) {
 }
 
 impl TransactionLoad {
-    /// Each client pauses for up to `pause_max` between its steps. Leaders and coordinators are moved only if `moves_leaders`.
+    /// Each client pauses for up to `pause_max` between its steps.
     pub fn start(
         client: Client,
         ledger: Arc<Ledger>,
         seed: u64,
         pause_max: Duration,
-        moves_leaders: bool,
+        leaders: Leaders,
     ) -> Self {
         let mut seeds = SmallRng::seed_from_u64(seed);
         let mut actor = || Actor {
@@ -68,13 +78,14 @@ impl TransactionLoad {
             random: SmallRng::seed_from_u64(seeds.random()),
             pause_max,
         };
-        let (mut copiers, mut others) = (JoinSet::new(), JoinSet::new());
+        let mut copiers = JoinSet::new();
+        let mut others = JoinSet::new();
         for _ in 0..2 {
             copiers.spawn(actor().copy());
             others.spawn(actor().write());
         }
         others.spawn(actor().read());
-        if moves_leaders {
+        if leaders == Leaders::Moved {
             others.spawn(actor().move_leaders());
         }
         Self { client, ledger, copiers, others }
@@ -86,20 +97,14 @@ impl TransactionLoad {
     /// # Errors
     /// Returns the first broken promise.
     pub async fn finish(self, within: Duration) -> Result<usize, Broken> {
-        let (Self { client, ledger, copiers, others }, deadline) = (self, Instant::now() + within);
+        let Self { client, ledger, copiers, others } = self;
+        let deadline = Instant::now() + within;
         drop(others);
         ledger.settle();
-        let check = |topic| {
-            let (client, ledger) = (&client, &ledger);
-            async move {
-                retry(deadline, || have_all_ended(client)).await?;
-                ledger.read_all(topic, &retry(deadline, || reader::read_all(client, topic)).await?)
-            }
-        };
-        check(TOPIC).await?;
+        check_topic(&client, &ledger, TOPIC, deadline).await?;
         retry(deadline, || copier::has_caught_up(&client)).await?;
         drop(copiers);
-        check(COPIES).await
+        check_topic(&client, &ledger, COPIES, deadline).await
     }
 }
 
@@ -123,7 +128,8 @@ impl Actor {
 
     async fn producer(&self, id: &str) -> Result<TransactionalProducer, ClientError> {
         let mut config = TransactionConfig::new(id);
-        (config.timeout, config.producer.delivery_timeout) = (TRANSACTION_TIMEOUT, CALL_TIMEOUT);
+        config.timeout = TRANSACTION_TIMEOUT;
+        config.producer.delivery_timeout = CALL_TIMEOUT;
         self.client.transactional_producer(config).await
     }
 
@@ -131,16 +137,29 @@ impl Actor {
         loop {
             self.pause(20).await;
             let topic = [TOPIC, COPIES, GROUPS_TOPIC, GROUPS_TOPIC][self.random.random_range(0..4)].to_owned();
-            let (partition, to_node_id) =
-                (self.random.random_range(0..PARTITIONS), self.random.random_range(1..=3));
+            let partition = self.random.random_range(0..PARTITIONS);
+            let to_node_id = self.random.random_range(1..=3);
             let request = TransferLeaderRequest { topic, partition, to_node_id, ..Default::default() };
             let _ = call(self.client.admin().transfer_leader(request)).await;
         }
     }
 }
 
+/// Returns the number of committed transactions in a topic, once none is unfinished.
+async fn check_topic(
+    client: &Client,
+    ledger: &Ledger,
+    topic: &str,
+    deadline: Instant,
+) -> Result<usize, Broken> {
+    retry(deadline, || have_all_ended(client)).await?;
+    let records = retry(deadline, || reader::read_all(client, topic)).await?;
+    ledger.read_all(topic, &records)
+}
+
 async fn have_all_ended(client: &Client) -> Result<(), String> {
-    let list = call(client.admin().list_transactions(false)).await?;
+    let include_finished = false;
+    let list = call(client.admin().list_transactions(include_finished)).await?;
     if list.transactions.is_empty() && list.errors.is_empty() {
         Ok(())
     } else {

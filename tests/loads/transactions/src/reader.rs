@@ -34,8 +34,8 @@ impl Actor {
 
 /// Reads up to a new record in each partition. A transaction that hangs there keeps the reader from reaching it.
 pub(crate) async fn read_all(client: &Client, topic: &str) -> Result<Vec<Record>, String> {
-    let (producer, mut ends) =
-        (client.producer(ProducerConfig::default()).expect("the settings are valid"), BTreeMap::new());
+    let producer = client.producer(ProducerConfig::default()).expect("the settings are valid");
+    let mut ends = BTreeMap::new();
     for partition in (0..PARTITIONS).map(PartitionIndex) {
         let end = ProducerRecord { partition: Some(partition), ..ProducerRecord::tombstone("end") };
         ends.insert(partition, call(async { producer.send(topic, end).await?.await }).await?.offset);

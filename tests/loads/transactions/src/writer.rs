@@ -23,14 +23,18 @@ impl Actor {
         let mut producer = self.producer(id).await?;
         loop {
             self.pause(1).await;
-            let (mut transaction, number) = (producer.begin().await?, self.ledger.begin());
+            let mut transaction = producer.begin().await?;
+            let number = self.ledger.begin();
             self.send(&mut transaction, number).await?.await?;
             match self.random.random_range(0..80) {
+                // The producer crashes, so nothing aborts its transaction.
                 0 => {
                     std::mem::forget(transaction);
                     return Ok(());
                 }
+                // It stalls until its transaction has timed out.
                 1 => sleep(TRANSACTION_TIMEOUT + RETRY_INTERVAL).await,
+                // A successor takes its id.
                 2..5 => drop(self.producer(id).await),
                 _ => {}
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use highwater_transaction_load::{Ledger, TransactionLoad};
+use highwater_transaction_load::{Leaders, Ledger, TransactionLoad};
 
 use super::{FINISH_TIMEOUT, Phase, Shared, older_producer};
 
@@ -17,7 +17,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
         Arc::clone(&ledger),
         shared.seed,
         PAUSE_MAX,
-        true,
+        Leaders::Moved,
     );
     tokio::select! {
         biased;
