@@ -76,6 +76,7 @@ pub use highwater_partition::{
     ActiveProducer, Fetched, FirstSequence, Isolation, NewRecord, OffsetQuery, TrafficCounts,
 };
 pub use highwater_storage::StoreMetrics;
+pub use highwater_transactions::TransactionFilter;
 pub use node_fault::NodeFault;
 pub use node_report::{NodeReport, ReplicaRole, ReplicaState, TlsReport};
 pub use options::{BrokerOptions, ExternalAddresses};

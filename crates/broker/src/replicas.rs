@@ -50,7 +50,11 @@ use running::Running;
 use slot::Slot;
 
 /// A durable decision, with the shard and the term of the coordinator that waits for its markers.
-pub(crate) type Decided = (PartitionId, Term, Markers);
+pub(crate) struct Decided {
+    pub(crate) shard: PartitionId,
+    pub(crate) term: Term,
+    pub(crate) markers: Markers,
+}
 
 /// All replicas on this node.
 pub(crate) struct LocalReplicas {

@@ -9,8 +9,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use highwater_transactions::{
-    Action, Answer, Call, Coordinator, End, Enlist, Init, Markers, Now, Participant, Producer,
-    TransactionsState,
+    Call, Coordinator, End, Enlist, Init, List, Markers, Now, Outcome, Output, Producer, Request,
+    TransactionFilter, TransactionsState,
 };
 use highwater_types::{PartitionId, PartitionIndex, TimestampMs, TopicId};
 
@@ -56,7 +56,8 @@ const PHASES: [&[Step]; 5] = [
 struct Shard {
     coordinator: Coordinator,
     durable: TransactionsState,
-    producer: Producer,
+    /// `None` until it has initialized its id.
+    producer: Option<Producer>,
     sending: Option<Markers>,
     uptime: Duration,
 }
@@ -75,11 +76,10 @@ struct World {
 impl Shard {
     fn with_open_transaction(places: &[Place]) -> Self {
         let mut shard = Self::default();
-        shard.producer = shard.call(Action::Init(Init { timeout_ms: 60_000, current: None })).unwrap().producer;
+        let producer = shard.call(Init { timeout_ms: 60_000, current: None }).unwrap();
         let participants = places.iter().copied().map(participant).collect();
-        shard
-            .call(Action::Enlist(Enlist { producer: shard.producer, participants, only_verifies: false }))
-            .unwrap();
+        shard.call(Enlist { producer, participants, only_verifies: false }).unwrap();
+        shard.producer = Some(producer);
         shard
     }
 
@@ -87,34 +87,25 @@ impl Shard {
         Now { uptime: self.uptime, wall: TimestampMs(0), latest: TimestampMs(0) }
     }
 
-    fn call(&mut self, action: Action) -> Option<Answer> {
-        let answer = self.coordinator.decide(
-            self.now(),
-            &Call { shard: 0, id: "id".to_owned(), action: Some(action) },
-            None,
-        );
+    fn call<R: Request>(&mut self, request: R) -> Option<R::Answer> {
+        let call = Call { shard: PartitionIndex(0), id: "id".to_owned(), request };
+        let answer = self.coordinator.decide(self.now(), &call, None);
         self.flush();
         answer.ok()
     }
 
     fn flush(&mut self) {
-        let (entry, mut decided) = self.coordinator.take_output(self.now());
-        self.durable.apply_encoded(&entry).unwrap();
-        self.sending = decided.pop().or(self.sending.take());
+        let Output { records, mut markers } = self.coordinator.take_output(self.now());
+        self.durable.apply_encoded(&records).unwrap();
+        self.sending = markers.pop().or(self.sending.take());
     }
 }
 
 impl World {
-    fn end(&mut self, number: usize, is_commit: bool) -> Option<()> {
+    fn end(&mut self, number: usize, outcome: Outcome) -> Option<()> {
         let shard = self.committed.contains(&TRANSACTIONS[number].0).then_some(&mut self.shards[number])?;
-        shard
-            .call(Action::End(End {
-                producer: shard.producer,
-                is_commit,
-                ends_epoch: true,
-                awaits_markers: false,
-            }))
-            .map(drop)
+        let end = End { producer: shard.producer.unwrap(), outcome, ends_epoch: true, awaits_markers: false };
+        shard.call(end).map(drop)
     }
 
     fn write_marker(&mut self, number: usize, place: Place) -> Option<()> {
@@ -140,8 +131,9 @@ impl World {
                 shard.coordinator.pause_commits(shard.now(), TOKEN, PAUSE);
             }
             Step::AwaitMarkers(number) => {
-                let unfinished = self.shards[number].call(Action::List(true))?.transactions;
-                unfinished.iter().all(|listed| !listed.status.phase().is_ending()).then_some(())?;
+                let unfinished =
+                    self.shards[number].call(List { filter: TransactionFilter::Unfinished })?.transactions;
+                unfinished.iter().all(|listed| !listed.status.phase.is_ending()).then_some(())?;
             }
             Step::Read(place) => self.saved.extend(self.committed.get(&place)),
             Step::Resume(number) => self.shards[number].coordinator.resume_commits(TOKEN).then_some(())?,
@@ -150,8 +142,8 @@ impl World {
     }
 }
 
-fn participant(place: Place) -> Participant {
-    PartitionId { topic: TopicId(uuid::Uuid::nil()), index: PartitionIndex(place as u32) }.into()
+fn participant(place: Place) -> PartitionId {
+    PartitionId { topic: TopicId(uuid::Uuid::nil()), index: PartitionIndex(place as u32) }
 }
 
 fn replace_coordinator(shard: &mut Shard) {
@@ -182,8 +174,8 @@ fn possible_points(phases: &[&[Step]]) -> BTreeSet<BTreeSet<Place>> {
         phase.iter().for_each(|step| visit(&|next| next.take(*step)));
         visit(&|next| next.committed.insert(Place::Input).then_some(()));
         for (number, (_, places)) in TRANSACTIONS.into_iter().enumerate() {
-            visit(&|next| next.end(number, true));
-            visit(&|next| next.end(number, false));
+            visit(&|next| next.end(number, Outcome::Commit));
+            visit(&|next| next.end(number, Outcome::Abort));
             places.iter().for_each(|place| visit(&|next| next.write_marker(number, *place)));
             visit(&|next| next.fail(number, replace_coordinator));
             visit(&|next| next.fail(number, |shard| shard.uptime += PAUSE));

@@ -10,8 +10,8 @@ use std::time::Duration;
 use highwater_partition::{MarkerVerdict, TransactionState};
 use highwater_records::{Attributes, BatchHeader, Compression};
 use highwater_transactions::{
-    Action, Answer, Call, Connection, Coordinator, End, Enlist, Init, Markers, Now, Participant, Phase,
-    Producer, Transaction, TransactionsState,
+    Call, Connection, Coordinator, Describe, End, Ended, Enlist, Init, Markers, Now, Outcome, Output, Phase,
+    Producer, Request, Transaction, TransactionsState,
 };
 use highwater_types::{
     LeaderEpoch, Marker, Offset, PartitionId, PartitionIndex, Sequence, TimestampMs, TopicId, TransactionNumber,
@@ -102,8 +102,8 @@ struct World {
     acknowledged: [bool; 3],
 }
 
-fn participant(index: usize) -> Participant {
-    PartitionId { topic: TopicId(uuid::Uuid::nil()), index: PartitionIndex(index as u32) }.into()
+fn participant(index: usize) -> PartitionId {
+    PartitionId { topic: TopicId(uuid::Uuid::nil()), index: PartitionIndex(index as u32) }
 }
 
 impl World {
@@ -117,22 +117,21 @@ impl World {
     }
 
     /// A decision that does not become durable has no effect, like a lost request.
-    fn call(&mut self, action: Action, connection: Option<Connection>) -> Option<Answer> {
-        let call = Call { shard: 0, id: ID.to_owned(), action: Some(action) };
+    fn call<R: Request>(&mut self, request: R, connection: Option<Connection>) -> Option<R::Answer> {
+        let call = Call { shard: PartitionIndex(0), id: ID.to_owned(), request };
         let answer = self.coordinator.decide(self.now(), &call, connection);
         self.flush();
-        answer.ok().filter(|answer| !answer.is_connection_stale)
+        answer.ok()
     }
 
-    fn describe(&mut self) -> Transaction {
-        self.call(Action::Describe(()), None)
-            .map(|mut answer| answer.transactions.remove(0))
-            .unwrap_or_default()
+    /// Returns `None` until the first producer has initialized the id.
+    fn describe(&mut self) -> Option<Transaction> {
+        self.call(Describe, None)
     }
 
     fn flush(&mut self) {
-        let (entry, decided) = self.coordinator.take_output(self.now());
-        self.durable.apply_encoded(&entry).unwrap();
+        let Output { records, markers: decided } = self.coordinator.take_output(self.now());
+        self.durable.apply_encoded(&records).unwrap();
         for markers in decided {
             let Marker { producer, epoch, number: TransactionNumber(number), is_commit } = markers.marker();
             let enlisted = (0..PARTITIONS).filter(|to| markers.participants.contains(&participant(*to)));
@@ -151,14 +150,13 @@ impl World {
         let label = *PLANS[index].get(client.ended)?;
         let Some(of) = client.producer else {
             self.clients[..index].iter().all(|earlier| earlier.producer.is_some()).then_some(())?;
-            let answer = self.call(Action::Init(Init { timeout_ms: 1000, current: None }), None);
-            self.clients[index].producer = answer.map(|answer| answer.producer);
+            self.clients[index].producer = self.call(Init { timeout_ms: 1000, current: None }, None);
             return Some(());
         };
         if !client.is_writing {
             if !self.ends_epochs {
                 let participants = (0..PARTITIONS).map(participant).collect();
-                self.call(Action::Enlist(Enlist { producer: of, participants, only_verifies: false }), None)?;
+                self.call(Enlist { producer: of, participants, only_verifies: false }, None)?;
             }
             self.clients[index].is_writing = true;
             self.network.extend((0..PARTITIONS).map(|to| Message::Batch { to, of, label }));
@@ -187,7 +185,7 @@ impl World {
                     participants: vec![participant(to)],
                     only_verifies: !self.ends_epochs,
                 };
-                let number = self.call(Action::Enlist(enlist), None)?.number;
+                let TransactionNumber(number) = self.call(enlist, None)?;
                 self.network.insert(Message::Admission { to, of, number });
             }
             Message::Admission { to, of, number } => {
@@ -195,8 +193,9 @@ impl World {
             }
             Message::End { of, label, is_commit, sent_at } => {
                 let connection = Connection { serial: label as u64, opened_at: Duration::from_millis(sent_at) };
-                let end = End { producer: of, is_commit, ends_epoch: self.ends_epochs, awaits_markers: false };
-                let next = self.call(Action::End(end), Some(connection))?.producer;
+                let outcome = Outcome::from_commit_flag(is_commit);
+                let end = End { producer: of, outcome, ends_epoch: self.ends_epochs, awaits_markers: false };
+                let Ended::Next(next) = self.call(end, Some(connection))? else { return None };
                 if is_answered && !std::mem::replace(&mut self.acknowledged[label], true) {
                     let client = &mut self.clients[PLANS.iter().position(|plan| plan.contains(&label))?];
                     *client = Client { producer: Some(next), ended: client.ended + 1, is_writing: false };
@@ -224,9 +223,9 @@ impl World {
             }
             MarkerVerdict::Repeated => {}
             MarkerVerdict::Unverified => {
-                let status = self.describe().status;
-                if status.phase().is_unfinished() && status.number == marker.number.0 {
-                    self.network.insert(Message::Admission { to, of: status.writer, number: status.number });
+                let status = self.describe().expect("a marker comes from a known id").status;
+                if status.phase.is_unfinished() && status.number == marker.number {
+                    self.network.insert(Message::Admission { to, of: status.writer, number: status.number.0 });
                     return;
                 }
             }
@@ -243,7 +242,7 @@ impl World {
         self.faults_left = self.faults_left.checked_sub(1)?;
         match fault {
             Fault::Timeout => {
-                (self.describe().status.phase() == Phase::Ongoing).then_some(())?;
+                (self.describe()?.status.phase == Phase::Ongoing).then_some(())?;
                 self.coordinator.tick(Now { uptime: Duration::from_secs(2), ..self.now() });
             }
             Fault::NewCoordinator => {
@@ -272,8 +271,8 @@ impl World {
             );
         }
         let known = self.describe();
-        let awaited = match known.status.phase() {
-            Phase::Ongoing => &known.participants[..],
+        let awaited = match &known {
+            Some(known) if known.status.phase == Phase::Ongoing => &known.participants[..],
             _ => self.sending.as_ref().map_or(&[][..], |sending| &sending.participants),
         };
         for (index, partition) in self.partitions.iter().enumerate() {

@@ -6,7 +6,7 @@ use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
 use highwater_broker::{
     Broker, BrokerError, GroupSummary, ListTopics, ListedTopics, ProducerIdentity, RestorableTopic,
-    ShareGroupDescription, TransactionList,
+    ShareGroupDescription, TransactionFilter, TransactionList,
 };
 use highwater_consumer_groups::{PartitionSet, Subscription, TopicPartitions};
 use highwater_types::{PartitionId, PartitionIndex, TopicName};
@@ -115,18 +115,18 @@ impl Session {
     }
 
     /// Returns the visible transactions of the cluster.
-    pub async fn transactions(&self, only_unfinished: bool) -> TransactionList {
-        self.visible(self.broker.transactions().list(only_unfinished).await)
+    pub async fn transactions(&self, filter: TransactionFilter) -> TransactionList {
+        self.visible(self.broker.transactions().list(filter).await)
     }
 
     /// Returns the visible transactions that this node coordinates.
     pub async fn local_transactions(&self) -> TransactionList {
-        self.visible(self.broker.transactions().list_local(false).await)
+        self.visible(self.broker.transactions().list_local(TransactionFilter::All).await)
     }
 
-    fn visible(&self, (mut transactions, errors): TransactionList) -> TransactionList {
-        transactions.retain(|transaction| self.rights.may(to::DescribeTransaction, &transaction.id));
-        (transactions, errors)
+    fn visible(&self, mut list: TransactionList) -> TransactionList {
+        list.transactions.retain(|transaction| self.rights.may(to::DescribeTransaction, &transaction.id));
+        list
     }
 
     /// Returns the visible share groups that this node coordinates.

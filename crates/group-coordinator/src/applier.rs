@@ -57,11 +57,13 @@ impl Applier for GroupsApplier {
             && !records.is_empty()
         {
             let applied = self.applied.groups.lock().apply_encoded(records).map_err(|error| error.to_string());
-            applied.and_then(|()| self.applied.transactions.lock().apply_encoded(records)).unwrap_or_else(
-                |error| {
+            applied
+                .and_then(|()| {
+                    self.applied.transactions.lock().apply_encoded(records).map_err(|error| error.to_string())
+                })
+                .unwrap_or_else(|error| {
                     panic!("entry {} of consumer groups cannot be applied by this version: {error}", entry.id)
-                },
-            );
+                });
         }
         Applied::default()
     }
@@ -83,7 +85,9 @@ impl Applier for GroupsApplier {
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), RestoreError> {
         let (mut pieces, mut transactions) = (pieces(snapshot)?, TransactionsState::default());
         if let Some(last) = pieces.pop_if(|last| last.starts_with(TRANSACTIONS_MAGIC)) {
-            transactions.apply_encoded(&last[TRANSACTIONS_MAGIC.len()..]).map_err(RestoreError)?;
+            transactions
+                .apply_encoded(&last[TRANSACTIONS_MAGIC.len()..])
+                .map_err(|error| RestoreError(error.to_string()))?;
         }
         let restored = match snapshot {
             [] => GroupsState::default(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_consumer_groups::{Coordinator, GroupRecord, GroupsState, Now, TopicsChange, Uptime, codec};
-use highwater_transactions::Markers;
+use highwater_transactions::{Markers, Output};
 use highwater_types::{Term, mutant};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
@@ -177,7 +177,7 @@ impl<R: Replica> LeaderTask<R> {
         };
         let mut refreshing = Box::pin(refresh(Duration::ZERO));
         // These decisions are durable already, so they need not wait for a quorum.
-        let (_, decided) = leadership.transactions.take_output(time(self.now()));
+        let decided = leadership.transactions.take_output(time(self.now())).markers;
         decided.into_iter().for_each(|markers| (self.parts.markers)(leadership.term, markers));
         // Topics may have changed while the shard had no coordinator. Apply those changes before the first
         // request.
@@ -308,7 +308,7 @@ impl<R: Replica> LeaderTask<R> {
             records.append(&mut decision.records);
             wakes.append(&mut decision.wakes);
         }
-        let (transactions, markers) = leadership.transactions.take_output(time(self.now()));
+        let Output { records: transactions, markers } = leadership.transactions.take_output(time(self.now()));
         if !markers.is_empty() {
             decisions.push(self.send_when_durable(leadership.term, markers));
         }

@@ -144,7 +144,7 @@ impl<R: Replica> Shard<R> {
             let decision = coordinator.commit(now, topics, &request);
             // Where the last commit wins, a marker that is still on its way must not undo this one.
             for commit in accepted(&request.offsets, &decision).filter(|commit| commit.may_rewind) {
-                transactions.supersede_offsets(request.group.as_str(), commit.partition.into());
+                transactions.supersede_offsets(request.group.as_str(), commit.partition);
             }
             decision
         })
@@ -164,7 +164,7 @@ impl<R: Replica> Shard<R> {
         self.decide(move |DecisionContext { coordinator, transactions, now, topics }| {
             let decision = coordinator.reset_offsets(now, topics, &group, &offsets);
             for (partition, _) in accepted(&offsets, &decision) {
-                transactions.supersede_offsets(group.as_str(), (*partition).into());
+                transactions.supersede_offsets(group.as_str(), *partition);
             }
             decision
         })
@@ -183,7 +183,7 @@ impl<R: Replica> Shard<R> {
         self.decide(move |DecisionContext { coordinator, transactions, now, topics }| {
             let decision = coordinator.delete_offsets(now, topics, &group, &partitions);
             for partition in accepted(&partitions, &decision) {
-                transactions.supersede_offsets(group.as_str(), (*partition).into());
+                transactions.supersede_offsets(group.as_str(), *partition);
             }
             decision
         })

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use highwater_consumer_groups::{CommitRequest, Decision, GroupName, GroupsError, Now, OffsetCommit};
-use highwater_transactions::{Answer, Call, Connection, Coordinator, Markers, OffsetKey, StagedOffset};
-use highwater_types::{LeaderEpoch, Marker, Offset, ProducerId, Term, TransactionNumber};
+use highwater_transactions::{
+    Call, Connection, Coordinator, Markers, OffsetKey, Request, StagedOffset, TransactionError, TransactionKey,
+};
+use highwater_types::{Marker, Term};
 use tokio::time::Instant;
 
 use crate::request_queue::DecisionContext;
@@ -16,7 +18,7 @@ pub type MarkerSink = Arc<dyn Fn(Term, Markers) + Send + Sync>;
 /// The connection on which a Kafka client has sent a call.
 #[derive(Debug, Clone, Copy)]
 pub struct ClientConnection {
-    /// Unique within this node.
+    /// Tells it from the other connections of this node.
     pub serial: u64,
     /// When the node accepted it.
     pub opened_at: Instant,
@@ -31,11 +33,11 @@ impl<R: Replica> Shard<R> {
     ///
     /// # Errors
     /// See [`CoordinatorError`].
-    pub async fn call(
+    pub async fn call<Q: Request>(
         &self,
-        call: Call,
+        call: Call<Q>,
         connection: Option<ClientConnection>,
-    ) -> Result<Answer, CoordinatorError> {
+    ) -> Result<Q::Answer, CoordinatorError> {
         let answer = self.with_transactions(move |coordinator, now| {
             let connection = connection.map(|ClientConnection { serial, opened_at }| Connection {
                 serial,
@@ -64,31 +66,19 @@ impl<R: Replica> Shard<R> {
     /// See [`CoordinatorError`].
     pub async fn stage_offsets(
         &self,
-        producer: ProducerId,
-        number: TransactionNumber,
+        transaction: TransactionKey,
         request: CommitRequest,
     ) -> Result<Vec<Result<(), GroupsError>>, CoordinatorError> {
         let staged = self.decide(move |DecisionContext { coordinator, transactions, now, topics }| {
             let Decision { records, answer, wakes } =
                 coordinator.check_transactional_commit(now, topics, &request);
             let answer = answer.map(|results| {
-                let mut accepted =
-                    request.offsets.into_iter().zip(&results).filter(|(_, result)| result.is_ok());
-                let staged = accepted.try_for_each(|(commit, _)| {
-                    transactions.stage_offset(StagedOffset {
-                        producer_id: producer.0,
-                        number: number.0,
-                        key: OffsetKey {
-                            group: request.group.as_str().to_owned(),
-                            partition: commit.partition.into(),
-                        },
-                        offset: commit.offset.0,
-                        leader_epoch: commit.leader_epoch.map(|epoch| epoch.0),
-                        metadata: commit.metadata,
-                        may_rewind: commit.may_rewind,
-                    })
-                });
-                staged.map(|()| results)
+                for (commit, result) in request.offsets.into_iter().zip(&results) {
+                    if result.is_ok() {
+                        transactions.stage_offset(to_staged(transaction, &request.group, commit))?;
+                    }
+                }
+                Ok::<_, TransactionError>(results)
             });
             Decision { records, answer, wakes }
         });
@@ -101,18 +91,22 @@ impl<R: Replica> Shard<R> {
     /// See [`CoordinatorError`].
     pub async fn write_marker(&self, marker: Marker) -> Result<(), CoordinatorError> {
         self.decide(move |DecisionContext { coordinator, transactions, now, topics }| {
-            let offsets = transactions.end_offsets(time(now), marker).into_iter().filter_map(|staged| {
-                let commit = OffsetCommit {
-                    partition: staged.key.partition.into(),
-                    offset: Offset(staged.offset),
-                    leader_epoch: staged.leader_epoch.map(LeaderEpoch),
-                    metadata: staged.metadata,
-                    may_rewind: staged.may_rewind,
-                };
-                Some((GroupName::new(&staged.key.group).ok()?, commit))
-            });
-            coordinator.store_transactional_offsets(now, topics, &offsets.collect::<Vec<_>>())
+            let committed = transactions.end_offsets(time(now), marker);
+            let offsets: Vec<_> = committed.into_iter().filter_map(to_commit).collect();
+            coordinator.store_transactional_offsets(now, topics, &offsets)
         })
         .await
     }
+}
+
+fn to_staged(transaction: TransactionKey, group: &GroupName, commit: OffsetCommit) -> StagedOffset {
+    let OffsetCommit { partition, offset, leader_epoch, metadata, may_rewind } = commit;
+    let key = OffsetKey { group: group.as_str().to_owned(), partition };
+    StagedOffset { transaction, key, offset, leader_epoch, metadata, may_rewind }
+}
+
+fn to_commit(staged: StagedOffset) -> Option<(GroupName, OffsetCommit)> {
+    let StagedOffset { key, offset, leader_epoch, metadata, may_rewind, .. } = staged;
+    let group = GroupName::new(&key.group).ok()?;
+    Some((group, OffsetCommit { partition: key.partition, offset, leader_epoch, metadata, may_rewind }))
 }

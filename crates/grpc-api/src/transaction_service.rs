@@ -4,7 +4,7 @@ use highwater_gateway::convert::broker_error::{detail, hint, status};
 use highwater_gateway::{convert, to};
 use highwater_proto::v1;
 use highwater_proto::v1::transaction_service_server::TransactionService;
-use highwater_transactions::{End, Init, Phase, Producer, Transaction};
+use highwater_transactions::{End, Init, Outcome, Phase, Producer, Transaction, TransactionFilter};
 use highwater_types::TransactionNumber;
 use tonic::{Request, Response, Status};
 
@@ -12,7 +12,7 @@ use crate::Api;
 
 /// Keeps a page below the 4 MiB that gRPC clients accept by default.
 const PAGE_BYTES_MAX: usize = 3 << 20;
-/// Size of a summary without its id, at most.
+/// An encoded summary has at most this many bytes besides its id.
 const SUMMARY_BYTES: usize = 64;
 
 #[tonic::async_trait]
@@ -21,10 +21,11 @@ impl TransactionService for Api {
         &self,
         request: Request<v1::InitTransactionsRequest>,
     ) -> Result<Response<v1::InitTransactionsResponse>, Status> {
-        let (session, request) = (self.session(&request), request.into_inner());
+        let session = self.session(&request);
+        let request = request.into_inner();
         let grant = session.grant(to::Transact, &request.transactional_id).map_err(status)?;
-        let producer =
-            grant.init(Init { timeout_ms: request.timeout_ms, current: None }, None).await.map_err(status)?;
+        let init = Init { timeout_ms: request.timeout_ms, current: None };
+        let producer = grant.init(init, None).await.map_err(status)?;
         Ok(Response::new(v1::InitTransactionsResponse {
             next: Some(handle(request.transactional_id, producer)),
         }))
@@ -34,16 +35,17 @@ impl TransactionService for Api {
         &self,
         request: Request<v1::EndTransactionRequest>,
     ) -> Result<Response<v1::EndTransactionResponse>, Status> {
-        let (session, request) = (self.session(&request), request.into_inner());
+        let session = self.session(&request);
+        let request = request.into_inner();
         let ended = request.transaction.unwrap_or_default();
         let grant = session.grant(to::Transact, &ended.transactional_id).map_err(status)?;
         let end = End {
             producer: convert::producer(&ended),
-            is_commit: request.commit,
+            outcome: Outcome::from_commit_flag(request.commit),
             ends_epoch: true,
             awaits_markers: true,
         };
-        let next = grant.end(end, None).await.map_err(status)?.producer;
+        let next = grant.end(end).await.map_err(status)?;
         let coordinator = grant.coordinator_hint().map(hint);
         Ok(Response::new(v1::EndTransactionResponse {
             next: Some(handle(ended.transactional_id, next)),
@@ -55,11 +57,15 @@ impl TransactionService for Api {
         &self,
         request: Request<v1::ListTransactionsRequest>,
     ) -> Result<Response<v1::ListTransactionsResponse>, Status> {
-        let (session, request) = (self.session(&request), request.into_inner());
-        let (transactions, errors) = session.transactions(!request.include_finished).await;
-        let (mut page, mut bytes) = (v1::ListTransactionsResponse::default(), 0);
-        page.errors.extend(errors.into_iter().map(detail));
-        for transaction in transactions.iter().filter(|transaction| transaction.id > request.page_token) {
+        let session = self.session(&request);
+        let request = request.into_inner();
+        let filter =
+            if request.include_finished { TransactionFilter::All } else { TransactionFilter::Unfinished };
+        let list = session.transactions(filter).await;
+        let mut page = v1::ListTransactionsResponse::default();
+        page.errors.extend(list.errors.into_iter().map(detail));
+        let mut bytes = 0;
+        for transaction in list.transactions.iter().filter(|transaction| transaction.id > request.page_token) {
             page.transactions.push(self.summary(transaction));
             bytes += transaction.id.len() + SUMMARY_BYTES;
             if bytes >= PAGE_BYTES_MAX {
@@ -90,7 +96,8 @@ impl TransactionService for Api {
         &self,
         request: Request<v1::AbortTransactionRequest>,
     ) -> Result<Response<v1::AbortTransactionResponse>, Status> {
-        let (session, request) = (self.session(&request), request.into_inner());
+        let session = self.session(&request);
+        let request = request.into_inner();
         let grant = session.grant(to::Transact, &request.transactional_id).map_err(status)?;
         grant.abort(TransactionNumber(request.number)).await.map_err(status)?;
         Ok(Response::new(v1::AbortTransactionResponse {}))
@@ -99,18 +106,18 @@ impl TransactionService for Api {
 
 impl Api {
     fn summary(&self, Transaction { id, status, .. }: &Transaction) -> v1::TransactionSummary {
-        let state = match status.phase() {
+        let state = match status.phase {
             Phase::Empty => v1::TransactionState::Empty,
             Phase::Ongoing => v1::TransactionState::Open,
-            Phase::PrepareCommit => v1::TransactionState::Committing,
-            Phase::PrepareAbort => v1::TransactionState::Aborting,
-            Phase::CompleteCommit => v1::TransactionState::Committed,
-            Phase::CompleteAbort => v1::TransactionState::Aborted,
+            Phase::Prepare(Outcome::Commit) => v1::TransactionState::Committing,
+            Phase::Prepare(Outcome::Abort) => v1::TransactionState::Aborting,
+            Phase::Complete(Outcome::Commit) => v1::TransactionState::Committed,
+            Phase::Complete(Outcome::Abort) => v1::TransactionState::Aborted,
         };
         v1::TransactionSummary {
             transactional_id: id.clone(),
             state: state.into(),
-            number: status.number,
+            number: status.number.0,
             producer_id: status.producer.id().0,
             producer_epoch: status.producer.epoch().0.into(),
             timeout_ms: status.timeout_ms,

@@ -14,8 +14,8 @@ use highwater_kafka_wire::messages::write_txn_markers::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
     WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use highwater_transactions::{Phase, Transaction};
-use highwater_types::{ErrorCode, TimestampMs};
+use highwater_transactions::{Outcome, Phase, Status, Transaction};
+use highwater_types::{ErrorCode, PartitionIndex, TimestampMs};
 
 use crate::errors;
 use crate::handler::Call;
@@ -23,7 +23,7 @@ use crate::metadata::wire_index;
 use crate::topic_pattern::TopicPattern;
 use crate::transactions::producer;
 
-/// Kafka's states. The first ones are in the order of [`Phase`], and the others never occur here.
+/// The states by which a Kafka client may filter. The last two never occur here.
 const STATES: [&str; 8] = [
     "Empty",
     "Ongoing",
@@ -36,7 +36,14 @@ const STATES: [&str; 8] = [
 ];
 
 fn state(phase: Phase) -> &'static str {
-    STATES[phase as usize]
+    match phase {
+        Phase::Empty => "Empty",
+        Phase::Ongoing => "Ongoing",
+        Phase::Prepare(Outcome::Commit) => "PrepareCommit",
+        Phase::Prepare(Outcome::Abort) => "PrepareAbort",
+        Phase::Complete(Outcome::Commit) => "CompleteCommit",
+        Phase::Complete(Outcome::Abort) => "CompleteAbort",
+    }
 }
 
 /// Lists the ids that this node coordinates. Clients ask every node.
@@ -50,23 +57,23 @@ pub(crate) async fn list(
     let Ok(pattern) = pattern.map(TopicPattern::new).transpose() else {
         return failed(Kafka::InvalidRegularExpression);
     };
-    let (mut transactions, errors) = call.session.local_transactions().await;
-    if !errors.is_empty() {
+    let mut list = call.session.local_transactions().await;
+    if !list.errors.is_empty() {
         return failed(Kafka::CoordinatorLoadInProgress);
     }
-    let (states, producers) =
-        (BTreeSet::from_iter(request.state_filters), BTreeSet::from_iter(request.producer_id_filters));
-    transactions.retain(|Transaction { id, status, .. }| {
-        (states.is_empty() || states.contains(state(status.phase())))
+    let states = BTreeSet::from_iter(request.state_filters);
+    let producers = BTreeSet::from_iter(request.producer_id_filters);
+    list.transactions.retain(|Transaction { id, status, .. }| {
+        (states.is_empty() || states.contains(state(status.phase)))
             && (producers.is_empty() || producers.contains(&status.producer.id().0))
             && (request.duration_filter < 0
-                || now.0.saturating_sub(status.began_at_ms) > request.duration_filter)
+                || now.0.saturating_sub(status.began_at.0) > request.duration_filter)
             && pattern.as_ref().is_none_or(|pattern| pattern.matches(id))
     });
-    let listings = transactions.into_iter().map(|Transaction { id, status, .. }| TransactionListing {
+    let listings = list.transactions.into_iter().map(|Transaction { id, status, .. }| TransactionListing {
         transactional_id: id,
         producer_id: status.producer.id().0,
-        transaction_state: state(status.phase()).to_owned(),
+        transaction_state: state(status.phase).to_owned(),
     });
     let unknown_state_filters = states.into_iter().filter(|name| !STATES.contains(&name.as_str())).collect();
     ListTransactionsResponse {
@@ -86,25 +93,8 @@ pub(crate) async fn describe(
         let described =
             async { call.session.grant(to::DescribeTransaction, &transactional_id)?.describe().await };
         response.transaction_states.push(match described.await {
-            Ok((Transaction { status, .. }, partitions)) => {
-                let topics = partitions.chunk_by(|one, next| one.0 == next.0).map(|run| TopicData {
-                    topic: run[0].0.clone(),
-                    partitions: run.iter().map(|(_, index)| wire_index(index.0)).collect(),
-                });
-                TransactionState {
-                    error_code: Kafka::None.code(),
-                    transactional_id,
-                    transaction_state: state(status.phase()).to_owned(),
-                    transaction_timeout_ms: i32::try_from(status.timeout_ms).unwrap_or(i32::MAX),
-                    transaction_start_time_ms: if status.phase() == Phase::Empty {
-                        -1
-                    } else {
-                        status.began_at_ms
-                    },
-                    producer_id: status.producer.id().0,
-                    producer_epoch: status.producer.epoch().0,
-                    topics: topics.collect(),
-                }
+            Ok((transaction, partitions)) => {
+                transaction_state(transactional_id, &transaction.status, &partitions)
             }
             Err(error) => {
                 let is_unknown = error.code == ErrorCode::UnknownTransactionalId;
@@ -116,9 +106,36 @@ pub(crate) async fn describe(
     response
 }
 
+/// `partitions` must be ordered by topic.
+fn transaction_state(
+    transactional_id: String,
+    status: &Status,
+    partitions: &[(String, PartitionIndex)],
+) -> TransactionState {
+    let topics = partitions.chunk_by(|(topic, _), (next, _)| topic == next).map(|of_topic| {
+        let (topic, _) = &of_topic[0];
+        TopicData {
+            topic: topic.clone(),
+            partitions: of_topic.iter().map(|(_, index)| wire_index(index.0)).collect(),
+        }
+    });
+    let began_at = if status.phase == Phase::Empty { TimestampMs::NONE } else { status.began_at };
+    TransactionState {
+        error_code: Kafka::None.code(),
+        transactional_id,
+        transaction_state: state(status.phase).to_owned(),
+        transaction_timeout_ms: i32::try_from(status.timeout_ms).unwrap_or(i32::MAX),
+        transaction_start_time_ms: began_at.0,
+        producer_id: status.producer.id().0,
+        producer_epoch: status.producer.epoch().0,
+        topics: topics.collect(),
+    }
+}
+
 /// Only aborts. A commit needs all records of the transaction, and only its producer knows whether they have arrived.
 pub(crate) async fn write_markers(call: &Call, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
-    let (grant, mut markers) = (call.cluster(to::AlterCluster), Vec::new());
+    let grant = call.cluster(to::AlterCluster);
+    let mut markers = Vec::new();
     for marker in request.markers {
         let code = match &grant {
             Err(denied) => denied.code,

@@ -8,7 +8,7 @@ use highwater_kafka_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnTopicResult,
 };
 use highwater_kafka_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-use highwater_transactions::{End, Producer};
+use highwater_transactions::{End, Ended, Outcome, Producer};
 use highwater_types::{ProducerEpoch, ProducerId};
 
 use crate::errors::{self, transaction_code};
@@ -27,24 +27,25 @@ pub(crate) async fn add_partitions(
     call: &Call,
     request: AddPartitionsToTxnRequest,
 ) -> AddPartitionsToTxnResponse {
-    let (mut additions, mut refusals) = (Vec::new(), Vec::new());
+    // Has an entry for each partition in the request, unless the client may not use the id.
+    let mut refusals = Vec::new();
     let added = async {
         let grant = call.session.grant(to::Transact, &request.transactional_id)?;
+        let mut additions = Vec::new();
         for topic in &request.topics {
             for index in &topic.partitions {
                 let partition =
                     PartitionRef { topic: TopicRef::named(&topic.name), index: partition_index(*index) };
-                let checked = grant.check_partition(&partition).map(|addition| additions.push(addition));
-                refusals.push(checked.err().as_ref().map(errors::code));
+                let checked = grant.check_partition(&partition);
+                refusals.push(checked.as_ref().err().map(errors::code));
+                additions.extend(checked.ok());
             }
         }
         if additions.len() < refusals.len() {
             return Ok(Kafka::OperationNotAttempted);
         }
-        grant
-            .add(producer(request.producer_id, request.producer_epoch), additions, call.connection)
-            .await
-            .map(|()| Kafka::None)
+        let producer = producer(request.producer_id, request.producer_epoch);
+        grant.add(producer, additions, call.connection).await.map(|()| Kafka::None)
     };
     let code = added.await.unwrap_or_else(|error| transaction_code(call, &error));
     let mut refusals = refusals.into_iter();
@@ -72,18 +73,21 @@ pub(crate) async fn add_offsets(call: &Call, request: AddOffsetsToTxnRequest) ->
 pub(crate) async fn end(call: &Call, request: EndTxnRequest) -> Option<EndTxnResponse> {
     let end = End {
         producer: producer(request.producer_id, request.producer_epoch),
-        is_commit: request.committed,
+        outcome: Outcome::from_commit_flag(request.committed),
         ends_epoch: call.version.number >= ENDS_EPOCH_SINCE,
         awaits_markers: false,
     };
     let ended = async {
-        call.session.grant(to::Transact, &request.transactional_id)?.end(end, Some(call.connection)).await
+        call.session
+            .grant(to::Transact, &request.transactional_id)?
+            .end_on_connection(end, call.connection)
+            .await
     };
     match ended.await {
-        Ok(answer) if answer.is_connection_stale => None,
-        Ok(answer) => Some(EndTxnResponse {
-            producer_id: answer.producer.id().0,
-            producer_epoch: answer.producer.epoch().0,
+        Ok(Ended::StaleConnection) => None,
+        Ok(Ended::Next(next)) => Some(EndTxnResponse {
+            producer_id: next.id().0,
+            producer_epoch: next.epoch().0,
             ..Default::default()
         }),
         Err(error) => {

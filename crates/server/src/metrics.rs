@@ -78,7 +78,10 @@ pub(crate) async fn of(
     families.extend(logins::families(&listeners.logins));
     families.extend(damage::families(&broker.admin().damage_metrics(), &broker.admin().damaged_partitions()));
     families.extend(groups::families(&session.group_metrics().await));
-    families.extend(transactions::families(broker.transactions().list_local(true).await, broker.clock().now()));
+    families.extend(transactions::families(
+        broker.transactions().list_local(highwater_broker::TransactionFilter::Unfinished).await,
+        broker.clock().now(),
+    ));
     families.extend(bucket::families(broker.backups().local_status().as_ref()));
     let queues = broker.groups().queue_metrics().await;
     families.extend(queues::families(&queues, &oldest_messages.all(), broker.clock().now()));

@@ -1,146 +1,201 @@
-//! The messages to and from a coordinator. Each may be lost, late or repeated.
+//! The requests to a coordinator, each with its own type of answer. Any of them may be lost, late or repeated.
 
-use highwater_types::{Marker, ProducerId, TransactionNumber};
-use prost::{Message, Oneof};
+use highwater_types::{Marker, PartitionId, PartitionIndex, ProducerId, TransactionNumber};
 
-use crate::{Participant, Producer, Transaction};
+use crate::{Answer, Context, Coordinator, Markers, Outcome, Producer, Transaction, TransactionError};
 
-/// A request to the coordinator of a shard.
-#[derive(Clone, PartialEq, Eq, Hash, Message)]
-pub struct Call {
-    /// Index of the shard that `id` belongs to.
-    #[prost(uint32, tag = "1")]
-    pub shard: u32,
-    /// The transactional id. Empty for [`Action::List`].
-    #[prost(string, tag = "2")]
+/// A request, addressed to the coordinator of a transactional id.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Call<R> {
+    /// The shard that `id` belongs to.
+    pub shard: PartitionIndex,
+    /// The transactional id. Empty for a [`List`], which concerns the whole shard.
     pub id: String,
-    /// `None` if a newer version has sent it.
-    #[prost(oneof = "Action", tags = "3, 4, 5, 6, 7, 8")]
-    pub action: Option<Action>,
+    /// A [`Request`], or an [`Action`] if the call was decoded.
+    pub request: R,
 }
 
-/// What a [`Call`] asks for.
-#[derive(Clone, PartialEq, Eq, Hash, Oneof)]
+/// Something that a coordinator can be asked.
+pub trait Request: Clone + Send + Sync + 'static {
+    /// What the coordinator returns unless it refuses.
+    type Answer: Answer;
+
+    /// Returns the request in the form that is sent to another node.
+    fn action(&self) -> Action;
+
+    /// Implements [`Coordinator::decide`] for this request.
+    fn decide(&self, coordinator: &mut Coordinator, context: Context<'_>) -> Verdict<Self::Answer>;
+}
+
+type Verdict<T> = Result<T, TransactionError>;
+
+/// Any [`Request`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each variant is named after the request that it holds")]
 pub enum Action {
-    /// Answers with a producer.
-    #[prost(message, tag = "3")]
     Init(Init),
-    /// Answers with a number.
-    #[prost(message, tag = "4")]
     Enlist(Enlist),
-    /// Answers with the producer for the next transaction.
-    #[prost(message, tag = "5")]
     End(End),
-    /// Aborts the transaction with this number as its timeout would.
-    #[prost(int32, tag = "6")]
-    Abort(i32),
-    /// Answers with one transaction.
-    #[prost(message, tag = "7")]
-    Describe(()),
-    /// Answers with the shard's transactions, without their participants. If true, only with the unfinished ones,
-    /// and with the owed markers.
-    #[prost(bool, tag = "8")]
-    List(bool),
+    Abort(Abort),
+    Describe(Describe),
+    List(List),
 }
 
-/// Fences the earlier producers of a transactional id, and aborts their transaction.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
+/// Fences the earlier producers of a transactional id, and aborts their transaction. Returns the new producer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Init {
-    /// For each of the producer's transactions.
-    #[prost(uint32, tag = "1")]
+    /// The time that each of the producer's transactions may take.
     pub timeout_ms: u32,
     /// Set by a producer that wants a new epoch, but must not fence its successor (KIP-360).
-    #[prost(message, optional, tag = "2")]
     pub current: Option<Producer>,
 }
 
-/// Adds participants to a transaction, and begins one if none is open.
-#[derive(Clone, PartialEq, Eq, Hash, Message)]
+/// Adds participants to a transaction, and begins one if none is open. Returns the number of the transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Enlist {
-    /// As in the batches.
-    #[prost(message, required, tag = "1")]
+    /// The producer in the transaction's batches.
     pub producer: Producer,
-    /// May repeat earlier ones.
-    #[prost(message, repeated, tag = "2")]
-    pub participants: Vec<Participant>,
-    /// Only checks that they were added. Older clients keep their epoch, so their late batch must not begin a transaction.
-    #[prost(bool, tag = "3")]
+    /// The partitions that need the marker. For offsets, this is the shard of their group. Repeats are harmless.
+    pub participants: Vec<PartitionId>,
+    /// Only checks that they were added. An older client keeps its epoch, so its late batch must not begin a
+    /// transaction.
     pub only_verifies: bool,
 }
 
-/// Commits or aborts.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
+/// Commits or aborts the producer's open transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct End {
-    /// As in the batches.
-    #[prost(message, required, tag = "1")]
+    /// The producer in the transaction's batches.
     pub producer: Producer,
-    /// False for an abort.
-    #[prost(bool, tag = "2")]
-    pub is_commit: bool,
+    /// What the producer asks for.
+    pub outcome: Outcome,
     /// Whether the next transaction has another epoch, as in version 2 of KIP-890.
-    #[prost(bool, tag = "3")]
     pub ends_epoch: bool,
-    /// Asks the caller of the coordinator to wait briefly for the markers, so that the producer can read what it has written.
-    #[prost(bool, tag = "4")]
+    /// Asks the coordinator's node to wait briefly for the markers, so that the producer can read what it has written.
     pub awaits_markers: bool,
 }
 
-/// The result of a [`Call`]. Each [`Action`] says which field it sets.
-#[derive(Clone, PartialEq, Eq, Hash, Message)]
-pub struct Answer {
-    /// What the producer uses from now on.
-    #[prost(message, required, tag = "1")]
-    pub producer: Producer,
-    /// The [`TransactionNumber`] of the open transaction.
-    #[prost(int32, tag = "2")]
-    pub number: i32,
-    /// Ordered by id.
-    #[prost(message, repeated, tag = "3")]
+/// The answer to an [`End`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ended {
+    /// The transaction has the outcome that was asked for. The next one uses this producer.
+    Next(Producer),
+    /// The request had no effect, because it may be meant for an earlier transaction (T3). Close its connection.
+    StaleConnection,
+}
+
+/// Aborts a transaction for an operator, as its timeout would.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Abort {
+    /// Keeps a late request from aborting the next transaction.
+    pub number: TransactionNumber,
+}
+
+/// Returns the id's latest transaction with its participants.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Describe;
+
+/// Lists the transactions of the shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct List {
+    /// Which ids are listed.
+    pub filter: TransactionFilter,
+}
+
+/// Which transactional ids a list has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TransactionFilter {
+    /// Every id that has not expired.
+    All,
+    /// The ids whose transaction may hold readers back.
+    Unfinished,
+}
+
+/// The answer to a [`List`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Listing {
+    /// Ordered by id. Their participants are left out, because they may be many.
     pub transactions: Vec<Transaction>,
-    /// An [`End`] had no effect, because it may be meant for an earlier transaction (T3). Close its connection.
-    #[prost(bool, tag = "4")]
-    pub is_connection_stale: bool,
-    /// The markers that complete transactions owe to topics that were deleted (T7).
-    #[prost(message, repeated, tag = "5")]
+    /// The markers that complete transactions owe to deleted topics (T7). Only for [`TransactionFilter::Unfinished`].
     pub owed: Vec<Markers>,
 }
 
-impl Answer {
+impl Listing {
     /// Returns the producer's marker that a participant has missed while its topic was deleted.
-    pub fn owed_to(&self, participant: Participant, producer: ProducerId) -> Option<Marker> {
-        let is_meant =
-            |owed: &&Markers| owed.producer.id() == producer && owed.participants.contains(&participant);
-        self.owed.iter().find(is_meant).map(Markers::marker)
+    pub fn owed_to(&self, participant: PartitionId, producer: ProducerId) -> Option<Marker> {
+        let mut of_producer = self.owed.iter().filter(|owed| owed.producer.id() == producer);
+        of_producer.find(|owed| owed.participants.contains(&participant)).map(Markers::marker)
     }
 }
 
-/// The outcome of a transaction, and the participants that have not confirmed it.
-#[derive(Clone, PartialEq, Eq, Hash, Message)]
-pub struct Markers {
-    /// The transactional id.
-    #[prost(string, tag = "1")]
-    pub id: String,
-    #[prost(message, required, tag = "2")]
-    pub(crate) producer: Producer,
-    #[prost(int32, tag = "3")]
-    pub(crate) number: i32,
-    #[prost(bool, tag = "4")]
-    pub(crate) is_commit: bool,
-    /// In no particular order.
-    #[prost(message, repeated, tag = "5")]
-    pub participants: Vec<Participant>,
-}
+impl Request for Init {
+    type Answer = Producer;
 
-impl Markers {
-    /// Returns what each participant gets.
-    pub fn marker(&self) -> Marker {
-        let (producer, epoch) = (self.producer.id(), self.producer.epoch());
-        Marker { producer, epoch, number: TransactionNumber(self.number), is_commit: self.is_commit }
+    fn action(&self) -> Action {
+        Action::Init(*self)
     }
 
-    /// Returns the same outcome for some of the participants.
-    #[must_use]
-    pub fn only_for(&self, participants: Vec<Participant>) -> Self {
-        Self { id: self.id.clone(), participants, ..*self }
+    fn decide(&self, coordinator: &mut Coordinator, context: Context<'_>) -> Verdict<Producer> {
+        coordinator.init(context, *self)
+    }
+}
+
+impl Request for Enlist {
+    type Answer = TransactionNumber;
+
+    fn action(&self) -> Action {
+        Action::Enlist(self.clone())
+    }
+
+    fn decide(&self, coordinator: &mut Coordinator, context: Context<'_>) -> Verdict<TransactionNumber> {
+        coordinator.enlist(context, self)
+    }
+}
+
+impl Request for End {
+    type Answer = Ended;
+
+    fn action(&self) -> Action {
+        Action::End(*self)
+    }
+
+    fn decide(&self, coordinator: &mut Coordinator, context: Context<'_>) -> Verdict<Ended> {
+        coordinator.end(context, *self)
+    }
+}
+
+impl Request for Abort {
+    type Answer = ();
+
+    fn action(&self) -> Action {
+        Action::Abort(*self)
+    }
+
+    fn decide(&self, coordinator: &mut Coordinator, context: Context<'_>) -> Verdict<()> {
+        coordinator.abort(context, self.number)
+    }
+}
+
+impl Request for Describe {
+    type Answer = Transaction;
+
+    fn action(&self) -> Action {
+        Action::Describe(*self)
+    }
+
+    fn decide(&self, coordinator: &mut Coordinator, context: Context<'_>) -> Verdict<Transaction> {
+        coordinator.describe(context.id)
+    }
+}
+
+impl Request for List {
+    type Answer = Listing;
+
+    fn action(&self) -> Action {
+        Action::List(*self)
+    }
+
+    fn decide(&self, coordinator: &mut Coordinator, _: Context<'_>) -> Verdict<Listing> {
+        Ok(coordinator.list(self.filter))
     }
 }

@@ -1,59 +1,47 @@
-//! The leader's copy of the state, with what is not replicated: deadlines, connections, and the output that waits to be taken.
+//! The leader's copy of the state, with what is not replicated: deadlines, connections, and the output that waits to be
+//! taken. The submodules make the decisions.
 //!
-//! Invariant: each id is either in `finished` or in `unfinished`, and has a deadline exactly while it is `Ongoing`.
+//! Invariants:
+//! - Each id is either in `idle` or in `unfinished`.
+//! - An id is in `deadlines` exactly while its transaction is `Ongoing`.
+//! - A phase changes only as `Phase::may_become` allows.
 
-mod decide;
+mod completion;
+mod end;
+mod enlist;
+mod fencing;
 mod offsets;
 mod pause;
 #[cfg(test)]
 mod tests;
+mod timeouts;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::time::Duration;
 
-use highwater_types::limits::{PRODUCER_EXPIRY_MS, TRANSACTIONAL_ID_EXPIRY_MS};
-use highwater_types::{TimestampMs, mutant};
+use highwater_types::{PartitionId, PartitionIndex, TimestampMs, mutant};
 
-use crate::state::{Change, Record};
-use crate::{Markers, Message as _, Participant, Phase, Records, Status, Transaction, TransactionsState};
-
-/// A completion need not be durable, because markers may be repeated. It waits this long for an entry that it can share.
-const COMPLETION_LINGER: Duration = Duration::from_millis(200);
-const EXPIRY_INTERVAL: Duration = Duration::from_secs(10 * 60);
-/// Ticks stop at this size, so that their records fit into an entry.
-const TICK_BYTES_MAX: usize = 1 << 20;
-
-/// The time of a decision.
-#[derive(Debug, Clone, Copy)]
-pub struct Now {
-    /// Monotonic, from any origin.
-    pub uptime: Duration,
-    /// The time by which things expire.
-    pub wall: TimestampMs,
-    /// Stored for later coordinators. It is after `wall` while the nodes' clocks disagree, so nothing expires early.
-    pub latest: TimestampMs,
-}
-
-/// The connection of a Kafka client, on which requests keep their order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Connection {
-    /// Unique within this process.
-    pub serial: u64,
-    /// See [`Now::uptime`]. Must not be later than the real time.
-    pub opened_at: Duration,
-}
+use crate::state::Change;
+use crate::{
+    Call, Listing, Markers, Phase, Request, Status, Transaction, TransactionError, TransactionFilter,
+    TransactionsState, wire,
+};
 
 /// Decides the transactions of one shard, during one leadership.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Coordinator {
     state: TransactionsState,
-    /// By the time of the last change.
-    finished: BTreeSet<(i64, String)>,
+    /// The ids without an unfinished transaction, by the time of their last change.
+    idle: BTreeSet<(TimestampMs, String)>,
     unfinished: BTreeMap<String, Unfinished>,
+    /// The open transactions, by the uptime at which they are aborted.
     deadlines: BTreeSet<(Duration, String)>,
+    /// The uptime of the next search for expired ids.
     expire_at: Duration,
-    unlogged: Records,
-    unlogged_bytes: usize,
+    /// The encoded changes that `state` has, and the log lacks.
+    unlogged: Vec<u8>,
+    /// The uptime from which `unlogged` must not wait any longer.
     log_at: Option<Duration>,
     unsent: Vec<Markers>,
     pause: Option<pause::Pause>,
@@ -64,16 +52,60 @@ struct Unfinished {
     /// When the transaction began, or this coordinator took it over.
     since: Duration,
     deadline: Duration,
-    /// The last connection on which the producer has added participants.
+    /// The serial of the last connection on which the producer has added participants.
     connection: Option<u64>,
+}
+
+/// The time of a decision.
+#[derive(Debug, Clone, Copy)]
+pub struct Now {
+    /// Monotonic time, from any origin.
+    pub uptime: Duration,
+    /// The time by which things expire.
+    pub wall: TimestampMs,
+    /// The time that is stored for later coordinators. It is after `wall` while the nodes' clocks disagree, so that
+    /// nothing expires early.
+    pub latest: TimestampMs,
+}
+
+/// The connection of a Kafka client, on which requests keep their order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Connection {
+    /// Tells it from the other connections of this process.
+    pub serial: u64,
+    /// The [uptime](Now::uptime) at which it was opened. It may be too early, but never too late (T3).
+    pub opened_at: Duration,
+}
+
+/// All that a coordinator knows of a call besides its request.
+#[derive(Debug, Clone, Copy)]
+pub struct Context<'a> {
+    now: Now,
+    shard: PartitionIndex,
+    pub(crate) id: &'a str,
+    connection: Option<Connection>,
+}
+
+/// What the coordinator's node has to do. The markers, and all answers since the last output, must wait until the entry
+/// with these records and all earlier ones are durable.
+#[derive(Debug)]
+pub struct Output {
+    /// The encoded records for the next entry, which may be none.
+    pub records: Vec<u8>,
+    /// The outcomes to send to participants.
+    pub markers: Vec<Markers>,
 }
 
 impl Coordinator {
     /// Continues with the committed state. The owed markers and those of all ending transactions are sent again.
     pub fn take_over(state: TransactionsState, now: Now) -> Self {
         let ids: Vec<String> = state.ids.keys().cloned().collect();
-        let mut coordinator = Self { state, expire_at: now.uptime + EXPIRY_INTERVAL, ..Self::default() };
-        ids.iter().for_each(|id| coordinator.track(now, id));
+        let mut coordinator =
+            Self { state, expire_at: now.uptime + timeouts::EXPIRY_INTERVAL, ..Self::default() };
+        for id in &ids {
+            coordinator.track(now, id);
+        }
+        coordinator.assert_all_tracked();
         coordinator.unsent.extend(coordinator.state.owed.all().cloned());
         if mutant!(MarkersNotResent) {
             coordinator.unsent.clear();
@@ -81,137 +113,110 @@ impl Coordinator {
         coordinator
     }
 
-    /// Returns when [`Coordinator::tick`] and [`Coordinator::take_output`] must be called next.
-    pub fn next_deadline(&self) -> Duration {
-        self.deadlines
-            .first()
-            .map(|(at, _)| *at)
-            .into_iter()
-            .chain(self.log_at)
-            .fold(self.expire_at, Duration::min)
-    }
-
-    /// Aborts the transactions whose timeout is over, and forgets idle ids.
-    pub fn tick(&mut self, now: Now) {
-        while self.unlogged_bytes < TICK_BYTES_MAX {
-            if let Some((_, id)) = self.deadlines.first().filter(|(at, _)| *at <= now.uptime).cloned() {
-                self.force_abort(now, &id);
-            } else if self.expire_at > now.uptime {
-                return;
-            } else if !self.expire_oldest(now.wall.0.saturating_sub(TRANSACTIONAL_ID_EXPIRY_MS)) {
-                self.expire_at = now.uptime + EXPIRY_INTERVAL;
-                let until_ms = now.wall.0.saturating_sub(PRODUCER_EXPIRY_MS);
-                if self.state.offsets.ends.values().any(|end| end.at_ms <= until_ms) {
-                    self.log(Change::OffsetEndsExpired(until_ms));
-                }
-            }
-        }
-        self.log_at = Some(Duration::ZERO);
-    }
-
-    /// Notes that only these participants, which may be none, still need the marker. Their topics are deleted, so the
-    /// transaction can [complete](Coordinator::complete) without them (T7).
-    pub fn owe(&mut self, markers: &Markers) {
-        let (before, mut left) = (self.state.owed.participants(markers), markers.clone());
-        if self.ending(markers).is_none() {
-            // A late call must not bring back a participant that has confirmed the marker.
-            let before: BTreeSet<_> = before.iter().collect();
-            left.participants.retain(|participant| before.contains(participant));
-        }
-        if left.participants.len() != before.len() {
-            self.log(Change::MarkersOwed(left));
-        }
-    }
-
-    /// Notes that all participants have confirmed these markers, or are owed them. The producer's next transaction may then
-    /// begin (T2).
-    pub fn complete(&mut self, now: Now, markers: &Markers) {
-        if let Some(mut status) = self.ending(markers) {
-            status.set_phase(if markers.is_commit { Phase::CompleteCommit } else { Phase::CompleteAbort });
-            let log_at = self.log_at.or(Some(now.uptime + COMPLETION_LINGER));
-            self.update(now, &markers.id, status, Vec::new());
-            self.log_at = log_at;
-        }
-    }
-
-    /// Returns whether the id's transaction waits for [`Coordinator::complete`].
-    pub fn is_ending(&self, id: &str) -> bool {
-        self.status(id).is_ok_and(|status| status.phase().is_ending())
+    /// Decides a call. `connection` is set if a Kafka client has sent it to this node.
+    ///
+    /// # Errors
+    /// A refused call changes nothing, except that an [`Init`](crate::Init) aborts the transaction that it then waits
+    /// for.
+    pub fn decide<R: Request>(
+        &mut self,
+        now: Now,
+        call: &Call<R>,
+        connection: Option<Connection>,
+    ) -> Result<R::Answer, TransactionError> {
+        call.request.decide(self, Context { now, shard: call.shard, id: &call.id, connection })
     }
 
     /// Returns the size of the records that have not been taken.
     pub fn unlogged_bytes(&self) -> usize {
-        self.unlogged_bytes
+        self.unlogged.len()
     }
 
-    /// Returns the encoded records for the next entry, which may be none, and new markers. These markers and all answers since
-    /// the last call must wait until the entry and all earlier ones are durable.
-    pub fn take_output(&mut self, now: Now) -> (Vec<u8>, Vec<Markers>) {
-        let records = self.log_at.take_if(|at| *at <= now.uptime).map(|_| {
-            self.unlogged_bytes = 0;
-            std::mem::take(&mut self.unlogged).encode_to_vec()
-        });
-        (records.unwrap_or_default(), std::mem::take(&mut self.unsent))
+    /// Returns the records that are due, and the new markers.
+    pub fn take_output(&mut self, now: Now) -> Output {
+        let is_due = self.log_at.take_if(|at| *at <= now.uptime).is_some();
+        let records = if is_due { mem::take(&mut self.unlogged) } else { Vec::new() };
+        Output { records, markers: mem::take(&mut self.unsent) }
     }
 
-    /// Returns the status of the markers' transaction, unless it is complete.
-    fn ending(&self, markers: &Markers) -> Option<Status> {
-        self.status(&markers.id).ok().filter(|status| {
-            status.phase().is_ending()
-                && (status.writer.id(), status.number) == (markers.producer.id(), markers.number)
-        })
+    pub(crate) fn describe(&self, id: &str) -> Result<Transaction, TransactionError> {
+        self.state.describe(id).ok_or(TransactionError::UnknownId)
+    }
+
+    pub(crate) fn list(&self, filter: TransactionFilter) -> Listing {
+        let summary = |id: &String| Transaction {
+            id: id.clone(),
+            status: self.state.ids[id].status,
+            participants: Vec::new(),
+        };
+        match filter {
+            TransactionFilter::All => {
+                Listing { transactions: self.state.ids.keys().map(summary).collect(), owed: Vec::new() }
+            }
+            TransactionFilter::Unfinished => Listing {
+                transactions: self.unfinished.keys().map(summary).collect(),
+                owed: self.state.owed.all().cloned().collect(),
+            },
+        }
+    }
+
+    fn status(&self, id: &str) -> Result<Status, TransactionError> {
+        self.state.ids.get(id).map(|known| known.status).ok_or(TransactionError::UnknownId)
     }
 
     fn log(&mut self, change: Change) {
-        self.state.apply(&change);
-        self.unlogged_bytes += change.encoded_len();
-        self.unlogged.records.push(Record { change: Some(change) });
+        wire::append_change(&mut self.unlogged, &change);
+        self.state.apply(change);
         self.log_at = Some(Duration::ZERO);
     }
 
-    fn update(&mut self, now: Now, id: &str, status: Status, participants: Vec<Participant>) {
-        self.finished.remove(&(status.updated_at_ms, id.to_owned()));
-        let status = Status { updated_at_ms: now.latest.0, ..status };
-        self.log(Change::Updated(Transaction { id: id.to_owned(), status, participants }));
+    /// Replaces an id's status, and adds participants to its transaction.
+    fn update(&mut self, now: Now, id: &str, status: Status, added: Vec<PartitionId>) {
+        if let Ok(before) = self.status(id) {
+            let is_allowed = before.phase.may_become(status.phase) || mutant!(MarkersNotAwaited);
+            assert!(is_allowed, "{id:?} went from {:?} to {:?}", before.phase, status.phase);
+            self.idle.remove(&(before.updated_at, id.to_owned()));
+        }
+        let status = Status { updated_at: now.latest, ..status };
+        self.log(Change::Updated(Transaction { id: id.to_owned(), status, participants: added }));
         self.track(now, id);
+        self.assert_all_tracked();
     }
 
     /// Brings the state that is not replicated in line with an id's status.
     fn track(&mut self, now: Now, id: &str) {
-        let ((status, participants), id) = (&self.state.ids[id], id.to_owned());
-        let Some(age_ms) = status.age_ms(now.wall) else {
-            self.unfinished.remove(&id);
-            self.finished.insert((status.updated_at_ms, id));
-            return;
-        };
-        // The clocks of two coordinators can differ, but no more than the whole timeout is left.
-        let deadline = now.uptime + Duration::from_millis(u64::from(status.timeout_ms).saturating_sub(age_ms));
-        let new = Unfinished { since: now.uptime, deadline, connection: None };
-        let deadline = (self.unfinished.entry(id.clone()).or_insert(new).deadline, id);
-        if status.phase() == Phase::Ongoing {
-            self.deadlines.insert(deadline);
-            return;
+        let status = self.state.ids[id].status;
+        match status.phase {
+            Phase::Ongoing => {
+                let deadline = self.track_unfinished(now, id, &status);
+                self.deadlines.insert((deadline, id.to_owned()));
+            }
+            Phase::Prepare(outcome) => {
+                let deadline = self.track_unfinished(now, id, &status);
+                self.deadlines.remove(&(deadline, id.to_owned()));
+                self.send_markers(id, outcome);
+            }
+            Phase::Empty | Phase::Complete(_) => {
+                if let Some((id, finished)) = self.unfinished.remove_entry(id) {
+                    assert!(!self.deadlines.contains(&(finished.deadline, id)), "{status:?} has a deadline");
+                }
+                self.idle.insert((status.updated_at, id.to_owned()));
+            }
         }
-        self.deadlines.remove(&deadline);
-        self.unsent.push(Markers {
-            id: deadline.1,
-            producer: if status.producer == status.writer {
-                status.writer
-            } else {
-                status.writer.with_next_epoch()
-            },
-            number: status.number,
-            is_commit: status.phase() == Phase::PrepareCommit,
-            participants: participants.iter().copied().collect(),
-        });
     }
 
-    /// Forgets the id that has been idle the longest, if it has been so since this time.
-    fn expire_oldest(&mut self, until_ms: i64) -> bool {
-        let is_due = self.finished.first().is_some_and(|(since_ms, _)| *since_ms <= until_ms);
-        if is_due && let Some((_, id)) = self.finished.pop_first() {
-            self.log(Change::Expired(id));
-        }
-        is_due
+    /// Returns the transaction's deadline, which is fixed when this coordinator first sees it.
+    fn track_unfinished(&mut self, now: Now, id: &str, status: &Status) -> Duration {
+        let new = Unfinished { since: now.uptime, deadline: timeouts::deadline(now, status), connection: None };
+        self.unfinished.entry(id.to_owned()).or_insert(new).deadline
+    }
+
+    fn assert_all_tracked(&self) {
+        assert_eq!(
+            self.idle.len() + self.unfinished.len(),
+            self.state.ids.len(),
+            "each id is idle or unfinished"
+        );
+        assert!(self.deadlines.len() <= self.unfinished.len(), "only an open transaction has a deadline");
     }
 }

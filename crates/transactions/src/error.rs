@@ -3,6 +3,8 @@
 use highwater_types::ErrorCode;
 use highwater_types::limits::{TRANSACTION_PARTITIONS_MAX, TRANSACTIONAL_IDS_PER_SHARD_MAX};
 
+use crate::Outcome;
+
 /// A refusal by the coordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum TransactionError {
@@ -33,10 +35,10 @@ pub enum TransactionError {
     #[error("the partition or group is not part of its open transaction")]
     NotEnlisted,
     /// The producer asks for the opposite of what it has asked before.
-    #[error("its transaction is already {}", if *.is_commit { "committed" } else { "aborted" })]
+    #[error("its transaction is already {}", if *.outcome == Outcome::Commit { "committed" } else { "aborted" })]
     AlreadyEnded {
         /// The outcome that holds.
-        is_commit: bool,
+        outcome: Outcome,
     },
     /// No id can expire in favor of a new one.
     #[error("its coordinator already has {TRANSACTIONAL_IDS_PER_SHARD_MAX} open transactions; try again later")]
@@ -46,9 +48,6 @@ pub enum TransactionError {
         "a transaction can have {TRANSACTION_PARTITIONS_MAX} partitions and as many offsets; commit more often"
     )]
     TooLarge,
-    /// The feature level should have prevented the call.
-    #[error("its coordinator runs an older version, which does not know this call")]
-    UnknownAction,
 }
 
 impl TransactionError {
@@ -62,7 +61,6 @@ impl TransactionError {
             Self::NotOpen | Self::NotEnlisted | Self::AlreadyEnded { .. } => ErrorCode::InvalidTransactionState,
             Self::TooManyTransactions => ErrorCode::Throttled,
             Self::TooLarge => ErrorCode::InvalidRequest,
-            Self::UnknownAction => ErrorCode::Unsupported,
         }
     }
 }

@@ -1,14 +1,15 @@
-//! Names producers and participants.
+//! Names producers and their transactions.
 //!
-//! A batch has no transactional id. The producer id therefore names the coordinator's shard, so that a partition knows whom to
-//! ask: `id = 2^52 + 1024 * serial + shard`. Such ids are far above those of idempotent producers, and exact in JSON.
+//! A batch has no transactional id. The producer id therefore names the coordinator's shard, so that a partition knows
+//! whom to ask: `id = 2^52 + 1024 * serial + shard`.
 
-use highwater_types::{PartitionId, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, TopicId};
-use prost::Message;
-use uuid::Uuid;
+use std::cmp::Ordering;
 
-/// Further shards coordinate only groups.
+use highwater_types::{Marker, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, TransactionNumber};
+
+/// A producer id has ten bits for its shard. Further shards coordinate only groups.
 pub const SHARDS_MAX: u32 = 1024;
+/// Far above the ids of idempotent producers, and low enough for all ids to be exact in JSON.
 const FIRST_ID: i64 = 1 << 52;
 
 /// Returns the shard that has assigned a transactional producer's id.
@@ -17,62 +18,71 @@ pub fn shard_of_producer(id: ProducerId) -> PartitionIndex {
 }
 
 /// A producer id with one of its epochs.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Message)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Producer {
-    #[prost(sfixed64, tag = "1")]
-    id: i64,
-    #[prost(int32, tag = "2")]
-    epoch: i32,
+    id: ProducerId,
+    epoch: ProducerEpoch,
 }
 
 impl Producer {
+    /// The writer of an id that has had no transaction. No coordinator assigns it.
+    pub(crate) const UNASSIGNED: Self = Self { id: ProducerId(0), epoch: ProducerEpoch(0) };
+    /// As in Kafka, only markers have this epoch, so that they can fence a producer with the one before it.
+    pub(crate) const LAST_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX);
+
     /// Accepts any values, because only those that the coordinator has assigned will match.
     pub fn new(id: ProducerId, epoch: ProducerEpoch) -> Self {
-        Self { id: id.0, epoch: epoch.0.into() }
+        Self { id, epoch }
     }
 
-    /// The serial is at least the time, so that ids stay unique even if a recovery has lost the shard's newest entries.
-    pub(crate) fn after(last_id: i64, shard: PartitionIndex, now: TimestampMs) -> Self {
+    /// Returns a new id with the epoch 0, by which Flink recognizes an unused one. Its serial is at least the time, so
+    /// that ids stay unique even if a recovery has lost the shard's newest entries.
+    pub(crate) fn after(last_id: Option<ProducerId>, shard: PartitionIndex, now: TimestampMs) -> Self {
         let step = i64::from(SHARDS_MAX);
-        let serial = ((last_id - FIRST_ID) / step + 1).max(now.0.clamp(0, FIRST_ID / step));
-        Self { id: FIRST_ID + serial * step + i64::from(shard.0), epoch: 0 }
+        let next_serial = last_id.map_or(0, |last| (last.0 - FIRST_ID) / step + 1);
+        let serial = next_serial.max(now.0.clamp(0, FIRST_ID / step));
+        Self { id: ProducerId(FIRST_ID + serial * step + i64::from(shard.0)), epoch: ProducerEpoch(0) }
     }
 
     pub(crate) fn with_next_epoch(self) -> Self {
-        Self { epoch: self.epoch + 1, ..self }
+        Self { epoch: ProducerEpoch(self.epoch.0.saturating_add(1)), ..self }
     }
 
     /// Returns the id, which changes when its epochs are used up.
     pub fn id(self) -> ProducerId {
-        ProducerId(self.id)
+        self.id
     }
 
-    /// Returns the epoch. As in Kafka, only markers have the last one.
+    /// Returns the epoch, which fences all lower ones of the same id.
     pub fn epoch(self) -> ProducerEpoch {
-        ProducerEpoch(self.epoch as i16)
+        self.epoch
     }
 }
 
-/// A partition that needs a transaction's marker. For offsets, this is the shard of their group.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Message)]
-pub struct Participant {
-    #[prost(fixed64, tag = "1")]
-    topic_high: u64,
-    #[prost(fixed64, tag = "2")]
-    topic_low: u64,
-    #[prost(uint32, tag = "3")]
-    index: u32,
+/// Names one transaction among all of the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct TransactionKey {
+    /// The producer id in its records.
+    pub producer: ProducerId,
+    /// Tells it from the producer's other transactions.
+    pub number: TransactionNumber,
 }
 
-impl From<PartitionId> for Participant {
-    fn from(id: PartitionId) -> Self {
-        let (topic_high, topic_low) = id.topic.0.as_u64_pair();
-        Self { topic_high, topic_low, index: id.index.0 }
+impl From<Marker> for TransactionKey {
+    fn from(marker: Marker) -> Self {
+        Self { producer: marker.producer, number: marker.number }
     }
 }
 
-impl From<Participant> for PartitionId {
-    fn from(Participant { topic_high, topic_low, index }: Participant) -> Self {
-        Self { topic: TopicId(Uuid::from_u64_pair(topic_high, topic_low)), index: PartitionIndex(index) }
+/// Only for sorted maps. Numbers wrap around, so a greater key need not be a later transaction.
+impl Ord for TransactionKey {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.producer.cmp(&other.producer).then(self.number.0.cmp(&other.number.0))
+    }
+}
+
+impl PartialOrd for TransactionKey {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }

@@ -1,27 +1,32 @@
-//! The coordinator of transactions, as a replicated state machine. `docs/internals/transactions.md` has the rules T1 to T7.
+//! The coordinator of transactions, as a replicated state machine. `docs/internals/transactions.md` has the rules T1
+//! to T7.
 //!
 //! ```text
-//! Call, tick ─▶ Coordinator ─┬─▶ Records ─▶ the shard's log ─▶ every replica: TransactionsState
-//!                            └─▶ Answer and Markers, which are sent once these records are durable
+//! Call, tick ─▶ Coordinator ─┬─▶ records ─▶ the shard's log ─▶ every replica: TransactionsState
+//!                            └─▶ answers and Markers, which are sent once these records are durable
 //! ```
 //!
-//! The crate is pure: no I/O, no clock, no randomness. Its types are protobuf messages, because they are stored in the log or
-//! sent to other nodes. The meaning of a field number never changes.
+//! The crate is pure: no I/O, no clock, no randomness. Only `wire.rs` knows the bytes in the log and between nodes.
 
 mod call;
 mod coordinator;
 mod error;
 mod ids;
+mod markers;
 mod owed_markers;
 mod staged_offsets;
 mod state;
 mod transaction;
+mod wire;
 
-pub use call::{Action, Answer, Call, End, Enlist, Init, Markers};
-pub use coordinator::{Connection, Coordinator, Now};
+pub use call::{
+    Abort, Action, Call, Describe, End, Ended, Enlist, Init, List, Listing, Request, TransactionFilter,
+};
+pub use coordinator::{Connection, Context, Coordinator, Now, Output};
 pub use error::TransactionError;
-pub use ids::{Participant, Producer, SHARDS_MAX, shard_of_producer};
-pub use prost::Message;
+pub use ids::{Producer, SHARDS_MAX, TransactionKey, shard_of_producer};
+pub use markers::Markers;
 pub use staged_offsets::{OffsetKey, StagedOffset, StagedOffsets};
-pub use state::{Records, TransactionsState};
-pub use transaction::{Phase, Status, Transaction};
+pub use state::TransactionsState;
+pub use transaction::{Outcome, Phase, Status, Transaction};
+pub use wire::{Answer, DecodeError};

@@ -5,39 +5,38 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_types::ProducerId;
+use highwater_types::{PartitionId, ProducerId, TransactionNumber};
 
-use crate::{Markers, Participant};
+use crate::{Markers, TransactionKey};
 
-/// By producer id and number. Each entry has a participant.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-pub(crate) struct OwedMarkers(BTreeMap<(ProducerId, i32), Markers>);
+pub(crate) struct OwedMarkers {
+    /// Each entry has a participant.
+    by_transaction: BTreeMap<TransactionKey, Markers>,
+}
 
 impl OwedMarkers {
     pub(crate) fn all(&self) -> impl Iterator<Item = &Markers> {
-        self.0.values()
+        self.by_transaction.values()
     }
 
-    /// Returns who is owed the marker of the same transaction.
-    pub(crate) fn participants(&self, markers: &Markers) -> &[Participant] {
-        self.0.get(&key(markers)).map(|owed| owed.participants.as_slice()).unwrap_or_default()
+    /// Returns who is owed the marker of a transaction.
+    pub(crate) fn participants(&self, transaction: TransactionKey) -> &[PartitionId] {
+        self.by_transaction.get(&transaction).map(|owed| owed.participants.as_slice()).unwrap_or_default()
     }
 
     /// Returns whether one of the participants is owed a marker of this producer.
-    pub(crate) fn concern(&self, producer: ProducerId, participants: &BTreeSet<Participant>) -> bool {
-        let own = self.0.range((producer, i32::MIN)..=(producer, i32::MAX));
-        own.flat_map(|(_, owed)| &owed.participants).any(|owed| participants.contains(owed))
+    pub(crate) fn concern(&self, producer: ProducerId, participants: &BTreeSet<PartitionId>) -> bool {
+        let key = |number| TransactionKey { producer, number: TransactionNumber(number) };
+        let of_producer = self.by_transaction.range(key(i32::MIN)..=key(i32::MAX));
+        of_producer.flat_map(|(_, owed)| &owed.participants).any(|owed| participants.contains(owed))
     }
 
-    pub(crate) fn replace(&mut self, markers: &Markers) {
+    pub(crate) fn replace(&mut self, markers: Markers) {
         if markers.participants.is_empty() {
-            self.0.remove(&key(markers));
+            self.by_transaction.remove(&markers.transaction());
         } else {
-            self.0.insert(key(markers), markers.clone());
+            self.by_transaction.insert(markers.transaction(), markers);
         }
     }
-}
-
-fn key(markers: &Markers) -> (ProducerId, i32) {
-    (markers.producer.id(), markers.number)
 }

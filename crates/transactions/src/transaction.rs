@@ -1,91 +1,108 @@
 //! What a coordinator stores about a transactional id.
 
-use highwater_types::TimestampMs;
-use prost::{Enumeration, Message};
+use highwater_types::{PartitionId, TimestampMs, TransactionNumber};
 
-use crate::{Participant, Producer};
+use crate::{Producer, TransactionKey};
 
 /// A transactional id with its latest transaction.
-#[derive(Clone, PartialEq, Eq, Hash, Message)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
     /// The transactional id.
-    #[prost(string, tag = "1")]
     pub id: String,
     /// Everything but the participants, which may be many.
-    #[prost(message, required, tag = "2")]
     pub status: Status,
-    /// In a record of the log, only the new ones.
-    #[prost(message, repeated, tag = "3")]
-    pub participants: Vec<Participant>,
+    /// The partitions and shards that need the marker. A record in the log has only those that it adds.
+    pub participants: Vec<PartitionId>,
 }
 
 /// How far a transactional id has come.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Status {
     /// The only producer that may use the id now.
-    #[prost(message, required, tag = "1")]
     pub producer: Producer,
-    /// For each transaction, from its first participant on.
-    #[prost(uint32, tag = "2")]
+    /// The time that each transaction may take, from its first participant on.
     pub timeout_ms: u32,
-    /// Of the latest transaction.
-    #[prost(enumeration = "Phase", tag = "3")]
-    pub phase: i32,
-    /// The latest [`highwater_types::TransactionNumber`].
-    #[prost(int32, tag = "4")]
-    pub number: i32,
+    /// The phase of the latest transaction.
+    pub phase: Phase,
+    /// The number of the latest transaction, or 0 before the first one.
+    pub number: TransactionNumber,
     /// The producer in the records of the latest transaction.
-    #[prost(message, required, tag = "5")]
     pub writer: Producer,
     /// When the latest transaction got its first participant, by the coordinator's clock.
-    #[prost(int64, tag = "6")]
-    pub began_at_ms: i64,
-    #[prost(int64, tag = "7")]
-    pub(crate) updated_at_ms: i64,
+    pub began_at: TimestampMs,
+    /// An idle id expires a fixed time after this.
+    pub(crate) updated_at: TimestampMs,
     /// What `producer` may still take itself for, because it has not learned of its new epoch.
-    #[prost(message, optional, tag = "8")]
     pub(crate) previous: Option<Producer>,
-    #[prost(message, optional, tag = "9")]
     pub(crate) last_end: Option<LastEnd>,
 }
 
 impl Status {
+    /// Returns the status of an id that has had no transaction.
+    pub(crate) fn unused(producer: Producer, timeout_ms: u32) -> Self {
+        Self {
+            producer,
+            timeout_ms,
+            phase: Phase::Empty,
+            number: TransactionNumber(0),
+            writer: Producer::UNASSIGNED,
+            began_at: TimestampMs(0),
+            updated_at: TimestampMs(0),
+            previous: None,
+            last_end: None,
+        }
+    }
+
+    /// Returns the name by which participants know the latest transaction.
+    pub fn transaction(&self) -> TransactionKey {
+        TransactionKey { producer: self.writer.id(), number: self.number }
+    }
+
     /// Returns how long an unfinished transaction has held readers back.
     pub fn age_ms(&self, now: TimestampMs) -> Option<u64> {
-        self.phase().is_unfinished().then(|| now.0.saturating_sub(self.began_at_ms).max(0).unsigned_abs())
+        self.phase.is_unfinished().then(|| now.0.saturating_sub(self.began_at.0).max(0).unsigned_abs())
     }
 }
 
 /// Lets a repeated request to end a transaction get the first one's answer (T4).
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct LastEnd {
-    #[prost(message, required, tag = "1")]
+    /// The producer whose transaction has ended.
     pub(crate) of: Producer,
-    #[prost(message, required, tag = "2")]
+    /// The producer of the next transaction.
     pub(crate) next: Producer,
-    #[prost(bool, tag = "3")]
-    pub(crate) is_commit: bool,
-    /// By the timeout or an operator.
-    #[prost(bool, tag = "4")]
+    pub(crate) outcome: Outcome,
+    /// Whether the timeout or an operator has aborted the transaction, rather than its producer.
     pub(crate) is_forced: bool,
 }
 
+/// How a transaction ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Outcome {
+    /// All its records and offsets take effect.
+    Commit,
+    /// None of them does.
+    Abort,
+}
+
+impl Outcome {
+    /// Converts the flag by which all protocols and formats tell a commit from an abort.
+    pub fn from_commit_flag(is_commit: bool) -> Self {
+        if is_commit { Self::Commit } else { Self::Abort }
+    }
+}
+
 /// The states of a transaction, with Kafka's names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
-#[repr(i32)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Phase {
     /// The producer has not begun one yet.
-    Empty = 0,
+    Empty,
     /// It accepts records and offsets.
-    Ongoing = 1,
-    /// It is committed, and a participant may lack the marker.
-    PrepareCommit = 2,
-    /// It is aborted, and a participant may lack the marker.
-    PrepareAbort = 3,
-    /// All participants know of the commit.
-    CompleteCommit = 4,
-    /// All participants know of the abort.
-    CompleteAbort = 5,
+    Ongoing,
+    /// Its outcome is decided, and a participant may lack the marker.
+    Prepare(Outcome),
+    /// All participants know its outcome.
+    Complete(Outcome),
 }
 
 impl Phase {
@@ -96,6 +113,17 @@ impl Phase {
 
     /// Returns whether the outcome is decided, and a participant may lack its marker.
     pub fn is_ending(self) -> bool {
-        matches!(self, Self::PrepareCommit | Self::PrepareAbort)
+        matches!(self, Self::Prepare(_))
+    }
+
+    /// An open transaction ends only through its markers, and the next one waits for them (T2).
+    pub(crate) fn may_become(self, next: Self) -> bool {
+        match self {
+            Self::Ongoing => next.is_unfinished(),
+            Self::Prepare(_) => matches!(next, Self::Complete(_)),
+            Self::Empty | Self::Complete(_) => {
+                matches!(next, Self::Empty | Self::Ongoing | Self::Complete(Outcome::Abort))
+            }
+        }
     }
 }

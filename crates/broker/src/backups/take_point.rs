@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use highwater_archive::{PartitionEntry, RestorePoint};
 use highwater_controller::{BackupChange, FeatureLevel, MetadataImage, PartitionPhase, codec};
+use highwater_transactions::TransactionFilter;
 use highwater_types::topic_name::GROUPS_TOPIC;
 use highwater_types::{RestorePointId, TimestampMs, TopicId};
 use tokio::time::timeout;
@@ -85,8 +86,8 @@ impl Backups {
 
     /// Also true if a coordinator does not answer, because its transactions are then unknown.
     async fn may_have_transactions(&self) -> bool {
-        let listed = timeout(ANSWER_WAIT, self.transactions.list(false)).await;
-        !listed.is_ok_and(|(transactions, errors)| transactions.is_empty() && errors.is_empty())
+        let listed = timeout(ANSWER_WAIT, self.transactions.list(TransactionFilter::All)).await;
+        !listed.is_ok_and(|list| list.transactions.is_empty() && list.errors.is_empty())
     }
 
     /// An inventory or a lost point counts as empty. A full point must not use the objects of an earlier one.

@@ -8,7 +8,7 @@ use highwater_consumer_groups::{
     TopicPartitions,
 };
 use highwater_controller::MetadataImage;
-use highwater_transactions::{Producer, StagedOffsets};
+use highwater_transactions::{Producer, StagedOffsets, TransactionKey};
 use highwater_types::{ErrorCode, Gather as _, LeaderEpoch, Offset, PartitionId, PartitionIndex, mutant};
 use tokio::time::Instant;
 
@@ -152,7 +152,7 @@ impl ConsumerGroups {
             Some((within, producer)) => {
                 let number =
                     self.transactions.enlist(&within, producer, self.shard_id(&request.group)?).await?;
-                shard.stage_offsets(producer.id(), number, request).await
+                shard.stage_offsets(TransactionKey { producer: producer.id(), number }, request).await
             }
         };
         let committed = committed.map_err(|error| self.explain(error))?;
@@ -249,7 +249,7 @@ impl ConsumerGroups {
                     let fetched = wanted.into_iter().map(|partition| {
                         let mut fetched = FetchedOffset::of(&image, found, partition);
                         fetched.is_unstable =
-                            staged.contains(group.as_str(), partition.into()) && !mutant!(UnstableOffsetsRead);
+                            staged.contains(group.as_str(), partition) && !mutant!(UnstableOffsetsRead);
                         fetched.offset.take_if(|_| fetched.committed.is_none() && !gets_first_records);
                         fetched
                     });

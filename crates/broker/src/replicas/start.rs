@@ -167,7 +167,9 @@ impl LocalReplicas {
             topics: Arc::clone(&self.shard_parts.topics),
             clock: Arc::clone(&self.clock),
             config: self.shard_parts.config.clone(),
-            markers: Arc::new(move |term, markers| drop(decided.send((id, term, markers)))),
+            markers: Arc::new(move |term, markers| {
+                drop(decided.send(super::Decided { shard: id, term, markers }))
+            }),
             stopping: stopping.clone(),
         });
         Ok(Running::Groups(RunningShard { shard, _stops: Arc::new(stopping.drop_guard()) }, group))

@@ -11,21 +11,30 @@ use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::FuturesUnordered;
 use highwater_controller::{FeatureLevel, MetadataImage};
 use highwater_partition::PartitionError;
-use highwater_transactions::{Markers, Message as _, Participant, shard_of_producer};
-use highwater_types::{Marker, PartitionId, Term, TransactionNumber, mutant};
+use highwater_transactions::{Markers, TransactionKey, shard_of_producer};
+use highwater_types::{Marker, NodeId, PartitionId, ProducerEpoch, Term, mutant};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Transactions, decode};
+use super::{Transactions, undecodable};
 use crate::replicas::Decided;
 use crate::{BrokerError, LeaderHint};
 
 /// Shorter than the timeout of a call to another node, so that one stuck partition does not hide the confirmations of others.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Most failures are changes of leader, which take milliseconds, and the producer waits meanwhile.
 const RETRY_INTERVAL_MIN: Duration = Duration::from_millis(10);
+/// Bounds how long readers stay held back after a partition has recovered.
 const RETRY_INTERVAL_MAX: Duration = Duration::from_millis(500);
 /// How long a former coordinator may keep owed markers in its memory.
 const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The participants that one node leads.
+struct Destination {
+    /// `None` for this node, which also tries the participants without a known leader.
+    leader: Option<LeaderHint>,
+    participants: Vec<PartitionId>,
+}
 
 impl Transactions {
     /// The queue is bounded by the number of ids, because each waits for its markers, plus the owed markers.
@@ -45,26 +54,18 @@ impl Transactions {
     /// # Errors
     /// Returns an error if they cannot be decoded.
     pub fn serve_markers(&self, markers: Bytes) -> BoxFuture<'_, Result<Bytes, BrokerError>> {
-        Box::pin(async { Ok(self.write_here(decode(markers)?).await.encode_to_vec().into()) })
+        Box::pin(async move {
+            let markers = Markers::from_bytes(&markers).map_err(undecodable)?;
+            Ok(self.write_here(markers).await.to_bytes().into())
+        })
     }
 
-    async fn finish(&self, (shard, term, mut markers): Decided) {
+    /// Returns when no participant needs the marker, or when a later coordinator has to send it.
+    async fn finish(&self, decided: Decided) {
+        let Decided { shard, term, mut markers } = decided;
         let mut pause = RETRY_INTERVAL_MIN;
         while self.coordinates(shard, term) {
-            let mut by_leader: BTreeMap<_, (_, Vec<Participant>)> = BTreeMap::new();
-            for participant in std::mem::take(&mut markers.participants) {
-                let leader = self.leader_elsewhere(participant.into());
-                by_leader
-                    .entry(leader.as_ref().map(|leader| leader.node))
-                    .or_insert((leader, Vec::new()))
-                    .1
-                    .push(participant);
-            }
-            let sent = by_leader
-                .into_values()
-                .map(|(leader, participants)| self.write_on(leader, markers.only_for(participants)));
-            markers.participants =
-                join_all(sent).await.into_iter().flat_map(|left| left.participants).collect();
+            markers.participants = self.send_once(&markers).await;
             let may_complete = self.are_only_owed(&mut markers).await;
             if !may_complete || !self.complete(shard, markers.clone()).await {
                 sleep(pause).await;
@@ -76,6 +77,22 @@ impl Transactions {
                 pause = RETRY_INTERVAL_MIN;
             }
         }
+    }
+
+    /// Sends one request to each leader. Returns the participants that have not confirmed the marker.
+    async fn send_once(&self, markers: &Markers) -> Vec<PartitionId> {
+        let mut destinations: BTreeMap<Option<NodeId>, Destination> = BTreeMap::new();
+        for participant in &markers.participants {
+            let leader = self.leader_elsewhere(*participant);
+            let node = leader.as_ref().map(|leader| leader.node);
+            let destination =
+                destinations.entry(node).or_insert(Destination { leader, participants: Vec::new() });
+            destination.participants.push(*participant);
+        }
+        let sent = destinations
+            .into_values()
+            .map(|Destination { leader, participants }| self.write_on(leader, markers.only_for(participants)));
+        join_all(sent).await.into_iter().flat_map(|left| left.participants).collect()
     }
 
     fn coordinates(&self, shard: PartitionId, term: Term) -> bool {
@@ -98,7 +115,11 @@ impl Transactions {
         }
         markers.participants.retain(|participant| may_return(&image, *participant) && !mutant!(MarkersNotOwed));
         if !markers.participants.is_empty() && !image.has_level(FeatureLevel::OWED_MARKERS) {
-            tracing::warn!(id = %markers.id, "a deleted topic misses a transaction's outcome, and may show another one if it is brought back; finish the upgrade to prevent this");
+            tracing::warn!(
+                id = %markers.id,
+                "a deleted topic misses a transaction's outcome, and may show another one if it is brought back; \
+                 finish the upgrade to prevent this"
+            );
             markers.participants.clear();
         }
         true
@@ -117,11 +138,10 @@ impl Transactions {
         }
     }
 
+    /// Returns whether the coordinator has noted that at most deleted topics lack the marker.
     async fn complete(&self, shard: PartitionId, markers: Markers) -> bool {
-        let (Ok(shard), completion) = (self.replicas.shard(shard), Arc::clone(self.completion(&markers.id)))
-        else {
-            return false;
-        };
+        let Ok(shard) = self.replicas.shard(shard) else { return false };
+        let completion = Arc::clone(self.completion(&markers.id));
         let completed = shard.with_transactions(move |coordinator, now| {
             coordinator.owe(&markers);
             coordinator.complete(now, &markers);
@@ -133,18 +153,22 @@ impl Transactions {
     /// Returns the markers that are not confirmed.
     async fn write_on(&self, leader: Option<LeaderHint>, markers: Markers) -> Markers {
         let Some(leader) = leader else { return self.write_here(markers).await };
-        tokio::select! {
+        let first = markers.participants[0];
+        let answer = tokio::select! {
             biased;
-            left = self.remote.write_markers(&leader.address, markers.encode_to_vec().into()) => left.and_then(decode).unwrap_or(markers),
-            () = self.leaders.until_led_by_other(&self.replicas, markers.participants[0].into(), leader.node) => markers,
-        }
+            answer = self.remote.write_markers(&leader.address, markers.to_bytes().into()) => answer.ok(),
+            () = self.leaders.until_led_by_other(&self.replicas, first, leader.node) => None,
+        };
+        answer.and_then(|left| Markers::from_bytes(&left).ok()).unwrap_or(markers)
     }
 
+    /// Returns the markers that are not confirmed.
     async fn write_here(&self, mut markers: Markers) -> Markers {
-        let written =
-            markers.participants.iter().map(|participant| self.write((*participant).into(), markers.marker()));
-        let mut written = join_all(written).await.into_iter();
-        markers.participants.retain(|_| written.next() != Some(true));
+        let marker = markers.marker();
+        let writes: Vec<_> =
+            markers.participants.iter().map(|participant| self.write(*participant, marker)).collect();
+        let mut confirmations = join_all(writes).await.into_iter();
+        markers.participants.retain(|_| confirmations.next() != Some(true));
         markers
     }
 
@@ -158,28 +182,39 @@ impl Transactions {
             return true;
         };
         tracing::debug!(partition = %id, ?marker, %error, "a marker will be sent again");
-        if error == PartitionError::MarkerUnverified
-            && let Ok(answer) = self.list_shard(shard_of_producer(marker.producer), true).await
-        {
-            let ending = answer.transactions.iter().map(|listed| listed.status).find(|status| {
-                status.writer.id() == marker.producer && TransactionNumber(status.number) == marker.number
-            });
-            let owed = answer.owed_to(id.into(), marker.producer).filter(|owed| owed.number == marker.number);
-            match ending.map(|status| status.writer.epoch()).or(owed.map(|owed| owed.epoch)) {
-                Some(epoch) => partition.admit(marker.producer, epoch, marker.number),
-                None => return true,
+        if error == PartitionError::MarkerUnverified {
+            match self.epoch_to_admit(id, marker).await {
+                Ok(Some(epoch)) => partition.admit(marker.producer, epoch, marker.number),
+                // The marker is late, and the partition's open transaction is a newer one.
+                Ok(None) => return true,
+                Err(_) => {}
             }
         }
         false
     }
+
+    /// Asks the coordinator whether a partition still needs a marker. If so, returns the epoch to admit for it.
+    async fn epoch_to_admit(
+        &self,
+        id: PartitionId,
+        marker: Marker,
+    ) -> Result<Option<ProducerEpoch>, BrokerError> {
+        let listing = self.list_unfinished(shard_of_producer(marker.producer)).await?;
+        let transaction = TransactionKey::from(marker);
+        if let Some(ending) =
+            listing.transactions.iter().find(|listed| listed.status.transaction() == transaction)
+        {
+            return Ok(Some(ending.status.writer.epoch()));
+        }
+        let owed = listing.owed_to(id, marker.producer).filter(|owed| owed.number == marker.number);
+        Ok(owed.map(|owed| owed.epoch))
+    }
 }
 
 fn any_exists(image: &MetadataImage, markers: &Markers) -> bool {
-    markers.participants.iter().any(|participant| image.partition((*participant).into()).is_some())
+    markers.participants.iter().any(|participant| image.partition(*participant).is_some())
 }
 
-fn may_return(image: &MetadataImage, participant: Participant) -> bool {
-    image
-        .deleted_topic(PartitionId::from(participant).topic)
-        .is_some_and(|deleted| deleted.restorable.is_some())
+fn may_return(image: &MetadataImage, participant: PartitionId) -> bool {
+    image.deleted_topic(participant.topic).is_some_and(|deleted| deleted.restorable.is_some())
 }

@@ -3,64 +3,72 @@
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, ClientConnection, LeaderHint, PartitionRef};
 use highwater_consumer_groups::GroupName;
-use highwater_transactions::{Action, Answer, End, Enlist, Init, Participant, Producer, Transaction};
+use highwater_transactions::{Abort, Describe, End, Ended, Enlist, Init, Producer, Request, Transaction};
 use highwater_types::{ErrorCode, NodeId, PartitionId, PartitionIndex, TransactionNumber};
 
 use crate::forward::missing_result;
 use crate::{Grant, to};
 
-type Outcome<'a, T> = BoxFuture<'a, Result<T, BrokerError>>;
+type Pending<'a, T> = BoxFuture<'a, Result<T, BrokerError>>;
 
 /// A partition or group that the client may add to its transaction.
-pub struct Addition(Participant);
+pub struct Addition {
+    participant: PartitionId,
+}
 
 impl<A: Sync> Grant<'_, A> {
-    fn ask(&self, action: Action, connection: Option<ClientConnection>) -> Outcome<'_, Answer> {
+    fn ask<R: Request>(&self, request: R, connection: Option<ClientConnection>) -> Pending<'_, R::Answer> {
         Box::pin(async move {
             self.broker().groups().ensure_shards().await?;
-            self.broker().transactions().call(&self.name, action, connection).await
+            self.broker().transactions().call(&self.name, request, connection).await
         })
     }
 }
 
 impl Grant<'_, to::Transact> {
-    /// See [`Init`].
-    pub async fn init(
-        &self,
-        init: Init,
-        connection: Option<ClientConnection>,
-    ) -> Result<Producer, BrokerError> {
-        Ok(self.ask(Action::Init(init), connection).await?.producer)
+    /// Fences the id's earlier producers, and returns the new one. See [`Init`].
+    pub fn init(&self, init: Init, connection: Option<ClientConnection>) -> Pending<'_, Producer> {
+        self.ask(init, connection)
     }
 
     /// Checks that the partition exists, and that the client may write to it.
     pub fn check_partition(&self, partition: &PartitionRef) -> Result<Addition, BrokerError> {
         self.session.rights.require(to::Produce, &partition.topic.name)?;
-        Ok(Addition(self.broker().transactions().participant(partition)?.into()))
+        Ok(Addition { participant: self.broker().transactions().participant(partition)? })
     }
 
     /// Checks that the client may commit offsets for the group.
     pub fn check_group(&self, group: &str) -> Result<Addition, BrokerError> {
         self.session.rights.require(to::SetOffsets, group)?;
-        Ok(Addition(self.broker().groups().shard_id(&GroupName::new(group)?)?.into()))
+        Ok(Addition { participant: self.broker().groups().shard_id(&GroupName::new(group)?)? })
     }
 
-    /// See [`Enlist`].
+    /// Adds all participants or none, and begins a transaction if none is open.
     pub async fn add(
         &self,
         producer: Producer,
         additions: Vec<Addition>,
         connection: ClientConnection,
     ) -> Result<(), BrokerError> {
-        let participants = additions.into_iter().map(|addition| addition.0).collect();
-        self.ask(Action::Enlist(Enlist { producer, participants, only_verifies: false }), Some(connection))
-            .await
-            .map(drop)
+        let participants = additions.into_iter().map(|addition| addition.participant).collect();
+        let enlist = Enlist { producer, participants, only_verifies: false };
+        self.ask(enlist, Some(connection)).await.map(drop)
     }
 
-    /// See [`End`].
-    pub fn end(&self, end: End, connection: Option<ClientConnection>) -> Outcome<'_, Answer> {
-        self.ask(Action::End(end), connection)
+    /// Commits or aborts, and returns the producer of the next transaction.
+    pub fn end(&self, end: End) -> Pending<'_, Producer> {
+        Box::pin(async move {
+            match self.ask(end, None).await? {
+                Ended::Next(next) => Ok(next),
+                // The call has no connection, so no correct coordinator gives this answer.
+                Ended::StaleConnection => Err(missing_result()),
+            }
+        })
+    }
+
+    /// Commits or aborts for a Kafka client, whose connection may have to tell which transaction it means (T3).
+    pub fn end_on_connection(&self, end: End, connection: ClientConnection) -> Pending<'_, Ended> {
+        self.ask(end, Some(connection))
     }
 
     /// Returns where the coordinator is, if this node knows.
@@ -75,13 +83,13 @@ impl Grant<'_, to::Transact> {
             user = self.session.rights.user(),
             "asked to abort a transaction"
         );
-        self.ask(Action::Abort(number.0), None).await.map(drop)
+        self.ask(Abort { number }, None).await
     }
 }
 
 impl Grant<'_, to::DescribeTransaction> {
     /// Returns the node that coordinates the id, which need not be in use.
-    pub fn coordinator(&self) -> Outcome<'_, NodeId> {
+    pub fn coordinator(&self) -> Pending<'_, NodeId> {
         Box::pin(async {
             self.broker().groups().ensure_shards().await?;
             self.broker().transactions().coordinator(&self.name)
@@ -90,38 +98,29 @@ impl Grant<'_, to::DescribeTransaction> {
 
     /// Returns the latest transaction, and its visible partitions in order.
     pub async fn describe(&self) -> Result<(Transaction, Vec<(String, PartitionIndex)>), BrokerError> {
-        let mut transaction =
-            self.ask(Action::Describe(()), None).await?.transactions.pop().ok_or_else(missing_result)?;
-        let named = transaction.participants.drain(..).map(PartitionId::from).filter_map(|id| {
-            Some((
-                self.broker()
-                    .cluster()
-                    .topic_name(id.topic)
-                    .filter(|name| self.session.rights.lists_topic(name))?,
-                id.index,
-            ))
+        let mut transaction = self.ask(Describe, None).await?;
+        let visible = transaction.participants.drain(..).filter_map(|partition| {
+            let topic = self.broker().cluster().topic_name(partition.topic)?;
+            self.session.rights.lists_topic(&topic).then_some((topic, partition.index))
         });
-        let mut partitions: Vec<_> = named.collect();
+        let mut partitions: Vec<_> = visible.collect();
         partitions.sort_unstable();
         Ok((transaction, partitions))
     }
 }
 
 impl Grant<'_, to::AlterCluster> {
-    /// Aborts a producer's open transaction in all its partitions. Kafka would tear it, and abort only those that are named.
-    pub fn abort_transaction_of(&self, producer: Producer) -> Outcome<'_, ()> {
+    /// Aborts a producer's open transaction in all its partitions. Kafka would tear it, and abort only those that are
+    /// named.
+    pub fn abort_transaction_of(&self, producer: Producer) -> Pending<'_, ()> {
         Box::pin(async move {
             let transactions = self.broker().transactions();
-            match transactions.unfinished_of(producer.id()).await? {
-                Some(open) if open.status.writer == producer => {
-                    transactions.call(&open.id, Action::Abort(open.status.number), None).await.map(drop)
-                }
-                Some(_) => Err(BrokerError::new(
-                    ErrorCode::InvalidProducerEpoch,
-                    "the open transaction has another epoch",
-                )),
-                None => Ok(()),
+            let Some(open) = transactions.unfinished_of(producer.id()).await? else { return Ok(()) };
+            if open.status.writer != producer {
+                let message = "the open transaction has another epoch";
+                return Err(BrokerError::new(ErrorCode::InvalidProducerEpoch, message));
             }
+            transactions.call(&open.id, Abort { number: open.status.number }, None).await
         })
     }
 }

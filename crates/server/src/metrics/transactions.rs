@@ -9,8 +9,9 @@ use super::family::Family;
 /// Some frameworks use a new id for each transaction, so only the oldest get a series of their own.
 const NAMED_MAX: usize = 10;
 
-pub(super) fn families((mut unfinished, _): TransactionList, now: TimestampMs) -> Vec<Family> {
-    unfinished.sort_by_key(|transaction| transaction.status.began_at_ms);
+pub(super) fn families(list: TransactionList, now: TimestampMs) -> Vec<Family> {
+    let mut unfinished = list.transactions;
+    unfinished.sort_by_key(|transaction| transaction.status.began_at);
     let count = Family::gauge(
         "highwater_transactions_open",
         "Number of unfinished transactions that this node coordinates.",

@@ -1,12 +1,12 @@
 //! The shard as a participant: it keeps the offsets of transactions, whichever shard coordinates them.
 
 use highwater_types::limits::TRANSACTION_PARTITIONS_MAX;
-use highwater_types::{Marker, mutant};
+use highwater_types::{Marker, PartitionId, mutant};
 
 use super::{Coordinator, Now};
 use crate::staged_offsets::OffsetsEnd;
 use crate::state::Change;
-use crate::{OffsetKey, Participant, StagedOffset, StagedOffsets, TransactionError};
+use crate::{OffsetKey, Outcome, StagedOffset, StagedOffsets, TransactionError, TransactionKey};
 
 impl Coordinator {
     /// Returns the offsets that wait for a marker.
@@ -19,11 +19,11 @@ impl Coordinator {
     /// # Errors
     /// Returns an error if the marker came first (T1), or if the transaction has too many offsets.
     pub fn stage_offset(&mut self, offset: StagedOffset) -> Result<(), TransactionError> {
-        if self.state.offsets.has_ended(offset.transaction()) {
+        if self.state.offsets.has_ended(offset.transaction) {
             // A retry asks the coordinator again, which knows the reason.
             return Err(TransactionError::Ending);
         }
-        if self.state.offsets.count(offset.transaction()) >= TRANSACTION_PARTITIONS_MAX {
+        if self.state.offsets.count(offset.transaction) >= TRANSACTION_PARTITIONS_MAX {
             return Err(TransactionError::TooLarge);
         }
         self.log(Change::OffsetStaged(offset));
@@ -32,9 +32,13 @@ impl Coordinator {
 
     /// Returns the offsets that the marker commits. The groups must store them in the same entry.
     pub fn end_offsets(&mut self, now: Now, marker: Marker) -> Vec<StagedOffset> {
-        let (producer_id, number, is_commit) = (marker.producer.0, marker.number.0, marker.is_commit);
-        let committed = self.state.offsets.of((producer_id, number)).filter(|_| is_commit).cloned().collect();
-        self.log(Change::OffsetsEnded(OffsetsEnd { producer_id, number, is_commit, at_ms: now.latest.0 }));
+        let transaction = TransactionKey::from(marker);
+        let outcome = Outcome::from_commit_flag(marker.is_commit);
+        let committed = match outcome {
+            Outcome::Commit => self.state.offsets.of(transaction).cloned().collect(),
+            Outcome::Abort => Vec::new(),
+        };
+        self.log(Change::OffsetsEnded(OffsetsEnd { transaction, outcome, at: now.latest }));
         committed
     }
 
@@ -46,7 +50,7 @@ impl Coordinator {
     }
 
     /// Drops the staged offsets of a partition, because the group's offset was committed, reset or deleted after them.
-    pub fn supersede_offsets(&mut self, group: &str, partition: Participant) {
+    pub fn supersede_offsets(&mut self, group: &str, partition: PartitionId) {
         if self.state.offsets.contains(group, partition) && !mutant!(ResetUndone) {
             self.log(Change::OffsetSuperseded(OffsetKey { group: group.to_owned(), partition }));
         }

@@ -27,6 +27,6 @@ impl Coordinator {
     /// A pause that has run out still counts until the first commit.
     pub(super) fn allow_commit(&mut self, now: Now) -> Result<(), TransactionError> {
         self.pause.take_if(|pause| pause.until <= now.uptime);
-        self.pause.map_or(Ok(()), |_| Err(TransactionError::Paused))
+        if self.pause.is_some() { Err(TransactionError::Paused) } else { Ok(()) }
     }
 }
