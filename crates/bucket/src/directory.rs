@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use crate::failure::stopped;
 use crate::store::Store;
 
-/// An eighth of tokio's blocking pool.
+/// An eighth of tokio's blocking pool, so that the rest stays free for the node's own disk.
 const THREADS_MAX: usize = 64;
 /// `object_store` deletes this many files at a time.
 const DELETE_THREADS: u32 = 10;
@@ -66,7 +66,8 @@ impl fmt::Display for Directory {
 #[async_trait]
 impl Bucket for Directory {
     async fn put(&self, key: &str, parts: Vec<Bytes>) -> Result<(), BucketError> {
-        let (store, key) = (Arc::clone(&self.store), key.to_owned());
+        let store = Arc::clone(&self.store);
+        let key = key.to_owned();
         self.run(1, async move { store.put(&key, parts).await }).await
     }
 
@@ -76,7 +77,8 @@ impl Bucket for Directory {
         range: Option<Range<u64>>,
         progress: Arc<Notify>,
     ) -> Result<Bytes, BucketError> {
-        let (store, key) = (Arc::clone(&self.store), key.to_owned());
+        let store = Arc::clone(&self.store);
+        let key = key.to_owned();
         self.run(1, async move { store.download(&key, range, progress).await }).await
     }
 
@@ -91,7 +93,8 @@ impl Bucket for Directory {
     }
 
     fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>> {
-        let (store, folder) = (Arc::clone(&self.store), folder.to_owned());
+        let store = Arc::clone(&self.store);
+        let folder = folder.to_owned();
         let (sender, mut listed) = mpsc::channel::<Result<String, BucketError>>(LISTED_AHEAD_MAX);
         let listing = async move {
             let mut keys = store.list(&folder);

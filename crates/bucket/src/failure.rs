@@ -22,14 +22,14 @@ const XML_ESCAPES: [(&str, &str); 7] = [
 
 pub(crate) fn explain(error: &object_store::Error, secrets: &[String]) -> BucketError {
     let causes = std::iter::successors(Some(error as &dyn Error), |error| (*error).source());
-    let (all, cause) = (error.to_string(), causes.last().map(ToString::to_string).unwrap_or_default());
-    let element = |name| Some(all.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    let (reason, advice) = match element("Code") {
+    let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+    let all = error.to_string();
+    let (reason, advice) = match xml_element(&all, "Code") {
         None | Some("NoSuchKey") if matches!(error, object_store::Error::NotFound { .. }) => {
             return BucketError::NotFound;
         }
         Some(code) => {
-            let message = element("Message").filter(|message| !message.is_empty());
+            let message = xml_element(&all, "Message").filter(|message| !message.is_empty());
             (format!("{code}: {}", unescape(message.unwrap_or("the store gives no reason"))), advice(code))
         }
         // The later lines of an error page may repeat the request.
@@ -44,6 +44,13 @@ pub(crate) fn explain(error: &object_store::Error, secrets: &[String]) -> Bucket
 
 pub(crate) fn stopped() -> BucketError {
     BucketError::Failed { reason: "the operation was stopped".to_owned() }
+}
+
+/// Returns the text of the first element with this name.
+fn xml_element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
+    let (_, rest) = xml.split_once(&format!("<{name}>"))?;
+    let (text, _) = rest.split_once('<')?;
+    Some(text)
 }
 
 fn unescape(text: &str) -> String {

@@ -22,6 +22,7 @@ use crate::store::Store;
 const RETRIES: usize = 4;
 /// No further attempt starts after this time. One that runs is never cut short.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(15);
+/// The values of these variables are removed from every error.
 const SECRETS: [&str; 4] =
     ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_SSE_CUSTOMER_KEY_BASE64"];
 /// Each of these sets of variables names credentials: static keys, or a role of EKS or ECS.
@@ -47,7 +48,7 @@ pub enum OpenError {
     /// It is no address of a known kind.
     #[error("storage.url must look like s3://BUCKET/FOLDER or file:///DIRECTORY")]
     Syntax,
-    /// Settings are printed and logged.
+    /// The address has credentials, which would leak because settings are printed and logged.
     #[error(
         "storage.url must not contain a key: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the node's environment"
     )]
@@ -57,12 +58,12 @@ pub enum OpenError {
         "storage.url has only these options, and only with s3: endpoint=https://HOST, region=NAME and credentials=instance"
     )]
     Option,
-    /// The environment names none.
+    /// The environment names neither keys nor a role.
     #[error(
         "storage.url needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the node's environment; to use the role of an EC2 instance, add ?credentials=instance"
     )]
     NoCredentials,
-    /// Names the variable.
+    /// The variable with this name cannot be a key.
     #[error("{0} contains a space or another character that no key has")]
     InvalidKey(&'static str),
     /// The client refuses its settings.
@@ -111,7 +112,9 @@ impl StorageUrl {
         &self,
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Arc<dyn Bucket>, OpenError> {
-        let (address, prefix, directory) = (self.url.to_string(), self.prefix.clone(), self.directory.clone());
+        let address = self.url.to_string();
+        let prefix = self.prefix.clone();
+        let directory = self.directory.clone();
         if directory.is_some() {
             let objects = Arc::new(LocalFileSystem::new().with_fsync(true));
             let store = Store { objects, address, prefix, directory, secrets: Vec::new() };

@@ -69,8 +69,9 @@ impl Bucket for Store {
                 .map_err(|_| stopped())?
                 .map_err(|error| BucketError::Failed { reason: error.to_string() });
         }
-        let (objects, path, (mut sender, stored)) =
-            (Arc::clone(&self.objects), self.path(key), oneshot::channel());
+        let objects = Arc::clone(&self.objects);
+        let path = self.path(key);
+        let (mut sender, stored) = oneshot::channel();
         // The signature and the checksum share one hash of the whole object, which would hold up a worker's producers.
         spawn_blocking(move || {
             Handle::current().block_on(async {
