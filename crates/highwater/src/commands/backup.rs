@@ -97,10 +97,10 @@ async fn create(args: CreateArgs, client: &Client, format: OutputFormat) -> Resu
         let answer = client.admin().create_restore_point(&request).await?;
         request.since_ms = Some(answer.since_ms);
         let status = answer.status.unwrap_or_default();
+        if answer.point.is_some() || !args.wait.is_wanted() {
+            return Ok(PollResult::Done((answer.point, status.stale_partitions)));
+        }
         Ok(match (status.problems.into_iter().next(), status.backlog_bytes) {
-            _ if answer.point.is_some() || !args.wait.is_wanted() => {
-                PollResult::Done((answer.point, status.stale_partitions))
-            }
             (Some(problem), _) => PollResult::Pending(problem),
             (None, 0) => PollResult::Pending("uploading the newest records".to_owned()),
             (None, backlog) => PollResult::Pending(format!("{} left to upload", bytes(backlog))),
@@ -151,7 +151,7 @@ fn parse_time(text: &str) -> Result<TimestampMs, String> {
     const EXPECTED: &str =
         "expected a time (2026-01-31T12:00:00Z, or milliseconds since 1970), or how long ago (-2h)";
     match position::parse(text, EXPECTED)? {
-        // `backup list` shows whole seconds.
+        // `backup list` shows whole seconds, so such a time includes all points of that second.
         StartPosition::Time(time) if time.0 % 1000 == 0 && text.contains(':') => Ok(TimestampMs(time.0 + 999)),
         StartPosition::Time(time) => Ok(time),
         _ => Err(EXPECTED.to_owned()),
@@ -172,7 +172,12 @@ fn named(point: &v1::RestorePoint) -> String {
 }
 
 fn point_json(point: &v1::RestorePoint) -> Value {
-    json!({ "number": point.number, "taken_at_ms": point.taken_at_ms, "cluster_id": point.cluster_id, "cluster_name": point.cluster_name })
+    json!({
+        "number": point.number,
+        "taken_at_ms": point.taken_at_ms,
+        "cluster_id": point.cluster_id,
+        "cluster_name": point.cluster_name,
+    })
 }
 
 fn warn_of_stale(partitions: u64) {

@@ -50,11 +50,11 @@ pub(crate) struct TopicArgs {
 }
 
 pub(super) async fn cluster(args: ClusterArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    let call = async |choice, validate_only| {
-        let request = v1::RestoreClusterRequest { choice: Some(choice), validate_only };
+    let call = async |request: v1::RestoreClusterRequest| {
         Ok::<_, CliError>(client.admin().restore_cluster(&request).await?.restore.unwrap_or_default())
     };
-    let plan = call(args.choice.choice(), true).await?;
+    let plan =
+        call(v1::RestoreClusterRequest { choice: Some(args.choice.choice()), validate_only: true }).await?;
     warn_of_gaps(&plan);
     let point = plan.point.unwrap_or_default();
     let what = format!(
@@ -63,7 +63,8 @@ pub(super) async fn cluster(args: ClusterArgs, client: &Client, format: OutputFo
         counted(plan.queues, "queue"),
         counted(plan.users, "user")
     );
-    if plan.metadata_version.is_none() {
+    let has_begun = plan.metadata_version.is_some();
+    if !has_begun {
         let source = format!(
             "{}, taken by cluster {}",
             named(&point),
@@ -77,13 +78,15 @@ pub(super) async fn cluster(args: ClusterArgs, client: &Client, format: OutputFo
             args.yes,
         )?;
     }
-    let restore = finish(&args.wait, async || call(exactly(&point), false).await).await?;
+    let request = v1::RestoreClusterRequest { choice: Some(exactly(&point)), validate_only: false };
+    let restore = finish(&args.wait, async || call(request.clone()).await).await?;
     print(&what, restore, format)
 }
 
 pub(crate) async fn topic(args: TopicArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     let new_name = args.new_name.unwrap_or_else(|| args.name.clone());
-    let (choice, configs) = (Some(args.choice.choice()), args.configs.into_iter().collect());
+    let choice = Some(args.choice.choice());
+    let configs = args.configs.into_iter().collect();
     let mut request = v1::RestoreTopicRequest { topic: args.name, choice, new_name, configs };
     let call = async || {
         let restore = client.admin().restore_topic(&request).await?.restore.unwrap_or_default();

@@ -32,20 +32,22 @@ pub(super) async fn run(args: VerifyArgs, client: &Client, format: OutputFormat)
     let mut problems = Vec::new();
     let poll = async || {
         let mut answer = client.admin().verify_restore_point(&request).await?;
-        (request.choice, request.checked_objects) =
-            (answer.point.as_ref().map(exactly), answer.checked_objects);
-        answer.problems.iter().for_each(|problem| say(problem));
+        request.choice = answer.point.as_ref().map(exactly);
+        request.checked_objects = answer.checked_objects;
+        for problem in &answer.problems {
+            say(problem);
+        }
         problems.append(&mut answer.problems);
-        Ok(match answer.checked_objects < answer.objects {
-            true => {
-                PollResult::Pending(format!("checked {} of {} objects", answer.checked_objects, answer.objects))
-            }
-            false => PollResult::Done(answer),
+        Ok(if answer.checked_objects < answer.objects {
+            PollResult::Pending(format!("checked {} of {} objects", answer.checked_objects, answer.objects))
+        } else {
+            PollResult::Done(answer)
         })
     };
     let outcome = wait.until(poll).await;
-    if let (Err(_), 1.., Some(v1::RestorePointChoice { cluster_id, number: Some(number), .. })) =
-        (&outcome, request.checked_objects, request.choice)
+    if outcome.is_err()
+        && request.checked_objects > 0
+        && let Some(v1::RestorePointChoice { cluster_id, number: Some(number), .. }) = &request.choice
     {
         say(&format!(
             "to go on from here, use --from {cluster_id} --point {number} --skip {}",
