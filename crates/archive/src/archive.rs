@@ -11,29 +11,32 @@ use futures_util::future::{self, BoxFuture, Either, Shared};
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt as _, TryStreamExt as _};
 use highwater_storage::disk::{Disk, blocking};
-use highwater_types::{ClusterId, PartitionId, Random, RestorePointId, mutant};
+use highwater_types::{ClusterId, MetadataVersion, PartitionId, Random, RestorePointId, mutant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use crate::cache::Cache;
-use crate::pack::locate;
+use crate::losses::Losses;
+use crate::pack::{Location, locate};
 use crate::{
     ArchiveError, Bucket, BucketError, FormatError, Object, ObjectKey, ObjectRecord, ObjectWriter, Owner,
-    PackKey, RestorePoint, Uplink,
+    RestorePoint, Uplink,
 };
 
 /// Includes the retries of the bucket's client. A download gets this time anew whenever bytes arrive.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// A slower copy or upload counts as stuck, unless it is an upload on a slow [`Uplink`].
 const BYTES_PER_SECOND_MIN: u64 = 256 << 10;
-/// A lost object is reported for this long after the last attempt to read it.
-const LOSS_REMEMBERED: Duration = Duration::from_secs(60 * 60);
-const LOSSES_MAX: usize = 1000;
+/// S3 takes no more keys in one request.
+const DELETED_KEYS_MAX: usize = 1000;
 /// Topics may be restored from several points at once.
 const RECENT_POINTS_MAX: usize = 16;
 
 type PointDownload = Shared<BoxFuture<'static, Result<Arc<RestorePoint>, ArchiveError>>>;
+
+/// A request was given up after this time.
+struct Stuck(Duration);
 
 /// The bucket of one node. All methods return an [`ArchiveError`] if it fails, or if an object is missing or damaged.
 pub struct Archive {
@@ -47,7 +50,7 @@ pub struct Archive {
     pub(crate) cache: Cache,
     /// All partitions of a restore need the same point.
     recent_points: Mutex<BTreeMap<RestorePointId, PointDownload>>,
-    losses: Mutex<BTreeMap<String, (ArchiveError, Instant)>>,
+    losses: Mutex<Losses>,
     transfers: Mutex<Transfers>,
     uplink: Uplink,
 }
@@ -55,9 +58,9 @@ pub struct Archive {
 /// A node's traffic with the bucket since its start.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Transfers {
-    /// Of successful requests.
+    /// Counts only the uploads that have succeeded.
     pub uploaded_bytes: u64,
-    /// Of successful requests.
+    /// Counts only the downloads that have succeeded.
     pub downloaded_bytes: u64,
     /// Requests that have failed even after retries.
     pub failures: u64,
@@ -73,7 +76,7 @@ pub struct Listing<'a> {
 impl Listing<'_> {
     /// Must not be called again after the end, or after an error.
     pub async fn next_key(&mut self) -> Result<Option<String>, ArchiveError> {
-        self.archive.request("list", self.folder, 0, self.keys.try_next()).await
+        self.archive.request(&*self.archive.bucket, "list", self.folder, self.keys.try_next()).await
     }
 }
 
@@ -98,19 +101,17 @@ impl Archive {
         random: Arc<dyn Random>,
         cache_bytes_max: usize,
     ) -> Arc<Self> {
-        let cache = Cache::new(cache_bytes_max as u64);
-        let (recent_points, losses, transfers, uplink) = Default::default();
         Arc::new(Self {
             bucket,
             restore_bucket,
             cluster,
             disk,
             random,
-            cache,
-            recent_points,
-            losses,
-            transfers,
-            uplink,
+            cache: Cache::new(cache_bytes_max as u64),
+            recent_points: Mutex::default(),
+            losses: Mutex::default(),
+            transfers: Mutex::default(),
+            uplink: Uplink::default(),
         })
     }
 
@@ -141,25 +142,30 @@ impl Archive {
 
     /// Returns the objects that were recently found missing or damaged.
     pub fn losses(&self) -> Vec<ArchiveError> {
-        self.losses.lock().values().map(|(error, _)| error.clone()).collect()
+        self.losses.lock().errors()
+    }
+
+    /// Returns the error with which an object was recently found missing or damaged.
+    pub fn loss_of(&self, object: &ObjectRecord) -> Option<ArchiveError> {
+        self.losses.lock().get(&object.key).cloned()
     }
 
     /// Stops reporting the objects that `is_replaced` accepts.
     pub fn forget_losses(&self, is_replaced: impl Fn(&str) -> bool) {
-        self.losses.lock().retain(|key, _| !is_replaced(key));
+        self.losses.lock().forget(is_replaced);
     }
 
     /// Frees what has not been used for a while. Call this regularly.
     pub fn free_memory(&self) {
         self.cache.drop_idle();
         self.recent_points.lock().retain(|_, download| download.peek().is_none());
-        self.losses.lock().retain(|_, (_, at)| at.elapsed() < LOSS_REMEMBERED);
+        self.losses.lock().forget_old();
     }
 
     /// Draws the key of a new object.
-    pub fn new_key(&self, partition: PartitionId, owner: Owner, metadata_version: u64) -> String {
-        ObjectKey { cluster: self.cluster, partition, owner, metadata_version, nonce: self.random.next_u64() }
-            .to_string()
+    pub fn new_key(&self, partition: PartitionId, owner: Owner, metadata_version: MetadataVersion) -> String {
+        let nonce = self.random.next_u64();
+        ObjectKey { cluster: self.cluster, partition, owner, metadata_version, nonce }.to_string()
     }
 
     /// Uploads an object, unless it has no batch. It is durable on return.
@@ -189,19 +195,20 @@ impl Archive {
         if object.file.index_crc != record.file.index_crc {
             return Err(damaged(FormatError::Part("index")));
         }
-        self.losses.lock().remove(&record.key);
+        self.losses.lock().note_intact(&record.key);
         Ok(object)
     }
 
     /// Copies an object to a new key. The bucket does that by itself, unless the object is in a pack or elsewhere.
     pub async fn copy(&self, record: &ObjectRecord, key: String) -> Result<ObjectRecord, ArchiveError> {
         self.assert_own(&key);
-        if record.stored_key() == record.key && self.restore_bucket_for(&record.key).is_none() {
-            self.request("copy within", &record.key, record.file.size, self.bucket.copy(&record.key, &key))
-                .await
-                .map_err(|error| self.noted(error))?;
+        if record.is_packed() || self.restore_bucket_for(&record.key).is_some() {
+            let bytes = self.get(&record.key, None).await?;
+            self.put(&key, vec![bytes]).await?;
         } else {
-            self.put(&key, vec![self.get(&record.key, None).await?]).await?;
+            let outcome = self.limit_time(record.file.size, self.bucket.copy(&record.key, &key)).await;
+            self.explain(&*self.bucket, "copy within", &record.key, outcome)
+                .map_err(|error| self.noted(error))?;
         }
         Ok(ObjectRecord { key, ..record.clone() })
     }
@@ -211,6 +218,7 @@ impl Archive {
         let download = {
             let mut recent = self.recent_points.lock();
             let has_room = recent.len() < RECENT_POINTS_MAX || recent.contains_key(&id);
+            // Running downloads stay. A failed one is repeated, and finished ones make room for a new point.
             recent.retain(|_, download| download.peek().is_none_or(|point| point.is_ok() && has_room));
             let download = recent.entry(id).or_insert_with(|| {
                 let download = Arc::clone(self).download_point(id).boxed().shared();
@@ -230,8 +238,9 @@ impl Archive {
         let key = id.to_string();
         let bytes = self.get(&key, None).await?;
         match blocking(&*self.disk, move || RestorePoint::decode_object(bytes)).await {
-            Ok(point) if point.key == key => Ok(Arc::new(point)),
-            other => Err(self.damaged(&key, other.err().unwrap_or(FormatError::Part("name")))),
+            Ok(point) if point.id == id => Ok(Arc::new(point)),
+            Ok(_) => Err(self.damaged(&key, FormatError::Part("name"))),
+            Err(reason) => Err(self.damaged(&key, reason)),
         }
     }
 
@@ -247,7 +256,7 @@ impl Archive {
     pub async fn clusters(&self) -> Result<Vec<ClusterId>, ArchiveError> {
         let mut clusters = Vec::<ClusterId>::new();
         for bucket in self.buckets_for("") {
-            let folders = self.request_to(bucket, "list", "", 0, bucket.folders()).await?;
+            let folders = self.request(bucket, "list", "", bucket.folders()).await?;
             clusters.extend(folders.iter().filter_map(|folder| folder.parse::<ClusterId>().ok()));
         }
         clusters.sort_unstable();
@@ -264,7 +273,7 @@ impl Archive {
         let mut selected = Vec::new();
         for bucket in self.buckets_for(folder) {
             let mut keys = bucket.list(folder);
-            while let Some(key) = self.request_to(bucket, "list", folder, 0, keys.try_next()).await? {
+            while let Some(key) = self.request(bucket, "list", folder, keys.try_next()).await? {
                 selected.extend(select(key));
             }
         }
@@ -278,10 +287,11 @@ impl Archive {
 
     /// Deletes objects of this cluster.
     pub async fn delete(&self, keys: &[String]) -> Result<(), ArchiveError> {
-        keys.iter().for_each(|key| self.assert_own(key));
-        // S3 takes up to 1,000 keys in one request.
-        for keys in keys.chunks(1000) {
-            self.request("delete from", "", 0, self.bucket.delete(keys.to_vec())).await?;
+        for key in keys {
+            self.assert_own(key);
+        }
+        for keys in keys.chunks(DELETED_KEYS_MAX) {
+            self.request(&*self.bucket, "delete from", "", self.bucket.delete(keys.to_vec())).await?;
         }
         Ok(())
     }
@@ -290,10 +300,11 @@ impl Archive {
     pub async fn put(&self, key: &str, parts: Vec<Bytes>) -> Result<(), ArchiveError> {
         self.assert_own(key);
         let bytes = parts.iter().map(|part| part.len() as u64).sum();
-        let (began, stuck) = (Instant::now(), pin!(self.uplink.until_stuck(bytes, deadline(bytes))));
+        let began = Instant::now();
+        let stuck = pin!(self.uplink.until_stuck(bytes, deadline(bytes)));
         let outcome = match future::select(self.bucket.put(key, parts), stuck).await {
             Either::Left((outcome, _)) => Ok(outcome),
-            Either::Right(_) => Err(began.elapsed()),
+            Either::Right(_) => Err(Stuck(began.elapsed())),
         };
         self.explain(&*self.bucket, "write to", key, outcome)?;
         self.uplink.note_upload(bytes, began.elapsed());
@@ -307,10 +318,12 @@ impl Archive {
     }
 
     async fn get_unnoted(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, ArchiveError> {
-        let (stored_key, packed) = locate(key);
-        let start = packed.as_ref().map_or(0, |packed| packed.start);
-        let range =
-            range.map(|range| start.saturating_add(range.start)..start.saturating_add(range.end)).or(packed);
+        let Location { stored_key, bytes_in_pack } = locate(key);
+        let start = bytes_in_pack.as_ref().map_or(0, |bytes| bytes.start);
+        let range = match range {
+            Some(range) => Some(start.saturating_add(range.start)..start.saturating_add(range.end)),
+            None => bytes_in_pack,
+        };
         // An object is missing only if each bucket says so.
         let mut failure = None;
         for bucket in self.buckets_for(key) {
@@ -318,9 +331,7 @@ impl Archive {
             match self.explain(bucket, "read from", key, outcome) {
                 Ok(bytes) => {
                     self.transfers.lock().downloaded_bytes += bytes.len() as u64;
-                    self.losses.lock().retain(|lost, (error, _)| {
-                        lost != key || !matches!(error, ArchiveError::Missing { .. })
-                    });
+                    self.losses.lock().note_present(key);
                     return Ok(bytes);
                 }
                 Err(ArchiveError::Missing { .. }) => {}
@@ -330,20 +341,19 @@ impl Archive {
         Err(failure.unwrap_or_else(|| ArchiveError::Missing { key: key.to_owned() }))
     }
 
-    /// The outer error is the time for which nothing has arrived.
     async fn download_until_stuck(
         &self,
         bucket: &dyn Bucket,
         key: &str,
         range: Option<Range<u64>>,
-    ) -> Result<Result<Bytes, BucketError>, Duration> {
+    ) -> Result<Result<Bytes, BucketError>, Stuck> {
         let progress = Arc::new(Notify::new());
         let stuck = pin!(async { while timeout(REQUEST_TIMEOUT, progress.notified()).await.is_ok() {} });
         match future::select(bucket.download(key, range, Arc::clone(&progress)), stuck).await {
             Either::Left((outcome, _)) => Ok(outcome),
             Either::Right(_) => {
                 self.uplink.note_hang();
-                Err(REQUEST_TIMEOUT)
+                Err(Stuck(REQUEST_TIMEOUT))
             }
         }
     }
@@ -356,52 +366,51 @@ impl Archive {
 
     /// A copy of this cluster's folder in the restore bucket must not hide that an object is lost.
     fn restore_bucket_for(&self, key: &str) -> Option<&dyn Bucket> {
-        self.restore_bucket.as_deref().filter(|_| !key.starts_with(&self.cluster.to_string()))
+        let bucket = self.restore_bucket.as_deref()?;
+        let is_own = key.starts_with(&self.cluster.to_string());
+        (!is_own).then_some(bucket)
     }
 
     pub(crate) fn damaged(&self, key: &str, reason: FormatError) -> ArchiveError {
         self.noted(ArchiveError::Damaged { key: key.to_owned(), reason })
     }
 
+    /// Sends a request that transfers no object.
     async fn request<T>(
-        &self,
-        action: &'static str,
-        key: &str,
-        bytes: u64,
-        request: impl Future<Output = Result<T, BucketError>>,
-    ) -> Result<T, ArchiveError> {
-        self.request_to(&*self.bucket, action, key, bytes, request).await
-    }
-
-    async fn request_to<T>(
         &self,
         bucket: &dyn Bucket,
         action: &'static str,
         key: &str,
-        bytes: u64,
         request: impl Future<Output = Result<T, BucketError>>,
     ) -> Result<T, ArchiveError> {
-        let began = Instant::now();
-        let outcome = timeout(deadline(bytes), request).await.ok();
-        if outcome.is_none() && bytes == 0 {
-            self.uplink.note_hang();
-        }
-        self.explain(bucket, action, key, outcome.ok_or(began.elapsed()))
+        let outcome = self.limit_time(0, request).await;
+        self.explain(bucket, action, key, outcome)
     }
 
-    /// The outer error is the time after which the request was given up.
+    /// Gives a request the time to transfer `bytes`.
+    async fn limit_time<T>(&self, bytes: u64, request: impl Future<Output = T>) -> Result<T, Stuck> {
+        let began = Instant::now();
+        let outcome = timeout(deadline(bytes), request).await;
+        // A slow link cannot explain the delay of a request that has nothing to transfer.
+        if outcome.is_err() && bytes == 0 {
+            self.uplink.note_hang();
+        }
+        outcome.map_err(|_| Stuck(began.elapsed()))
+    }
+
+    /// Turns the outcome of a request into an error for the operator, and counts it.
     fn explain<T>(
         &self,
         bucket: &dyn Bucket,
         action: &'static str,
         key: &str,
-        outcome: Result<Result<T, BucketError>, Duration>,
+        outcome: Result<Result<T, BucketError>, Stuck>,
     ) -> Result<T, ArchiveError> {
         let reason = match outcome {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(BucketError::NotFound)) => return Err(ArchiveError::Missing { key: key.to_owned() }),
             Ok(Err(BucketError::Failed { reason })) => reason,
-            Err(limit) => format!("no answer within {} s", limit.as_secs()),
+            Err(Stuck(time)) => format!("no answer within {} s", time.as_secs()),
         };
         self.transfers.lock().failures += 1;
         let reason = format!("{reason}{}", self.advice_on(bucket));
@@ -422,14 +431,8 @@ impl Archive {
         }
     }
 
-    /// Remembers only objects with records. A restore point may simply have expired.
     fn noted(&self, error: ArchiveError) -> ArchiveError {
-        let mut losses = self.losses.lock();
-        if let Some(key) = error.lost_object().filter(|key| {
-            (ObjectKey::parse(key).is_some() || PackKey::parse(key).is_some()) && losses.len() < LOSSES_MAX
-        }) {
-            losses.insert(key.to_owned(), (error.clone(), Instant::now()));
-        }
+        self.losses.lock().note(&error);
         error
     }
 

@@ -36,6 +36,7 @@ const AHEAD_FOR: Duration = Duration::from_secs(20);
 /// An idle node keeps this part of the memory for the blocks of paused readers, and as much for indexes. A reader of a
 /// compacted topic cannot read exactly, so it would download them again after each pause.
 const IDLE_ONE_IN: u64 = 8;
+/// Three times [`HELD_FOR`], so that an idle node frees a part only when its reader has most likely left.
 const DROPPED_AFTER: Duration = Duration::from_secs(15 * 60);
 /// Readers get the same error for this long, so that their retries do not flood the bucket.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -45,6 +46,7 @@ const TURN_AFTER: Duration = Duration::from_millis(50);
 const TURN_INTERVAL: Duration = Duration::from_millis(2);
 /// A reader that never waits gets a turn if it is refused for this long, and nobody reads.
 const STALLED_AFTER: Duration = Duration::from_secs(1);
+/// Bounds the memory for refusals. One remembered refusal is enough to end a stall.
 const REFUSALS_MAX: usize = 1024;
 
 pub(crate) struct Cache {
@@ -61,10 +63,13 @@ pub(crate) struct Cache {
 /// Why a part is wanted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Need {
+    /// A reader is about to reach it.
     Soon,
+    /// A reader waits for it.
     Now,
     /// Its index has kept room for it.
     Reserved,
+    /// Its reader has waited for a turn, so the download may evict another part.
     Turn,
 }
 
@@ -114,8 +119,14 @@ impl fmt::Debug for Download {
 
 impl Cache {
     pub(crate) fn new(bytes_max: u64) -> Self {
-        let (parts, paces, bookmarks, refusals, turn) = Default::default();
-        Self { parts, paces, bookmarks, refusals, turn, bytes_max }
+        Self {
+            parts: Mutex::default(),
+            paces: Mutex::default(),
+            bookmarks: Mutex::default(),
+            refusals: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
+            bytes_max,
+        }
     }
 
     /// Returns the size of a part that leaves room for about 30 other readers.
@@ -139,7 +150,8 @@ impl Cache {
         else {
             return Ok(None);
         };
-        let (span, outcome) = (Arc::clone(&part.span), part.outcome.borrow().clone());
+        let span = Arc::clone(&part.span);
+        let outcome = part.outcome.borrow().clone();
         if part.failed_at.is_some_and(|at| at.elapsed() >= RETRY_AFTER) {
             parts.remove(&span.name());
             return Ok(None);
@@ -183,7 +195,9 @@ impl Cache {
             }
             parts.remove_oldest(Stage::Held, ASKED_FOR)?;
         }
-        let ((sender, outcome), archive, span) = (watch::channel(None), Arc::clone(archive), Arc::clone(span));
+        let (sender, outcome) = watch::channel(None);
+        let archive = Arc::clone(archive);
+        let span = Arc::clone(span);
         parts.insert(Part {
             span: Arc::clone(&span),
             outcome: outcome.clone(),

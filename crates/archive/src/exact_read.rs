@@ -7,9 +7,8 @@
 use std::sync::Arc;
 
 use highwater_records::{Batch, BatchHeader, split_compacted_batches};
-use highwater_storage::history::FileRecord;
 use highwater_storage::segment::LogSlices;
-use highwater_types::Offset;
+use highwater_types::{Offset, Term};
 
 use crate::bookmarks::Bookmark;
 use crate::cache::{Found, Need};
@@ -30,7 +29,7 @@ impl Archive {
         bytes_max: usize,
     ) {
         self.forget_previous_read(&object.key, from);
-        if bytes_max >= SMALL_FETCH_BYTES || read.next_offset.0 >= object.file.next {
+        if bytes_max >= SMALL_FETCH_BYTES || read.next_offset >= object.next_offset() {
             return;
         }
         let block = part.span.blocks.iter().find(|block| block.next >= read.next_offset);
@@ -49,11 +48,12 @@ impl Archive {
         from: Offset,
         bytes_max: usize,
     ) -> Result<Option<LogSlices>, Read> {
-        let (key, file) = (objects[0].key.as_str(), &objects[0].file);
+        let object = &objects[0];
+        let key = object.key.as_str();
         let Some(mut bookmark) = self.bookmark(key, from, bytes_max) else { return Ok(None) };
         let offsets = exact_offsets(from);
         if let Some(part) = self.cache.find(key, offsets.start)? {
-            if let Some(read) = checked_batches(&part, file, from, bytes_max) {
+            if let Some(read) = checked_batches(&part, object, from, bytes_max) {
                 self.cache.hold(&part.span);
                 if bytes_max > 0 {
                     self.pass(objects, &part, &read, bookmark);
@@ -74,7 +74,7 @@ impl Archive {
             }
         }
         self.cache.bookmarks.lock().insert(key, from, bookmark);
-        let positions = bookmark.positions(file.size);
+        let positions = bookmark.positions(object.file.size);
         let span = Span { key: key.into(), offsets, positions, blocks: Vec::new(), reserved_bytes: 0 };
         Err(self.cache.ask(self, Arc::new(span), Need::Now).into())
     }
@@ -99,7 +99,9 @@ impl Archive {
 
     /// Moves the reader past an exact read, possibly into the next object.
     fn pass(&self, objects: &[ObjectRecord], part: &Found, read: &LogSlices, mut bookmark: Bookmark) {
-        let (object, start, read_bytes) = (&objects[0], bookmark.position, read.bytes as u64);
+        let object = &objects[0];
+        let start = bookmark.position;
+        let read_bytes = read.bytes as u64;
         bookmark.advance(read.base_offset, read_bytes, &part.bytes[read.bytes..]);
         self.cache.paces.lock().count(objects, start..bookmark.position);
         let is_at_end = bookmark.position >= object.file.size;
@@ -107,11 +109,13 @@ impl Archive {
         if read_bytes <= bookmark.fetch_bytes || is_at_end {
             self.cache.finish(&object.key, part.span.offsets.end);
         }
+        let mut next_object = Some(object);
         if is_at_end {
             bookmark.position = 0;
+            next_object = objects.get(1);
         }
-        if let Some(next) = objects.get(usize::from(is_at_end)) {
-            self.cache.bookmarks.lock().insert(&next.key, read.next_offset, bookmark);
+        if let Some(next_object) = next_object {
+            self.cache.bookmarks.lock().insert(&next_object.key, read.next_offset, bookmark);
         }
     }
 
@@ -124,15 +128,16 @@ impl Archive {
 }
 
 /// Reads up to the first batch that is cut off or doubtful. Returns `None` if that leaves nothing.
-fn checked_batches(part: &Found, file: &FileRecord, from: Offset, bytes_max: usize) -> Option<LogSlices> {
-    let (mut next, mut checked_bytes) = (from, 0);
+fn checked_batches(part: &Found, object: &ObjectRecord, from: Offset, bytes_max: usize) -> Option<LogSlices> {
+    let mut next = from;
+    let mut checked_bytes = 0;
     for batch in split_compacted_batches(part.bytes.clone()).map_while(Result::ok) {
-        if batch.base_offset() != next || !is_intact(&batch, file) {
+        if batch.base_offset() != next || !is_intact(&batch, object) {
             break;
         }
         next = batch.next_offset();
         let end = checked_bytes + batch.size_in_bytes();
-        if next.0 != file.next && !begins_at(&part.bytes[end..], next) {
+        if next != object.next_offset() && !begins_at(&part.bytes[end..], next) {
             break;
         }
         checked_bytes = end;
@@ -142,10 +147,10 @@ fn checked_batches(part: &Found, file: &FileRecord, from: Offset, bytes_max: usi
     (!read.is_empty()).then_some(read)
 }
 
-fn is_intact(batch: &Batch, file: &FileRecord) -> bool {
-    let epoch = file.epochs.iter().rfind(|epoch| epoch.offset <= batch.base_offset().0);
-    epoch.is_some_and(|epoch| u64::try_from(batch.partition_leader_epoch().0) == Ok(epoch.term))
-        && batch.verify().is_ok()
+fn is_intact(batch: &Batch, object: &ObjectRecord) -> bool {
+    // The checksum of a batch does not cover its epoch.
+    let Ok(term) = u64::try_from(batch.partition_leader_epoch().0).map(Term) else { return false };
+    object.term_at(batch.base_offset()) == Some(term) && batch.verify().is_ok()
 }
 
 /// A batch begins with its base offset.

@@ -6,17 +6,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_types::{Gather as _, PartitionId, RestorePointId, TopicId, mutant};
+use highwater_types::{
+    ClusterId, Gather as _, MetadataVersion, PartitionId, PointNumber, RestorePointId, TopicId, mutant,
+};
 
-use crate::{ObjectKey, Owner, PackKey, RestorePoint};
+use crate::{ManifestVersion, ObjectKey, Owner, PackKey, RestorePoint};
 
 /// What keeps objects alive.
 #[derive(Debug, Clone)]
 pub struct Roots {
     oldest: RestorePointId,
-    metadata_version: u64,
+    metadata_version: MetadataVersion,
     topics: BTreeSet<TopicId>,
-    manifest_versions: BTreeMap<PartitionId, u64>,
+    manifest_versions: BTreeMap<PartitionId, ManifestVersion>,
     listed: BTreeSet<String>,
 }
 
@@ -25,49 +27,47 @@ impl Roots {
     pub fn new(
         oldest: RestorePointId,
         point: &RestorePoint,
-        metadata_version: u64,
+        metadata_version: MetadataVersion,
         topics: BTreeSet<TopicId>,
     ) -> Self {
         let answered = point.partitions.iter().filter(|entry| !entry.is_stale);
-        Self {
-            oldest,
-            metadata_version,
-            topics,
-            manifest_versions: answered
-                .filter_map(|entry| Some((entry.partition()?, entry.manifest.version)))
-                .gather(),
-            listed: point
-                .objects()
-                .map(|object| object.stored_key().to_owned())
-                .chain([oldest.to_string()])
-                .gather(),
-        }
+        let manifest_versions = answered.map(|entry| (entry.id, entry.manifest.version)).gather();
+        let listed = point.stored_keys().chain([oldest.to_string()]).gather();
+        Self { oldest, metadata_version, topics, manifest_versions, listed }
     }
 
     /// Also keeps a point from which a topic was restored (B5). It stays whole, because other clusters can see it.
     pub fn pin(&mut self, point: &RestorePoint) {
-        self.listed
-            .extend(point.objects().map(|object| object.stored_key()).chain([&*point.key]).map(str::to_owned));
+        self.listed.insert(point.id.to_string());
+        self.listed.extend(point.stored_keys());
     }
 
     /// Returns false for all keys of other clusters (B6), and for keys that this build does not know.
     pub fn is_garbage(&self, key: &str) -> bool {
-        let of_point = RestorePointId::parse(key).map(|point| (point.cluster, point.number));
-        let is_passed = match of_point.or_else(|| PackKey::parse(key).map(|pack| (pack.cluster, pack.point))) {
-            Some((cluster, number)) => cluster == self.oldest.cluster && number <= self.oldest.number,
-            None => ObjectKey::parse(key)
-                .is_some_and(|key| key.cluster == self.oldest.cluster && self.has_passed(key)),
+        let is_passed = if let Some(point) = RestorePointId::parse(key) {
+            self.has_passed_point(point.cluster, point.number)
+        } else if let Some(pack) = PackKey::parse(key) {
+            self.has_passed_point(pack.cluster, pack.point)
+        } else {
+            ObjectKey::parse(key).is_some_and(|object| self.has_passed_owner(object))
         };
         is_passed && !self.listed.contains(key)
     }
 
-    fn has_passed(&self, key: ObjectKey) -> bool {
+    fn has_passed_point(&self, cluster: ClusterId, number: PointNumber) -> bool {
+        cluster == self.oldest.cluster && number <= self.oldest.number
+    }
+
+    fn has_passed_owner(&self, key: ObjectKey) -> bool {
+        if key.cluster != self.oldest.cluster {
+            return false;
+        }
         // A newer object may be of a newer topic, or of a partition that has lost all its disks and counts from 1 again.
         let is_older = key.metadata_version < self.metadata_version;
         match (key.owner, self.manifest_versions.get(&key.partition)) {
             (Owner::RestorePoint(number), _) => number <= self.oldest.number,
             (Owner::Manifest(version), Some(reached)) => {
-                is_older && version <= *reached || mutant!(UnfinishedUploadSwept)
+                (is_older && version <= *reached) || mutant!(UnfinishedUploadSwept)
             }
             (Owner::Manifest(_), None) => {
                 !self.topics.contains(&key.partition.topic) && (is_older || mutant!(NewTopicSwept))

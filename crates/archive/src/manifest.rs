@@ -14,90 +14,69 @@
 use std::ops::Range;
 
 use highwater_types::Offset;
-use prost::Message;
 
 use crate::ObjectRecord;
 
 /// Lists the objects of a partition.
-#[derive(Clone, PartialEq, Message)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Manifest {
-    /// Counts the accepted changes.
-    #[prost(uint64, tag = "1")]
-    pub version: u64,
-    /// What the objects stand for.
-    #[prost(message, required, tag = "2")]
+    /// Each accepted change raises it by one.
+    pub version: ManifestVersion,
+    /// Which offsets the objects cover.
     pub bounds: Bounds,
     /// Oldest first.
-    #[prost(message, repeated, tag = "3")]
     pub objects: Vec<ObjectRecord>,
 }
 
+/// Number of changes that a manifest has accepted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ManifestVersion(pub u64);
+
+/// Counts how often a manifest's `end` has gone back. A tail or a pass of compaction is valid only in its generation.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Generation(pub u64);
+
 /// The offsets of a manifest.
-#[derive(Clone, Copy, PartialEq, Message)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Bounds {
     /// Whether uploads may be under way. Tombstones then wait for the compaction of the objects (B7).
-    #[prost(bool, tag = "1")]
     pub is_open: bool,
-    /// Counts how often `end` went back.
-    #[prost(uint64, tag = "2")]
-    pub generation: u64,
-    /// The objects are complete from here on.
-    #[prost(int64, tag = "3")]
-    pub first: i64,
-    /// The partition's log start.
-    #[prost(int64, tag = "4")]
-    pub start: i64,
+    /// Rises when the manifest drops objects so that their records are uploaded again.
+    pub generation: Generation,
+    /// The objects are complete from this offset on, inclusive.
+    pub first: Offset,
+    /// The partition's log start, inclusive.
+    pub start: Offset,
     /// The nodes need not have the records below this offset.
-    #[prost(int64, tag = "5")]
-    pub local_start: i64,
+    pub local_start: Offset,
     /// The next offset to upload.
-    #[prost(int64, tag = "6")]
-    pub end: i64,
+    pub end: Offset,
     /// No record below this offset has an older one with the same key in an object.
-    #[prost(int64, tag = "7")]
-    pub clean_below: i64,
+    pub clean_below: Offset,
     /// The records below this offset are from a restore point.
-    #[prost(int64, tag = "8")]
-    pub restored_end: i64,
-    /// Whether all replicas have got the restored records. If tiering makes them cold again, they stay so.
-    #[prost(bool, tag = "20")]
+    pub restored_end: Offset,
+    /// Whether all replicas have got the restored records. If tiering makes them cold again, they stay cold.
     pub has_returned: bool,
 }
 
 /// A command in a partition's log.
-#[derive(Clone, PartialEq, Message)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct ManifestChange {
-    /// The version that it creates. A repeated or late change therefore has no effect.
-    #[prost(uint64, tag = "1")]
-    pub version: u64,
-    /// Objects outside the new bounds go.
-    #[prost(message, required, tag = "2")]
+    /// The version that the change creates. A repeated or late change therefore has no effect.
+    pub version: ManifestVersion,
+    /// The manifest drops the objects outside these bounds.
     pub bounds: Bounds,
-    /// First offsets of further objects that go.
-    #[prost(int64, repeated, tag = "3")]
-    pub removed: Vec<i64>,
-    /// These are durable in the bucket.
-    #[prost(message, repeated, tag = "4")]
+    /// The base offsets of further objects to drop.
+    pub removed: Vec<Offset>,
+    /// These objects must already be durable in the bucket (B1).
     pub added: Vec<ObjectRecord>,
-}
-
-impl Bounds {
-    /// Returns the offsets that only the bucket has.
-    pub fn cold(&self) -> Range<Offset> {
-        Offset(self.start)..Offset(self.local_start)
-    }
-
-    /// Returns whether records are cold only because of a restore. No entry in the log then tells a replica to drop them.
-    pub fn may_return(&self) -> bool {
-        !self.has_returned && self.local_start == self.restored_end && !self.cold().is_empty()
-    }
 }
 
 impl Manifest {
     /// Returns a change that follows this version and alters nothing yet.
     pub fn next_change(&self) -> ManifestChange {
         ManifestChange {
-            version: self.version + 1,
+            version: self.version.next(),
             bounds: self.bounds,
             removed: Vec::new(),
             added: Vec::new(),
@@ -107,29 +86,38 @@ impl Manifest {
     /// Returns the next version, or `None` if the change is outdated or would break an invariant.
     pub fn changed(&self, change: ManifestChange) -> Option<Self> {
         let ManifestChange { version, mut bounds, removed, added } = change;
+        if version != self.version.next() {
+            return None;
+        }
+        let ends_return = self.bounds.may_return() && bounds.has_returned;
+        if bounds.local_start < self.bounds.local_start && !ends_return {
+            return None;
+        }
+        // Retention may have raised the log start since the leader proposed the change.
         bounds.start = bounds.start.max(self.bounds.start);
         let stays = |object: &&ObjectRecord| {
-            object.file.next > bounds.first
-                && object.file.base < bounds.end
-                && !removed.contains(&object.file.base)
+            object.next_offset() > bounds.first
+                && object.base_offset() < bounds.end
+                && !removed.contains(&object.base_offset())
         };
         let mut objects: Vec<_> = self.objects.iter().filter(stays).cloned().chain(added).collect();
-        objects.sort_by_key(|object| object.file.base);
-        let ends_return = self.bounds.may_return() && bounds.has_returned;
-        let follows =
-            version == self.version + 1 && (ends_return || bounds.local_start >= self.bounds.local_start);
-        Some(Self { version, bounds, objects }).filter(|next| follows && next.is_valid())
+        objects.sort_by_key(ObjectRecord::base_offset);
+        let next = Self { version, bounds, objects };
+        next.is_valid().then_some(next)
     }
 
     /// Returns the objects that end after `offset`.
     pub fn objects_from(&self, offset: Offset) -> &[ObjectRecord] {
-        &self.objects[self.objects.partition_point(|object| object.file.next <= offset.0)..]
+        &self.objects[self.objects.partition_point(|object| object.next_offset() <= offset)..]
     }
 
     /// Returns the objects that overlap a range.
     pub fn objects_in(&self, offsets: Range<Offset>) -> &[ObjectRecord] {
-        let rest = if offsets.is_empty() { &[] } else { self.objects_from(offsets.start) };
-        &rest[..rest.partition_point(|object| object.file.base < offsets.end.0)]
+        if offsets.is_empty() {
+            return &[];
+        }
+        let rest = self.objects_from(offsets.start);
+        &rest[..rest.partition_point(|object| object.base_offset() < offsets.end)]
     }
 
     /// Returns whether compaction has found a tombstone that may be within `offsets`.
@@ -137,13 +125,43 @@ impl Manifest {
         self.objects.iter().any(|object| object.file.has_tombstones(offsets))
     }
 
+    /// Checks the invariants. They cannot be asserted, because manifests come from logs and buckets.
     pub(crate) fn is_valid(&self) -> bool {
         let Bounds { is_open, first, start, local_start, end, .. } = self.bounds;
-        let edges = self.objects.iter().flat_map(|object| [object.file.base, object.file.next]);
-        let is_cut =
-            self.objects_from(Offset(local_start)).first().is_some_and(|object| object.file.base < local_start);
-        !is_cut
-            && edges.chain([end]).is_sorted()
-            && (start >= local_start || is_open && first <= start && local_start <= end)
+        let edges = self.objects.iter().flat_map(|object| [object.base_offset(), object.next_offset()]);
+        let is_in_order = edges.chain([end]).is_sorted();
+        let first_local = self.objects_from(local_start).first();
+        let straddles_local_start = first_local.is_some_and(|object| object.base_offset() < local_start);
+        let covers_cold_records =
+            self.bounds.cold().is_empty() || (is_open && first <= start && local_start <= end);
+        is_in_order && !straddles_local_start && covers_cold_records
+    }
+}
+
+impl ManifestVersion {
+    /// Returns the version that the next change creates.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self(self.0 + 1)
+    }
+}
+
+impl Generation {
+    /// Returns the generation after `end` has gone back once more.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self(self.0 + 1)
+    }
+}
+
+impl Bounds {
+    /// Returns the offsets that only the bucket has.
+    pub fn cold(&self) -> Range<Offset> {
+        self.start..self.local_start
+    }
+
+    /// Returns whether records are cold only because of a restore. No entry in the log then tells a replica to drop them.
+    pub fn may_return(&self) -> bool {
+        !self.has_returned && self.local_start == self.restored_end && !self.cold().is_empty()
     }
 }

@@ -9,29 +9,26 @@
 use bytes::Bytes;
 use highwater_records::{Batch, EncodedRecord, RecordsError, split_compacted_batches};
 use highwater_storage::history::{Block, BlockIndex, FileRecord};
-use highwater_types::Offset;
-use prost::Message;
+use highwater_types::{Offset, Term, TimestampMs};
 
 use crate::pack::locate;
-use crate::trailer::Format;
-use crate::{FormatError, trailer};
+use crate::trailer::{Body, Format};
+use crate::{FormatError, trailer, wire};
 
 const MAGIC: &[u8; 8] = b"HWOBJECT";
 /// Smaller batches are copied together, because each part of an upload costs a system call.
 const SHARED_BYTES_MIN: usize = 32 << 10;
+/// Small batches are copied into parts of about this size, so that their buffer stays small.
 const PART_BYTES: usize = 1 << 20;
 
 /// An object as a manifest lists it.
-#[derive(Clone, PartialEq, Message)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct ObjectRecord {
     /// Relative to `storage.url`.
-    #[prost(string, tag = "1")]
     pub key: String,
     /// Tombstones are counted only once a pass of compaction has read the object.
-    #[prost(message, required, tag = "2")]
     pub file: FileRecord,
-    /// Size of the block index.
-    #[prost(uint32, tag = "3")]
+    /// Size of the block index, which follows the batches.
     pub index_bytes: u32,
 }
 
@@ -54,9 +51,38 @@ pub struct ObjectWriter {
 }
 
 impl ObjectRecord {
+    /// Returns the offset of the first record.
+    pub fn base_offset(&self) -> Offset {
+        self.file.offsets().start
+    }
+
+    /// Returns the offset after the last record.
+    pub fn next_offset(&self) -> Offset {
+        self.file.offsets().end
+    }
+
+    /// Returns the latest timestamp of all batches.
+    pub fn max_timestamp(&self) -> TimestampMs {
+        TimestampMs(self.file.max_timestamp)
+    }
+
+    /// Returns each leader's term with the offset of its first record in the object, oldest first.
+    pub fn terms(&self) -> impl DoubleEndedIterator<Item = (Term, Offset)> {
+        self.file.epochs.iter().map(|epoch| (Term(epoch.term), Offset(epoch.offset)))
+    }
+
+    /// Returns the term of the last record at or before `offset`.
+    pub fn term_at(&self, offset: Offset) -> Option<Term> {
+        self.terms().rfind(|(_, first)| *first <= offset).map(|(term, _)| term)
+    }
+
     /// Returns the key under which the bucket has the object. All objects in a pack have the same one.
     pub fn stored_key(&self) -> &str {
-        locate(&self.key).0
+        locate(&self.key).stored_key
+    }
+
+    pub(crate) fn is_packed(&self) -> bool {
+        locate(&self.key).bytes_in_pack.is_some()
     }
 }
 
@@ -66,11 +92,12 @@ impl Object {
     /// # Errors
     /// Returns the first damage.
     pub fn decode(bytes: Bytes) -> Result<Self, FormatError> {
-        let (bytes, file): (_, FileRecord) = trailer::decode(bytes, MAGIC)?;
-        let index = usize::try_from(file.size).ok().and_then(|size| bytes.get(size..)).unwrap_or_default();
+        let Body { data, description } = trailer::decode(bytes, MAGIC)?;
+        let file = wire::decode_file(description)?;
+        let index = usize::try_from(file.size).ok().and_then(|size| data.get(size..)).unwrap_or_default();
         let mut batches = Vec::new();
         for block in decode_index(&file, index)?.blocks_from(Offset(i64::MIN)) {
-            for batch in split_compacted_batches(checked_block(&bytes, 0, block)?) {
+            for batch in split_compacted_batches(checked_block(&data, 0, block)?) {
                 batches.push(batch?);
             }
         }
@@ -104,17 +131,25 @@ impl ObjectWriter {
         batch: Batch,
         keeps: impl Fn(&EncodedRecord<'_>) -> bool,
     ) -> Result<(), RecordsError> {
-        self.file.push_filtered(batch, keeps)?.into_iter().for_each(|batch| self.store(batch));
+        for kept in self.file.push_filtered(batch, keeps)? {
+            self.store(kept);
+        }
         Ok(())
     }
 
     /// Returns the object's record and its bytes, or `None` if it has no batch.
     pub fn finish(mut self, key: String) -> Option<(ObjectRecord, Vec<Bytes>)> {
         self.end_part();
-        let index = Some(self.index.encode()).filter(|index| !index.is_empty())?;
+        let index = self.index.encode();
+        if index.is_empty() {
+            return None;
+        }
+        let batch_bytes: u64 = self.parts.iter().map(|part| part.len() as u64).sum();
+        assert_eq!(batch_bytes, self.file.size, "readers look for the index at the size in the description");
         let index_bytes = u32::try_from(index.len()).expect("an object has far fewer blocks");
         self.file.index_crc = crc32c::crc32c(&index);
-        self.parts.extend([index.into(), trailer::encode(&self.file, MAGIC, Format::One)]);
+        self.parts.push(index.into());
+        self.parts.push(trailer::encode(wire::encode_file(&self.file), MAGIC, Format::One));
         Some((ObjectRecord { key, file: self.file, index_bytes }, self.parts))
     }
 
@@ -124,9 +159,10 @@ impl ObjectWriter {
         if is_shared || self.small_batches.len() >= PART_BYTES {
             self.end_part();
         }
-        match is_shared {
-            true => self.parts.push(batch.into_bytes()),
-            false => self.small_batches.extend_from_slice(batch.bytes()),
+        if is_shared {
+            self.parts.push(batch.into_bytes());
+        } else {
+            self.small_batches.extend_from_slice(batch.bytes());
         }
     }
 
@@ -136,6 +172,11 @@ impl ObjectWriter {
             self.small_batches.clear();
         }
     }
+}
+
+/// Returns the size of the objects' batches.
+pub fn total_bytes<'a>(objects: impl IntoIterator<Item = &'a ObjectRecord>) -> u64 {
+    objects.into_iter().map(|object| object.file.size).sum()
 }
 
 pub(crate) fn decode_index(file: &FileRecord, bytes: &[u8]) -> Result<BlockIndex, FormatError> {

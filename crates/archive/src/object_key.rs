@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use highwater_types::{ClusterId, PartitionId, PartitionIndex, TopicId};
+use highwater_types::{ClusterId, MetadataVersion, PartitionId, PartitionIndex, PointNumber, TopicId};
+
+use crate::ManifestVersion;
 
 /// `{cluster}/{topic id}/{partition}/{owner's number}.{metadata version}.{nonce}.{records or tail}`
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,7 +16,7 @@ pub struct ObjectKey {
     /// The only place in which it can be listed for the first time.
     pub owner: Owner,
     /// The topic was created in this version of the metadata, or before.
-    pub metadata_version: u64,
+    pub metadata_version: MetadataVersion,
     /// Tells attempts apart, also those of two leaders.
     pub nonce: u64,
 }
@@ -23,22 +25,28 @@ pub struct ObjectKey {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Owner {
     /// This version of the partition's manifest.
-    Manifest(u64),
+    Manifest(ManifestVersion),
     /// The restore point with this number.
-    RestorePoint(u64),
+    RestorePoint(PointNumber),
 }
 
 impl ObjectKey {
     /// Returns `None` for any other key.
     pub fn parse(key: &str) -> Option<Self> {
         let mut parts = key.split(['/', '.']);
-        let (cluster, topic) = (parts.next()?.parse().ok()?, TopicId(parts.next()?.parse().ok()?));
-        let partition = PartitionId { topic, index: PartitionIndex(parts.next()?.parse().ok()?) };
-        let (number, metadata_version) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let cluster = parts.next()?.parse().ok()?;
+        let topic = TopicId(parts.next()?.parse().ok()?);
+        let index = PartitionIndex(parts.next()?.parse().ok()?);
+        let number = parts.next()?.parse().ok()?;
+        let metadata_version = MetadataVersion(parts.next()?.parse().ok()?);
         let nonce = u64::from_str_radix(parts.next()?, 16).ok()?;
-        let owner = if parts.next()? == "tail" { Owner::RestorePoint(number) } else { Owner::Manifest(number) };
-        Some(Self { cluster, partition, owner, metadata_version, nonce })
-            .filter(|parsed| parsed.to_string() == key)
+        let owner = match parts.next()? {
+            "tail" => Owner::RestorePoint(PointNumber(number)),
+            _ => Owner::Manifest(ManifestVersion(number)),
+        };
+        let parsed = Self { cluster, partition: PartitionId { topic, index }, owner, metadata_version, nonce };
+        // Another spelling of the same numbers is not a key that a node has written.
+        (parsed.to_string() == key).then_some(parsed)
     }
 
     /// Returns the start of the keys of a partition's own objects.
@@ -50,8 +58,8 @@ impl ObjectKey {
 impl fmt::Display for ObjectKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (number, kind) = match self.owner {
-            Owner::Manifest(version) => (version, "records"),
-            Owner::RestorePoint(number) => (number, "tail"),
+            Owner::Manifest(ManifestVersion(version)) => (version, "records"),
+            Owner::RestorePoint(PointNumber(number)) => (number, "tail"),
         };
         let prefix = Self::prefix(self.cluster, self.partition);
         write!(f, "{prefix}{number}.{}.{:016x}.{kind}", self.metadata_version, self.nonce)

@@ -12,6 +12,7 @@ use crate::ObjectRecord;
 
 /// Bytes count half after this time. A steady reader thus has about six seconds of reading to its credit.
 const HALF_LIFE: Duration = Duration::from_secs(4);
+/// After 15 half-lives, next to nothing is left of what a reader has read.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
 /// A reader steps back if a batch did not fit into its response, or after a search for the marker of a transaction.
 const STEP_BACK_BYTES_MAX: u64 = 4 << 20;
@@ -46,7 +47,8 @@ impl Paces {
 
     /// Counts a read from the first of `objects`, unless it is repeated. Returns what its reader has read lately.
     pub(crate) fn count(&mut self, objects: &[ObjectRecord], read: Range<u64>) -> u64 {
-        let (object, at) = (&objects[0], Instant::now());
+        let object = &objects[0];
+        let at = Instant::now();
         let (reached, before) = self.reader(&object.key, read.start).unwrap_or((read.start, 0));
         if read.end <= reached {
             return before;
@@ -54,12 +56,15 @@ impl Paces {
         let new_bytes = read.end - reached;
         self.node = Some(Pace { bytes: self.node_bytes() + new_bytes, at });
         self.readers.remove(&(object.key.clone(), reached));
-        let place = match read.end < object.file.size {
-            true => Some((object.key.clone(), read.end)),
-            false => objects.get(1).map(|next| (next.key.clone(), 0)),
+        let place = if read.end < object.file.size {
+            Some((object.key.clone(), read.end))
+        } else {
+            objects.get(1).map(|next| (next.key.clone(), 0))
         };
         let bytes = before + new_bytes;
-        if let Some(place) = place.filter(|_| self.readers.len() < READERS_MAX) {
+        if let Some(place) = place
+            && self.readers.len() < READERS_MAX
+        {
             let other_bytes = self.readers.get(&place).map_or(0, |other| other.recent_bytes());
             self.readers.insert(place, Pace { bytes: bytes.max(other_bytes), at });
         }

@@ -1,7 +1,7 @@
 //! A pack: small objects of many partitions, uploaded in one request.
 //!
 //! ```text
-//!  ├─ object ─┼─ object ─┼─ … ─┼─ protobuf `Contents` ─┼─ trailer ─┤
+//!  ├─ object ─┼─ object ─┼─ … ─┼─ protobuf `PackContents` ─┼─ trailer ─┤
 //! ```
 //!
 //! An object in a pack has the key `{the pack's key}#{first byte}-{end}`. [`crate::Archive`] resolves such keys, so its
@@ -11,11 +11,10 @@ use std::fmt;
 use std::ops::Range;
 
 use bytes::Bytes;
-use highwater_types::ClusterId;
-use prost::Message;
+use highwater_types::{ClusterId, PointNumber};
 
-use crate::trailer::{self, Format};
-use crate::{FormatError, Object, ObjectRecord, ObjectWriter};
+use crate::trailer::{self, Body, Format};
+use crate::{FormatError, Object, ObjectRecord, ObjectWriter, wire};
 
 const MAGIC: &[u8; 8] = b"HWPACK\0\0";
 
@@ -25,7 +24,7 @@ pub struct PackKey {
     /// The only cluster that may delete the pack.
     pub cluster: ClusterId,
     /// The number of the only restore point that can list it for the first time.
-    pub point: u64,
+    pub point: PointNumber,
     /// Tells the packs of a point apart.
     pub nonce: u64,
 }
@@ -33,24 +32,27 @@ pub struct PackKey {
 /// Builds a pack in memory.
 pub struct Pack {
     key: PackKey,
-    contents: Contents,
+    object_sizes: Vec<u64>,
     bytes: Vec<u8>,
 }
 
-#[derive(Clone, PartialEq, Message)]
-struct Contents {
-    #[prost(uint64, repeated, tag = "1")]
-    object_bytes: Vec<u64>,
+/// Where the bucket has an object.
+pub(crate) struct Location<'a> {
+    pub(crate) stored_key: &'a str,
+    /// `None` if the object is stored by itself.
+    pub(crate) bytes_in_pack: Option<Range<u64>>,
 }
 
 impl PackKey {
     /// Also takes the key of an object in a pack. Returns `None` for any other key.
     pub fn parse(key: &str) -> Option<Self> {
-        let (key, _) = locate(key);
+        let key = locate(key).stored_key;
         let mut parts = key.split(['/', '.']);
-        let (cluster, point) = (parts.next()?.parse().ok()?, parts.nth(1)?.parse().ok()?);
+        let cluster = parts.next()?.parse().ok()?;
+        let point = PointNumber(parts.nth(1)?.parse().ok()?);
         let nonce = u64::from_str_radix(parts.next()?, 16).ok()?;
-        Some(Self { cluster, point, nonce }).filter(|parsed| parsed.to_string() == key)
+        let parsed = Self { cluster, point, nonce };
+        (parsed.to_string() == key).then_some(parsed)
     }
 }
 
@@ -63,7 +65,7 @@ impl fmt::Display for PackKey {
 impl Pack {
     /// Begins an empty pack.
     pub fn new(key: PackKey) -> Self {
-        Self { key, contents: Contents::default(), bytes: Vec::new() }
+        Self { key, object_sizes: Vec::new(), bytes: Vec::new() }
     }
 
     /// Returns the size of the objects so far.
@@ -73,15 +75,19 @@ impl Pack {
 
     /// Adds an object, unless it has no batch. Nothing may list it before the pack is durable.
     pub fn add(&mut self, writer: ObjectWriter) -> Option<ObjectRecord> {
-        let ((record, parts), start) = (writer.finish(String::new())?, self.size());
-        parts.iter().for_each(|part| self.bytes.extend_from_slice(part));
-        self.contents.object_bytes.push(self.size() - start);
+        let (record, parts) = writer.finish(String::new())?;
+        let start = self.size();
+        for part in &parts {
+            self.bytes.extend_from_slice(part);
+        }
+        self.object_sizes.push(self.size() - start);
         Some(ObjectRecord { key: format!("{}#{start}-{}", self.key, self.size()), ..record })
     }
 
     /// Returns the pack's key and its bytes.
     pub fn finish(self) -> (String, Vec<Bytes>) {
-        (self.key.to_string(), vec![self.bytes.into(), trailer::encode(&self.contents, MAGIC, Format::Two)])
+        let end = trailer::encode(wire::encode_pack_contents(self.object_sizes), MAGIC, Format::Two);
+        (self.key.to_string(), vec![self.bytes.into(), end])
     }
 
     /// Checks every byte, and returns the objects with their positions.
@@ -89,22 +95,26 @@ impl Pack {
     /// # Errors
     /// Returns the first damage.
     pub fn decode(bytes: Bytes) -> Result<Vec<(u64, Object)>, FormatError> {
-        let (mut rest, contents): (_, Contents) = trailer::decode(bytes, MAGIC)?;
-        let all = rest.len();
-        let next = |size: u64| {
-            let position = (all - rest.len()) as u64;
-            let size = usize::try_from(size).ok().filter(|size| *size <= rest.len());
-            Ok((position, Object::decode(rest.split_to(size.ok_or(FormatError::Part("list of objects"))?))?))
-        };
-        contents.object_bytes.into_iter().map(next).collect()
+        let Body { data: mut rest, description } = trailer::decode(bytes, MAGIC)?;
+        let mut objects = Vec::new();
+        let mut position = 0;
+        for size in wire::decode_pack_contents(description)? {
+            if size > rest.len() as u64 {
+                return Err(FormatError::Part("list of objects"));
+            }
+            objects.push((position, Object::decode(rest.split_to(size as usize))?));
+            position += size;
+        }
+        Ok(objects)
     }
 }
 
-/// Returns the key in the bucket, and the object's bytes there if it is in a pack.
-pub(crate) fn locate(key: &str) -> (&str, Option<Range<u64>>) {
-    let packed = key.split_once('#').and_then(|(pack, bytes)| {
-        let (start, end) = bytes.split_once('-')?;
-        Some((pack, Some(start.parse().ok()?..end.parse().ok()?)))
-    });
-    packed.unwrap_or((key, None))
+pub(crate) fn locate(key: &str) -> Location<'_> {
+    locate_in_pack(key).unwrap_or(Location { stored_key: key, bytes_in_pack: None })
+}
+
+fn locate_in_pack(key: &str) -> Option<Location<'_>> {
+    let (stored_key, bytes) = key.split_once('#')?;
+    let (start, end) = bytes.split_once('-')?;
+    Some(Location { stored_key, bytes_in_pack: Some(start.parse().ok()?..end.parse().ok()?) })
 }

@@ -68,7 +68,7 @@ impl Archive {
     /// Checks that an object is still there, and that nobody has found it damaged. Downloads only its index.
     pub async fn check(&self, object: &ObjectRecord) -> Result<(), ArchiveError> {
         self.download_index(object).await?;
-        self.losses().into_iter().find(|loss| loss.lost_object() == Some(&object.key)).map_or(Ok(()), Err)
+        self.loss_of(object).map_or(Ok(()), Err)
     }
 
     /// Returns the first record at or after `from` whose timestamp is at or after `time` (R9). Cancel-safe.
@@ -79,7 +79,7 @@ impl Archive {
         from: Offset,
     ) -> Result<Option<(Offset, TimestampMs)>, ArchiveError> {
         for object in objects {
-            if object.file.max_timestamp < time.0 {
+            if object.max_timestamp() < time {
                 continue;
             }
             let damaged = |reason| self.damaged(&object.key, reason);
@@ -124,7 +124,7 @@ impl Archive {
             return Ok(read);
         }
         // A fetch may put back a batch that exceeds its limit. Only the next read of the object shows that it did not.
-        if read.bytes <= bytes_max || read.next_offset.0 >= object.file.next {
+        if read.bytes <= bytes_max || read.next_offset >= object.next_offset() {
             self.cache.finish(&object.key, read.next_offset);
         }
         self.leave_bookmark(object, &part, from, &read, bytes_max);
@@ -179,10 +179,13 @@ impl Archive {
         end: u64,
         part_bytes: u64,
     ) -> Option<()> {
-        while next.0 < object.file.next {
+        while next < object.next_offset() {
             let known = self.cache.span_after(&object.key, next).filter(|span| span.offsets.contains(&next));
             if let Some(span) = known {
-                next = (span.positions.end < end).then_some(span.offsets.end)?;
+                if span.positions.end >= end {
+                    return None;
+                }
+                next = span.offsets.end;
                 continue;
             }
             self.cache.start(self, &index_span(object, 0), Need::Soon)?;
@@ -197,15 +200,21 @@ impl Archive {
 
     /// Chooses the block that has `from`, and further ones up to `bytes_max` or the next part in memory.
     fn span(&self, key: &str, index: &BlockIndex, from: Offset, bytes_max: u64) -> Option<Arc<Span>> {
-        let (all, rest) = (index.blocks_from(Offset::ZERO), index.blocks_from(from));
+        let all = index.blocks_from(Offset::ZERO);
+        let rest = index.blocks_from(from);
         let first = all.iter().rev().nth(rest.len()).map_or(Offset::ZERO, |before| before.next);
         let start = rest.first()?.start;
         let known = self.cache.span_after(key, from).map_or(u64::MAX, |span| span.positions.start);
         let end = known.min(start.saturating_add(bytes_max));
         let blocks = rest[..rest.partition_point(|block| block.end <= end).max(1)].to_vec();
         let last = *blocks.last()?;
-        let (offsets, positions) = (first..last.next, start..last.end);
-        Some(Arc::new(Span { key: key.into(), offsets, positions, blocks, reserved_bytes: 0 }))
+        Some(Arc::new(Span {
+            key: key.into(),
+            offsets: first..last.next,
+            positions: start..last.end,
+            blocks,
+            reserved_bytes: 0,
+        }))
     }
 
     /// Returns the index unless it has to be asked for, and the need with which to ask for records.
@@ -248,6 +257,11 @@ fn index_range(object: &ObjectRecord) -> Range<u64> {
 }
 
 fn index_span(object: &ObjectRecord, reserved_bytes: u64) -> Arc<Span> {
-    let (key, positions) = (object.key.as_str().into(), index_range(object));
-    Arc::new(Span { key, offsets: INDEX_OFFSETS, positions, blocks: Vec::new(), reserved_bytes })
+    Arc::new(Span {
+        key: object.key.as_str().into(),
+        offsets: INDEX_OFFSETS,
+        positions: index_range(object),
+        blocks: Vec::new(),
+        reserved_bytes,
+    })
 }

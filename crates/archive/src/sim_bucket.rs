@@ -77,10 +77,10 @@ impl SimBucket {
         let State { objects, faults, requests, late, .. } = &mut *self.state.lock();
         *requests += 1;
         late.extract_if(.., |(due, _)| due <= requests).for_each(|(_, change)| drop(change(objects)));
-        match self.random.next_u64() % 100 < faults.failure_percent {
-            true => Err(BucketError::Failed { reason: "503 Slow Down".to_owned() }),
-            false => Ok(()),
+        if self.random.next_u64() % 100 < faults.failure_percent {
+            return Err(BucketError::Failed { reason: "503 Slow Down".to_owned() });
         }
+        Ok(())
     }
 
     async fn read<T>(&self, read: impl FnOnce(&mut Objects) -> T) -> Result<T, BucketError> {
@@ -93,9 +93,13 @@ impl SimBucket {
         let answer = match self.arrive().await {
             Ok(()) => self.with_objects(change),
             failed => {
-                let (state, delay) =
-                    (&mut *self.state.lock(), self.random.next_u64() % (2 * LATE_REQUESTS_MAX));
-                state.late.extend((delay < LATE_REQUESTS_MAX).then_some((state.requests + delay, change)));
+                // Half of the requests that fail still take effect later.
+                let delay = self.random.next_u64() % (2 * LATE_REQUESTS_MAX);
+                if delay < LATE_REQUESTS_MAX {
+                    let mut state = self.state.lock();
+                    let due = state.requests + delay;
+                    state.late.push((due, change));
+                }
                 failed
             }
         };
@@ -113,7 +117,8 @@ impl fmt::Display for SimBucket {
 #[async_trait]
 impl Bucket for SimBucket {
     async fn put(&self, key: &str, parts: Vec<Bytes>) -> Result<(), BucketError> {
-        let (key, bytes) = (key.to_owned(), parts.concat());
+        let key = key.to_owned();
+        let bytes = parts.concat();
         self.change(Box::new(|objects| {
             objects.insert(key, bytes.into());
             Ok(())

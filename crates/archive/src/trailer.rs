@@ -9,10 +9,10 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use highwater_records::RecordsError;
-use prost::Message;
 
 const VERSION: u32 = Format::Two as u32;
-const LEN: usize = 24;
+const LEN: usize = size_of::<u64>() + 2 * size_of::<u32>() + size_of::<[u8; 8]>();
+const _: () = assert!(LEN == 24);
 
 /// Each object has the oldest format that can express it, so that older builds read as much as they can.
 #[derive(Clone, Copy)]
@@ -20,6 +20,13 @@ pub(crate) enum Format {
     One = 1,
     /// Adds packs.
     Two = 2,
+}
+
+/// What an object has before its trailer.
+pub(crate) struct Body {
+    pub(crate) data: Bytes,
+    /// The protobuf message, whose checksum is right.
+    pub(crate) description: Bytes,
 }
 
 /// Why bytes are no valid object.
@@ -31,10 +38,10 @@ pub enum FormatError {
     /// A later build wrote it.
     #[error("it has format version {0}, and this program reads up to {VERSION}: use a newer one")]
     Newer(u32),
-    /// Names the part.
+    /// A part other than a block has a wrong checksum, or makes no sense.
     #[error("its {0} is damaged")]
     Part(&'static str),
-    /// Has the block's position.
+    /// The block at this position has a wrong checksum.
     #[error("its block at byte {0} is damaged")]
     Block(u64),
     /// The checksums are right, but a batch is not.
@@ -42,9 +49,11 @@ pub enum FormatError {
     Batch(#[from] RecordsError),
 }
 
-pub(crate) fn encode(message: &impl Message, magic: &[u8; 8], format: Format) -> Bytes {
-    let mut out = message.encode_to_vec();
-    let (length, crc) = (out.len(), crc32c::crc32c(&out));
+/// Appends the trailer to a protobuf message.
+pub(crate) fn encode(description: Vec<u8>, magic: &[u8; 8], format: Format) -> Bytes {
+    let length = description.len();
+    let crc = crc32c::crc32c(&description);
+    let mut out = description;
     out.put_u64_le(length as u64);
     out.put_u32_le(crc);
     out.put_u32_le(format as u32);
@@ -53,22 +62,21 @@ pub(crate) fn encode(message: &impl Message, magic: &[u8; 8], format: Format) ->
     out.into()
 }
 
-/// Returns the bytes before the message, and the message.
-pub(crate) fn decode<M: Message + Default>(
-    mut bytes: Bytes,
-    magic: &[u8; 8],
-) -> Result<(Bytes, M), FormatError> {
+pub(crate) fn decode(mut bytes: Bytes, magic: &[u8; 8]) -> Result<Body, FormatError> {
     if bytes.len() < LEN || !bytes.ends_with(magic) {
         return Err(FormatError::Magic);
     }
     let mut trailer = bytes.split_off(bytes.len() - LEN);
-    let (length, crc, version) = (trailer.get_u64_le(), trailer.get_u32_le(), trailer.get_u32_le());
+    let length = trailer.get_u64_le();
+    let crc = trailer.get_u32_le();
+    let version = trailer.get_u32_le();
     if version > VERSION {
         return Err(FormatError::Newer(version));
     }
     let start = usize::try_from(length).ok().and_then(|length| bytes.len().checked_sub(length));
-    let body =
-        start.map(|start| bytes.split_off(start)).filter(|body| version > 0 && crc32c::crc32c(body) == crc);
-    let message = body.and_then(|body| M::decode(body).ok()).ok_or(FormatError::Part("description"))?;
-    Ok((bytes, message))
+    let description = bytes.split_off(start.ok_or(FormatError::Part("description"))?);
+    if version < Format::One as u32 || crc32c::crc32c(&description) != crc {
+        return Err(FormatError::Part("description"));
+    }
+    Ok(Body { data: bytes, description })
 }

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 
 /// Smaller objects would make a restore point's list of them too long.
 const OBJECT_BYTES_MIN: u64 = 1 << 20;
+/// Each upload has its object in memory.
 const CONCURRENCY_MAX: u64 = 4;
 /// Objects of 8 MiB already spend far longer sending than waiting for the store.
 const WINDOW_BYTES_MAX: u64 = CONCURRENCY_MAX * (8 << 20);
@@ -55,6 +56,7 @@ impl Uplink {
         } else if object_time > OBJECT_TIME * 2 {
             *window = OBJECT_BYTES_MIN.max(*window / 2);
         }
+        assert!(*window >= OBJECT_BYTES_MIN, "a window of {} bytes would allow no upload", *window);
     }
 
     pub(crate) fn note_hang(&self) {
@@ -64,7 +66,8 @@ impl Uplink {
     /// Completes when an upload that begins now should be given up. It outlasts the usual `deadline` while the link is
     /// slow and the bucket answers.
     pub(crate) async fn until_stuck(&self, bytes: u64, deadline: Duration) {
-        let (began, limit) = (Instant::now(), deadline + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN));
+        let began = Instant::now();
+        let limit = deadline + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
         sleep(deadline).await;
         while *self.window_bytes.lock() < WINDOW_BYTES_MAX
             && *self.hung_at.lock() < Some(began)

@@ -6,10 +6,14 @@
 use std::collections::{BTreeSet, HashSet};
 
 use highwater_archive::{
-    Bounds, Manifest, ManifestChange, ObjectKey, ObjectRecord, Owner, PartitionEntry, RestorePoint, Roots,
+    Bounds, Manifest, ManifestChange, ManifestVersion, ObjectKey, ObjectRecord, Owner, PartitionEntry,
+    RestorePoint, Roots,
 };
 use highwater_storage::history::FileRecord;
-use highwater_types::{ClusterId, PartitionId, PartitionIndex, RestorePointId, TimestampMs, TopicId};
+use highwater_types::{
+    ClusterId, MetadataVersion, Offset, PartitionId, PartitionIndex, PointNumber, RestorePointId, TimestampMs,
+    TopicId,
+};
 use uuid::Uuid;
 
 const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(1));
@@ -79,12 +83,16 @@ struct World {
 
 impl Object {
     fn record(self) -> ObjectRecord {
-        let owner = if self.is_tail { Owner::RestorePoint(self.owner) } else { Owner::Manifest(self.owner) };
+        let owner = if self.is_tail {
+            Owner::RestorePoint(PointNumber(self.owner))
+        } else {
+            Owner::Manifest(ManifestVersion(self.owner))
+        };
         let key = ObjectKey {
             cluster: CLUSTER,
             partition: PARTITION,
             owner,
-            metadata_version: self.metadata_version,
+            metadata_version: MetadataVersion(self.metadata_version),
             nonce: self.nonce,
         };
         let mut file = FileRecord::default();
@@ -96,8 +104,8 @@ impl Object {
 impl Entry {
     fn manifest(self) -> Manifest {
         Manifest {
-            version: self.version,
-            bounds: Bounds { end: 1, ..Bounds::default() },
+            version: ManifestVersion(self.version),
+            bounds: Bounds { end: Offset(1), ..Bounds::default() },
             objects: self.object.map(Object::record).into_iter().collect(),
         }
     }
@@ -111,7 +119,10 @@ impl Point {
             is_stale: entry.is_stale,
             ..PartitionEntry::new(PARTITION)
         };
-        RestorePoint { partitions: self.entry.map(entry).into_iter().collect(), ..RestorePoint::default() }
+        RestorePoint {
+            partitions: self.entry.map(entry).into_iter().collect(),
+            ..RestorePoint::new(point_id(self.number))
+        }
     }
 }
 
@@ -159,11 +170,11 @@ impl World {
         {
             let manifest = self.manifest.manifest();
             let version =
-                if bug == Some(Bug::LateChangeAccepted) { manifest.version + 1 } else { object.owner };
+                if bug == Some(Bug::LateChangeAccepted) { self.manifest.version + 1 } else { object.owner };
             if manifest
                 .changed(ManifestChange {
-                    version,
-                    removed: vec![0],
+                    version: ManifestVersion(version),
+                    removed: vec![Offset::ZERO],
                     added: vec![object.record()],
                     ..manifest.next_change()
                 })
@@ -238,7 +249,7 @@ impl World {
         let mut roots = Roots::new(
             point_id(point.number),
             &point.contents(),
-            point.metadata_version,
+            MetadataVersion(point.metadata_version),
             topics.into_iter().collect(),
         );
         if let Some(pinned) = self.pinned.filter(|_| bug != Some(Bug::PinIgnored)) {
@@ -269,7 +280,13 @@ impl World {
 }
 
 fn point_id(number: u64) -> RestorePointId {
-    RestorePointId { cluster: CLUSTER, number, at: TimestampMs(0), nonce: 0, is_restorable: true }
+    RestorePointId {
+        cluster: CLUSTER,
+        number: PointNumber(number),
+        at: TimestampMs(0),
+        nonce: 0,
+        is_restorable: true,
+    }
 }
 
 /// Returns all states, or the first that has lost an object.
@@ -317,7 +334,7 @@ fn each_rule_is_needed() {
 
 #[test]
 fn the_keys_of_other_clusters_and_unknown_keys_are_no_garbage() {
-    let roots = Roots::new(point_id(9), &RestorePoint::default(), 9, BTreeSet::new());
+    let roots = Roots::new(point_id(9), &RestorePoint::new(point_id(9)), MetadataVersion(9), BTreeSet::new());
     for own in [
         point_id(1).to_string(),
         Object { is_tail: false, owner: 1, metadata_version: 1, nonce: 0 }.record().key,

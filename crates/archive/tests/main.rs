@@ -4,3 +4,4 @@ mod cold_readers;
 mod deletion_model;
 mod fork_model;
 mod objects;
+mod released_bytes;

@@ -11,7 +11,7 @@ use highwater_archive::{
 };
 use highwater_records::{Batch, BatchBuilder, field};
 use highwater_storage::disk::SimDisk;
-use highwater_types::{ClusterId, Offset, RestorePointId, SystemRandom, TimestampMs};
+use highwater_types::{ClusterId, Offset, PointNumber, RestorePointId, SystemRandom, TimestampMs};
 use uuid::Uuid;
 
 /// Stores an object whose record at each offset has that timestamp.
@@ -56,7 +56,7 @@ pub(crate) async fn stored_at(
 /// Returns how far a reader comes, and what stops it.
 async fn read_all(archive: &Arc<Archive>, record: ObjectRecord) -> (i64, Option<ArchiveError>) {
     let mut next = Offset::ZERO;
-    while next.0 < record.file.next {
+    while next < record.next_offset() {
         match archive.read(std::slice::from_ref(&record), next, 1 << 20).await {
             Ok(read) => assert_eq!(std::mem::replace(&mut next, read.next_offset), read.base_offset),
             Err(error) => return (next.0, Some(error)),
@@ -132,17 +132,17 @@ async fn partitions_that_are_restored_from_two_points_download_each_once() {
     let (cluster, mut point_bytes) = (ClusterId(Uuid::from_u128(1)), 0);
     let ids = [1, 2].map(|number| RestorePointId {
         cluster,
-        number,
+        number: PointNumber(number),
         at: TimestampMs(1),
         nonce: 1,
         is_restorable: true,
     });
     for id in ids {
-        let bytes = RestorePoint { key: id.to_string(), ..RestorePoint::default() }.encode_object();
+        let bytes = RestorePoint::new(id).encode_object();
         point_bytes += bytes.len() as u64;
         bucket.with_objects(|objects| objects.insert(id.to_string(), bytes));
     }
-    let restore = async |id: RestorePointId| assert_eq!(archive.point(id).await.unwrap().key, id.to_string());
+    let restore = async |id: RestorePointId| assert_eq!(archive.point(id).await.unwrap().id, id);
     join_all(ids.repeat(10).into_iter().map(restore)).await;
     assert_eq!(archive.transfers().downloaded_bytes, point_bytes);
 }

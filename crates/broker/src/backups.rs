@@ -11,6 +11,7 @@
 //!
 //! No task changes anything in the bucket before the metadata has a claim, which needs the feature level.
 
+mod ask_leaders;
 mod calls;
 mod check_bucket;
 mod choose_point;
@@ -20,7 +21,6 @@ mod detect_fork;
 mod draft;
 mod end_return;
 mod find_garbage;
-mod gather;
 mod point_steps;
 mod resolve_fork;
 mod restore;
@@ -40,18 +40,20 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use highwater_archive::{Archive, ArchiveError, RestorePoint};
-use highwater_controller::{BackupChange, MetadataCommand, MetadataImage, codec};
-use highwater_partition::Archiver;
-use highwater_types::{Clock, ErrorCode, Random};
+use highwater_controller::{BackupChange, FeatureLevel, MetadataCommand, MetadataImage, codec};
+use highwater_partition::{Archiver, ArchiverOptions};
+use highwater_types::{Clock, ClusterId, ErrorCode, MetadataVersion, Random};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+pub use highwater_archive::BucketReport;
+
 pub use self::choose_point::PointChoice;
 pub use self::cluster_names::SavedCluster;
 pub use self::restore::{RestoreTopic, Restored};
-pub use self::status::{BackupStatus, BucketReport};
+pub use self::status::BackupStatus;
 pub use self::verify::Verified;
 use crate::cluster::Cluster;
 use crate::error::BrokerError;
@@ -63,6 +65,7 @@ use crate::upkeep::{Checkpoints, Upkeep};
 
 /// Each of these transfers has up to one object in memory.
 const CONCURRENT_TRANSFERS: usize = 4;
+/// Poll interval while a task waits for a leader or for the metadata. Short compared with an election.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The component for backup and tiered storage.
@@ -78,7 +81,7 @@ pub struct Backups {
     stopping: CancellationToken,
     problems: Mutex<BTreeMap<Work, String>>,
     /// The point that an operator waits for.
-    wanted: Mutex<Option<calls::WantedPoint>>,
+    wanted: Mutex<Option<schedule_points::WantedPoint>>,
     point_wanted: Notify,
 }
 
@@ -99,7 +102,6 @@ enum Work {
 impl Backups {
     pub(crate) fn new(upkeep: &Upkeep, transactions: Arc<Transactions>) -> Self {
         let Upkeep { cluster, leaders, replicas, remote, clock, random, stopping, .. } = upkeep.clone();
-        let (problems, wanted, point_wanted) = Default::default();
         Self {
             cluster,
             leaders,
@@ -110,14 +112,17 @@ impl Backups {
             clock,
             random,
             stopping,
-            problems,
-            wanted,
-            point_wanted,
+            problems: Mutex::default(),
+            wanted: Mutex::default(),
+            point_wanted: Notify::new(),
         }
     }
 
     pub(crate) fn start(self: &Arc<Self>, every: Duration) -> Option<JoinHandle<()>> {
-        let backups = self.cluster.read_only().is_none().then(|| Arc::clone(self))?;
+        if self.cluster.read_only().is_some() {
+            return None;
+        }
+        let backups = Arc::clone(self);
         Some(tokio::spawn(async move {
             let tasks = async {
                 // A node whose bucket was taken away still closes its manifests.
@@ -145,19 +150,43 @@ impl Backups {
         self.replicas.archive()
     }
 
+    fn cluster_id(&self) -> ClusterId {
+        let (cluster, _) = self.cluster.identity();
+        cluster
+    }
+
+    fn metadata_version(&self) -> MetadataVersion {
+        self.cluster.image().version()
+    }
+
+    async fn wait_for_metadata(&self, version: MetadataVersion) -> Result<(), BrokerError> {
+        self.cluster.wait_for_version(version.0).await
+    }
+
+    /// Returns whether all nodes know packs, drafts, stamps, cuts and the return of records.
+    fn has_format_2(&self) -> bool {
+        self.cluster.image().has_level(FeatureLevel::BUCKET_FORMAT_2)
+    }
+
     fn leads_metadata(&self) -> bool {
         self.cluster.metadata_group().status().is_serving
     }
 
     /// Returns the partitions that this node serves.
     fn archivers(&self) -> Vec<Archiver> {
-        let (partitions, image) = (self.replicas.partitions(), self.cluster.image());
-        let (version, is_backed_up) = (image.version().0, image.settings().is_backup_enabled());
-        partitions.iter().filter_map(|partition| partition.archiver(version, is_backed_up)).collect()
+        let partitions = self.replicas.partitions();
+        // The version must be read after the partitions, so that it has all their topics (B4).
+        let image = self.cluster.image();
+        let options = ArchiverOptions {
+            metadata_version: image.version(),
+            is_backed_up: image.settings().is_backup_enabled(),
+        };
+        partitions.iter().filter_map(|partition| partition.archiver(options)).collect()
     }
 
-    async fn propose(&self, change: BackupChange) -> Result<u64, BrokerError> {
-        Ok(self.cluster.propose(&MetadataCommand::ChangeBackup(change)).await?.version.0)
+    async fn propose(&self, change: BackupChange) -> Result<(), BrokerError> {
+        self.cluster.propose(&MetadataCommand::ChangeBackup(change)).await?;
+        Ok(())
     }
 
     /// Keeps the outcome of some work for the status, and logs when it begins or stops to fail.
@@ -176,7 +205,7 @@ impl Backups {
 
 fn metadata_of(point: &RestorePoint) -> Result<MetadataImage, BrokerError> {
     let unusable =
-        |error| BrokerError::new(ErrorCode::Unsupported, format!("{} cannot be used: {error}", point.key));
+        |error| BrokerError::new(ErrorCode::Unsupported, format!("{} cannot be used: {error}", point.id));
     codec::decode_snapshot(&point.metadata).map_err(unusable)
 }
 

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use highwater_types::topic_config::ConfigOverrides;
-use highwater_types::{NodeId, RestorePointId, Stamp, TimestampMs, TopicId};
+use highwater_types::{NodeId, PointNumber, RestorePointId, Stamp, TimestampMs, TopicId};
 
-use crate::{MetadataImage, RestoreTime};
+use crate::{MetadataImage, MetadataVersion, RestoreTime};
 
 /// Invariant: `oldest.number < newest.number`. Whichever point has the highest number in the bucket is therefore whole.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BackupRecords {
-    /// Names an object by which the nodes recognize the cluster's bucket.
-    pub claim: Option<u64>,
+    /// `None` until the cluster has used its bucket.
+    pub claim: Option<ClaimId>,
     /// Tells this history from that of a copy of the disks (B9).
     pub stamp: Option<Stamp>,
     /// The next point follows this one.
@@ -27,8 +27,12 @@ pub struct BackupRecords {
     /// Time of the newest point for which all local records were uploaded again.
     pub full_at: Option<TimestampMs>,
     /// The version of the metadata since which the folder of another cluster is needed, until a point does without it.
-    pub borrows_since: Option<u64>,
+    pub borrows_since: Option<MetadataVersion>,
 }
+
+/// Names the object by which the nodes recognize the cluster's bucket (B6).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ClaimId(pub u64);
 
 /// Keeps a restore point from expiring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +40,7 @@ pub struct Pin {
     /// Names the point.
     pub source: RestoredFrom,
     /// The version of the metadata that created the restored topic.
-    pub since: u64,
+    pub since: MetadataVersion,
 }
 
 /// Where the partitions of a restored topic get their first state.
@@ -58,9 +62,9 @@ pub enum BackupChange {
     /// Chooses the bucket. Has no effect if another node was faster.
     Claim {
         /// Its object is durable.
-        claim: u64,
+        claim: ClaimId,
         /// The claim that the proposer knew.
-        replaces: Option<u64>,
+        replaces: Option<ClaimId>,
     },
     /// Has no effect unless its number is higher than that of the recorded stamp.
     Stamp(Stamp),
@@ -73,7 +77,7 @@ pub enum BackupChange {
         /// See [`BackupRecords::full_at`].
         is_full: bool,
         /// The version of its metadata, if all partitions have answered and none needs another cluster's folder.
-        self_contained_at: Option<u64>,
+        self_contained_at: Option<MetadataVersion>,
     },
     /// Lets older points expire.
     Expire {
@@ -108,7 +112,12 @@ impl BackupRecords {
     }
 
     /// Returns the number of the next point.
-    pub fn next_number(&self) -> u64 {
-        self.newest.map_or(1, |newest| newest.number + 1)
+    pub fn next_number(&self) -> PointNumber {
+        self.newest.map_or(PointNumber::FIRST, |newest| newest.number.next())
+    }
+
+    /// Checks the invariant, which a damaged snapshot may already break.
+    pub(crate) fn retains_newest(&self) -> bool {
+        self.oldest.is_none_or(|oldest| self.newest.is_some_and(|newest| oldest.number < newest.number))
     }
 }

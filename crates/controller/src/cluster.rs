@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+pub use highwater_types::MetadataVersion;
 use highwater_types::{ClusterId, NodeId, TimestampMs};
 
 use crate::error::MetadataError;
@@ -97,23 +98,6 @@ impl FeatureLevel {
 }
 
 impl fmt::Display for FeatureLevel {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-/// Number of changes made to the metadata. Repeated and rejected commands do not change the version. Two images
-/// of the same cluster with the same version are equal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
-pub struct MetadataVersion(pub u64);
-
-impl MetadataVersion {
-    pub(crate) fn next(self) -> Self {
-        Self(self.0 + 1)
-    }
-}
-
-impl fmt::Display for MetadataVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }

@@ -6,8 +6,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use highwater_routing::RoutingError;
 use highwater_types::limits::PARTITIONS_PER_TOPIC_MAX;
 use highwater_types::{
-    ClusterId, ConfigError, ErrorCode, Incarnation, NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId,
-    TopicName, TopicNameError,
+    ClusterId, ConfigError, ErrorCode, Incarnation, NodeId, PartitionId, PartitionIndex, PointNumber,
+    TimestampMs, TopicId, TopicName, TopicNameError,
 };
 
 use crate::cluster::{FeatureLevel, MetadataVersion};
@@ -407,13 +407,13 @@ pub enum MetadataError {
     #[error("another node has already recorded restore point {number}")]
     RestorePointOvertaken {
         /// Its number.
-        number: u64,
+        number: PointNumber,
     },
     /// The objects of a restore point may be gone.
     #[error("restore point {number} has expired; `highwater backup list` shows the others")]
     RestorePointExpired {
         /// Its number.
-        number: u64,
+        number: PointNumber,
     },
     /// A restore would have to replace a topic.
     #[error(
@@ -431,7 +431,7 @@ pub enum MetadataError {
         /// The cluster that took the point.
         cluster: ClusterId,
         /// Its number.
-        number: u64,
+        number: PointNumber,
     },
     /// The name of a user, a resource or a client is invalid.
     #[error("the name of a {what} has 1 to {max} bytes and no control characters")]

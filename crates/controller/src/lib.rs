@@ -58,7 +58,7 @@ pub mod state;
 pub mod topic;
 
 pub use access::AccessRecords;
-pub use backup::{BackupChange, BackupRecords, Pin, RestoredFrom};
+pub use backup::{BackupChange, BackupRecords, ClaimId, Pin, RestoredFrom};
 pub use cluster::{ClusterRecord, FeatureLevel, MetadataVersion, RECOVERIES_MAX, Recovery};
 pub use command::{ConfigChange, MetadataCommand};
 pub use deleted_topic::DeletedTopic;

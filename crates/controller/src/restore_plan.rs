@@ -46,13 +46,16 @@ pub fn plan_cluster_restore(
     ]);
     for topic in saved.topics() {
         let (placement, overrides) = &restored_topic(&planned, saved, topic, seed)?;
-        let (name, internal) = (topic.name.as_str(), topic.name.is_internal());
-        let new = NewTopic { id: topic.id, name, placement, overrides, internal, at: topic.created_at };
-        planned.evolve(restore_topic(
-            &planned,
-            new,
-            RestoredFrom { point, topic: topic.id, partitions: topic.partition_count(), with_cluster },
-        )?);
+        let new = NewTopic {
+            id: topic.id,
+            name: topic.name.as_str(),
+            placement,
+            overrides,
+            internal: topic.name.is_internal(),
+            at: topic.created_at,
+        };
+        let source = RestoredFrom { point, topic: topic.id, partitions: topic.partition_count(), with_cluster };
+        planned.evolve(restore_topic(&planned, new, source)?);
     }
     Ok(planned)
 }
@@ -68,11 +71,13 @@ pub fn restored_topic(
     seed: u64,
 ) -> Result<(Vec<Vec<NodeId>>, ConfigOverrides), MetadataError> {
     let before = topic.replication_factor() as usize;
+    // A topic that had a replica on every node may have wanted more, so a larger cluster gives it the usual number.
     let wanted = if before >= usable_nodes(saved) { before.max(USUAL_REPLICAS) } else { before };
     let replicas = wanted.min(usable_nodes(current));
     let placement = place(&current.placement_nodes(), topic.partition_count(), replicas as u32, seed)?;
     let mut overrides = fitted(&topic.overrides, replicas);
-    let [then, now] = [saved, current].map(|image| image.changed_defaults(None, topic).effective());
+    let then = saved.changed_defaults(None, topic).effective();
+    let now = current.changed_defaults(None, topic).effective();
     for name in RETENTION_SETTINGS.into_iter().filter(|name| then.get(*name) != now.get(*name)) {
         let built_in = Setting::find(name).expect("it is a setting of topics").default;
         overrides

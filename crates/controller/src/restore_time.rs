@@ -15,6 +15,7 @@ const TICK_MS: i64 = 500;
 const TICKS_MAX: i64 = 2_000_000_000;
 /// Keeps the ids below 2^51, where those of clusters without a restore begin.
 const PRODUCER_IDS_PER_TICK: i64 = 1 << 20;
+/// 2,000 changes of the metadata in each second are more than a cluster sustains.
 const VERSIONS_PER_TICK: u64 = 1_000;
 
 // If the clock is behind a saved number, these get past what the lost cluster has used after its last point.
@@ -46,7 +47,8 @@ impl RestoreTime {
     }
 
     fn ticks(self) -> i64 {
-        (self.0.0.saturating_sub(FIRST_TICK_MS) / TICK_MS).clamp(0, TICKS_MAX)
+        let Self(TimestampMs(at_ms)) = self;
+        (at_ms.saturating_sub(FIRST_TICK_MS) / TICK_MS).clamp(0, TICKS_MAX)
     }
 }
 

@@ -1,10 +1,10 @@
 //! Tests the order of restore points, their pins, and the restore of a cluster.
 
 use highwater_controller::{
-    BackupChange, FeatureLevel, MetadataCommand, MetadataError, MetadataState, RestoredFrom,
+    BackupChange, ClaimId, FeatureLevel, MetadataCommand, MetadataError, MetadataState, RestoredFrom,
     plan_cluster_restore,
 };
-use highwater_types::{NodeId, RestorePointId, Term, TimestampMs};
+use highwater_types::{NodeId, PointNumber, RestorePointId, Term, TimestampMs};
 
 use crate::support::{NOW, cluster_id, create, create_with, overrides, register, topic_id};
 
@@ -26,7 +26,7 @@ fn change(state: &mut MetadataState, change: BackupChange) -> Result<(), Metadat
 }
 
 fn point(number: u64, nonce: u32) -> RestorePointId {
-    RestorePointId { cluster: cluster_id(), number, at: NOW, nonce, is_restorable: true }
+    RestorePointId { cluster: cluster_id(), number: PointNumber(number), at: NOW, nonce, is_restorable: true }
 }
 
 fn record(point: RestorePointId) -> BackupChange {
@@ -111,7 +111,7 @@ fn nothing_uses_the_bucket_before_all_nodes_can() {
     for command in [
         tiered("true"),
         tiered(" TRUE"),
-        MetadataCommand::ChangeBackup(BackupChange::Claim { claim: 1, replaces: None }),
+        MetadataCommand::ChangeBackup(BackupChange::Claim { claim: ClaimId(1), replaces: None }),
     ] {
         assert!(matches!(state.apply(&command).result, Err(MetadataError::FeatureLevelTooLow { .. })));
     }

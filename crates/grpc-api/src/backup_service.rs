@@ -6,7 +6,7 @@ use highwater_gateway::convert::broker_error::status;
 use highwater_gateway::{BackupStatus, PointChoice, RestoreTopic, Restored, to};
 use highwater_proto::v1;
 use highwater_proto::v1::backup_service_server::BackupService;
-use highwater_types::{Gather as _, RestorePointId, TimestampMs};
+use highwater_types::{Gather as _, PointNumber, RestorePointId, TimestampMs};
 use tonic::{Request, Response, Status};
 
 use crate::Api;
@@ -135,14 +135,18 @@ fn cluster(name_or_id: String) -> Option<String> {
 
 fn choice(choice: Option<v1::RestorePointChoice>) -> PointChoice {
     let v1::RestorePointChoice { cluster_id, number, until_ms } = choice.unwrap_or_default();
-    PointChoice { cluster: cluster(cluster_id), until: until_ms.map(TimestampMs), number }
+    PointChoice {
+        cluster: cluster(cluster_id),
+        until: until_ms.map(TimestampMs),
+        number: number.map(PointNumber),
+    }
 }
 
 fn point(id: RestorePointId, cluster_name: &str) -> v1::RestorePoint {
     v1::RestorePoint {
         cluster_id: id.cluster.to_string(),
         cluster_name: cluster_name.to_owned(),
-        number: id.number,
+        number: id.number.0,
         taken_at_ms: id.at.0,
     }
 }
@@ -158,6 +162,6 @@ fn restore(restored: &Restored) -> v1::Restore {
         size_bytes: restored.bytes,
         stale_partitions: restored.stale_partitions as u64,
         pending_partitions: restored.pending_partitions as u64,
-        metadata_version: restored.metadata_version,
+        metadata_version: restored.metadata_version.map(|version| version.0),
     }
 }

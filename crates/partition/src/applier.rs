@@ -145,13 +145,13 @@ impl Applier for PartitionApplier {
 
     fn returnable_from(&self) -> Option<Offset> {
         let bounds = self.state.archive.manifest()?.bounds;
-        bounds.may_return().then_some(Offset(bounds.start))
+        bounds.may_return().then_some(bounds.start)
     }
 
     fn snapshot(&self) -> Bytes {
         let compaction = Some(*self.state.compaction.lock()).filter(CompactionGoals::exist).map(Into::into);
         let transactions = self.state.transactions.lock().snapshot();
-        let manifest = self.state.archive.manifest().map(Arc::unwrap_or_clone);
+        let manifest = self.state.archive.manifest().map(|manifest| manifest.encode());
         let snapshot = Snapshot {
             compaction,
             version: match (&manifest, &transactions) {
@@ -232,6 +232,8 @@ fn decode(
         )));
     }
     let producers = ProducerState::restore(&producers).map_err(|error| RestoreError(error.to_string()))?;
+    let manifest = manifest.as_deref().map(Manifest::decode).transpose();
+    let manifest = manifest.map_err(|error| RestoreError(error.to_string()))?;
     Ok((
         producers,
         compaction.unwrap_or_default().into(),
@@ -253,6 +255,7 @@ struct Snapshot {
     compaction: Option<GoalsMessage>,
     #[prost(message, optional, tag = "4")]
     transactions: Option<TransactionsMessage>,
-    #[prost(message, optional, tag = "5")]
-    manifest: Option<Manifest>,
+    /// Encoded by [`Manifest::encode`].
+    #[prost(bytes = "vec", optional, tag = "5")]
+    manifest: Option<Vec<u8>>,
 }

@@ -5,30 +5,32 @@
 
 mod capture;
 mod compact;
+mod copy_borrowed;
 mod hold;
+mod merge_small;
 mod return_records;
 mod seed;
-mod tidy;
 mod upload;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_archive::{Manifest, ManifestChange, ObjectRecord, ObjectWriter, Owner};
+use highwater_archive::{Manifest, ManifestChange, ObjectRecord, ObjectWriter, Owner, total_bytes};
 use highwater_consensus::{Proposal, RaftGroup};
 use highwater_types::limits::ADMIN_TIMEOUT_MS;
-use highwater_types::{Offset, Term};
+use highwater_types::{MetadataVersion, Offset, Term};
 use tokio::time::timeout;
 
+pub use self::capture::{Capture, CaptureOptions, Packing};
 pub use self::seed::restored_seed;
 use crate::cold_records::ArchiveState;
 use crate::raft_replica::write_failed;
 use crate::{Partition, PartitionCommand, PartitionError};
 
-pub use self::capture::{Capture, CaptureOptions, Packing};
-
 /// Far below the 5 GB that S3 takes in one request. Compaction has two objects in memory.
 const OBJECT_BYTES_MAX: u64 = 64 << 20;
+/// Keeps a copy or a merge short, because the partition's uploads and restore points wait for it.
+const OBJECTS_PER_STEP_MAX: usize = 16;
 /// Fewer small objects are not worth merging.
 const MERGED_MIN: usize = 8;
 
@@ -36,15 +38,23 @@ const MERGED_MIN: usize = 8;
 pub struct Archiver {
     partition: Partition,
     term: Term,
-    metadata_version: u64,
-    is_backed_up: bool,
+    options: ArchiverOptions,
+}
+
+/// What an [`Archiver`] needs to know of the cluster's metadata.
+#[derive(Debug, Clone, Copy)]
+pub struct ArchiverOptions {
+    /// Goes into the keys of new objects (B4). It must have been read after the partition started.
+    pub metadata_version: MetadataVersion,
+    /// Whether the records belong in the bucket even without tiering.
+    pub is_backed_up: bool,
 }
 
 impl Partition {
-    /// Returns `None` unless this node serves the partition. `metadata_version` must have been read after the partition started.
-    pub fn archiver(&self, metadata_version: u64, is_backed_up: bool) -> Option<Archiver> {
+    /// Returns `None` unless this node serves the partition.
+    pub fn archiver(&self, options: ArchiverOptions) -> Option<Archiver> {
         let term = self.inner.serving_status().ok()?.term;
-        Some(Archiver { partition: self.clone(), term, metadata_version, is_backed_up })
+        Some(Archiver { partition: self.clone(), term, options })
     }
 }
 
@@ -72,7 +82,7 @@ impl Archiver {
     }
 
     fn new_key(&self, owner: Owner) -> Result<String, PartitionError> {
-        Ok(self.partition.archive()?.new_key(self.partition.id(), owner, self.metadata_version))
+        Ok(self.partition.archive()?.new_key(self.partition.id(), owner, self.options.metadata_version))
     }
 
     async fn put(&self, owner: Owner, writer: ObjectWriter) -> Result<Option<ObjectRecord>, PartitionError> {
@@ -81,13 +91,15 @@ impl Archiver {
 
     /// Commits only in the term in which the records were read. With `durability=memory`, a later one may have others.
     async fn commit(&self, mut change: ManifestChange) -> Result<(), PartitionError> {
-        change.bounds.start = self.partition.log_start().0;
+        change.bounds.start = self.partition.log_start();
         let proposal = Proposal::Control(PartitionCommand::ChangeManifest(change).encode());
         let applied = async {
             for handle in
                 RaftGroup::propose_many(&self.partition.inner.replica, Some(self.term), vec![proposal]).await
             {
-                if !handle.await.map_err(|error| write_failed(&error))?.response.is_empty() {
+                let written = handle.await.map_err(|error| write_failed(&error))?;
+                let is_refused = !written.response.is_empty();
+                if is_refused {
                     return Err(PartitionError::Overtaken);
                 }
             }
@@ -101,6 +113,5 @@ impl Archiver {
 
 /// Each merge at least triples the size of its first object, so a byte is rewritten only a few times.
 fn is_worth_merging(objects: &[ObjectRecord]) -> bool {
-    objects.len() >= MERGED_MIN
-        && 3 * objects[0].file.size <= objects.iter().map(|object| object.file.size).sum()
+    objects.len() >= MERGED_MIN && 3 * objects[0].file.size <= total_bytes(objects)
 }

@@ -6,8 +6,7 @@ mod state;
 use std::ops::Range;
 use std::sync::Arc;
 
-use highwater_archive::{Archive, ArchiveError, Manifest, Read};
-
+use highwater_archive::{Archive, ArchiveError, Manifest, ObjectRecord, Read};
 use highwater_storage::segment::SegmentInfo;
 use highwater_types::{Offset, Term, TimestampMs};
 
@@ -78,19 +77,17 @@ impl<R: Replica> Partition<R> {
     pub(crate) fn cold_term_at(&self, offset: Offset) -> Option<Term> {
         let manifest = self.manifest_with(offset)?;
         let object = manifest.objects_in(Offset::ZERO..offset.next()).last().or(manifest.objects.first())?;
-        let epochs = &object.file.epochs;
-        epochs.iter().rfind(|epoch| epoch.offset <= offset.0).or(epochs.first()).map(|epoch| Term(epoch.term))
+        object.term_at(offset).or_else(|| object.terms().next().map(|(term, _)| term))
     }
 
     /// Like [`Replica::end_offset_for_term`], for a term without local records.
     pub(crate) fn cold_end_of_term(&self, term: Term) -> Option<(Term, Offset)> {
         let manifest = self.manifest_with(self.log_start())?;
-        let epochs = || manifest.objects.iter().flat_map(|object| &object.file.epochs);
-        let found = epochs().rfind(|epoch| epoch.term <= term.0).map_or(term, |epoch| Term(epoch.term));
-        let end = epochs()
-            .find(|epoch| epoch.term > term.0)
-            .map_or(manifest.bounds.local_start, |epoch| epoch.offset);
-        Some((found, Offset(end)))
+        let terms = || manifest.objects.iter().flat_map(ObjectRecord::terms);
+        let found = terms().rfind(|(earlier, _)| *earlier <= term).map_or(term, |(earlier, _)| earlier);
+        let end =
+            terms().find(|(later, _)| *later > term).map_or(manifest.bounds.local_start, |(_, first)| first);
+        Some((found, end))
     }
 
     pub(crate) fn archive(&self) -> Result<&Arc<Archive>, ArchiveError> {
@@ -112,23 +109,44 @@ impl Partition {
         let local = self.log().reading(move || partition.list_offset(query)).await?;
         let Some(manifest) = self.manifest_with(self.log_start()) else { return Ok(local) };
         self.inner.serving_status()?;
-        let (archive, cold) = (self.archive()?, manifest.bounds.cold());
+        let archive = self.archive()?;
+        let cold = manifest.bounds.cold();
         let objects = manifest.objects_in(cold.clone());
-        if let OffsetQuery::AtTime(time) = query {
-            return Ok(archive.offset_for_time(objects, time, cold.start).await?.or(local));
-        }
-        // The first guess is right unless the latest timestamp belongs to a deleted record.
-        let mut high = objects.iter().map(|object| object.file.max_timestamp).max().unwrap_or(i64::MIN);
-        let (mut latest, mut low, mut guess) =
-            (local, local.map_or(TimestampMs::NONE.0, |(_, time)| time.0), high);
-        while low <= high {
-            match archive.offset_for_time(objects, TimestampMs(guess), cold.start).await? {
-                Some(found) if found.1.0 >= high => return Ok(Some(found)),
-                Some(found) => (latest, low) = (Some(found), found.1.0 + 1),
-                None => high = guess - 1,
+        match query {
+            OffsetQuery::AtTime(time) => {
+                Ok(archive.offset_for_time(objects, time, cold.start).await?.or(local))
             }
-            guess = low.midpoint(high);
+            _ => find_latest(archive, objects, cold.start, local).await,
         }
-        Ok(latest)
     }
+}
+
+/// Returns the first record with the latest timestamp, among the objects from `start` on and the `local` candidate.
+///
+/// This is a binary search over time. Its first guess is right unless the latest timestamp belongs to a deleted record.
+async fn find_latest(
+    archive: &Archive,
+    objects: &[ObjectRecord],
+    start: Offset,
+    local: Option<(Offset, TimestampMs)>,
+) -> Found {
+    let Some(TimestampMs(mut high)) = objects.iter().map(ObjectRecord::max_timestamp).max() else {
+        return Ok(local);
+    };
+    let TimestampMs(mut low) = local.map_or(TimestampMs::NONE, |(_, time)| time);
+    let mut latest = local;
+    let mut guess = high;
+    while low <= high {
+        let found = archive.offset_for_time(objects, TimestampMs(guess), start).await?;
+        match found {
+            Some((_, TimestampMs(time))) if time >= high => return Ok(found),
+            Some((_, TimestampMs(time))) => {
+                latest = found;
+                low = time + 1;
+            }
+            None => high = guess - 1,
+        }
+        guess = low.midpoint(high);
+    }
+    Ok(latest)
 }

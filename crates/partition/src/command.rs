@@ -78,7 +78,7 @@ impl PartitionCommand {
                 wire::Body::SetLogStart(wire::SetLogStart { offset: offset.0, reason: reason.into() })
             }
             Self::Compact(goals) => wire::Body::Compact(goals.into()),
-            Self::ChangeManifest(ref change) => wire::Body::ChangeManifest(change.clone()),
+            Self::ChangeManifest(ref change) => wire::Body::ChangeManifest(change.encode()),
             Self::Barrier => wire::Body::Barrier(wire::Barrier {}),
         };
         let command = wire::Command { version: VERSION, body: Some(body) };
@@ -90,8 +90,8 @@ impl PartitionCommand {
     /// # Errors
     /// Returns an error if the bytes are not a valid command, or if the version is not supported.
     pub fn decode(bytes: &[u8]) -> Result<Self, CommandError> {
-        let command = wire::Command::decode(bytes)
-            .map_err(|error| CommandError::Malformed { bytes: bytes.len(), detail: error.to_string() })?;
+        let malformed = |detail: String| CommandError::Malformed { bytes: bytes.len(), detail };
+        let command = wire::Command::decode(bytes).map_err(|error| malformed(error.to_string()))?;
         let version = command.version;
         if version != VERSION {
             return Err(CommandError::Version { version });
@@ -102,7 +102,9 @@ impl PartitionCommand {
             }
             Some(wire::Body::Barrier(wire::Barrier {})) => Ok(Self::Barrier),
             Some(wire::Body::Compact(goals)) => Ok(Self::Compact(goals.into())),
-            Some(wire::Body::ChangeManifest(change)) => Ok(Self::ChangeManifest(change)),
+            Some(wire::Body::ChangeManifest(change)) => ManifestChange::decode(&change)
+                .map(Self::ChangeManifest)
+                .map_err(|error| malformed(error.to_string())),
             None => Err(CommandError::Unknown { version }),
         }
     }
@@ -128,8 +130,9 @@ mod wire {
         Barrier(Barrier),
         #[prost(message, tag = "4")]
         Compact(crate::compaction::GoalsMessage),
-        #[prost(message, tag = "5")]
-        ChangeManifest(highwater_archive::ManifestChange),
+        /// Encoded by [`highwater_archive::ManifestChange::encode`].
+        #[prost(bytes = "vec", tag = "5")]
+        ChangeManifest(Vec<u8>),
     }
 
     #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

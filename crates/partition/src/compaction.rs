@@ -137,9 +137,7 @@ impl Partition {
             share.map(|share| ((dirty_bytes as f64 * f64::from(share)) as u64).min(log.size_bytes()));
         let mut replicas = self.cleaner_statuses().await;
         // Readers still get the superseded records that are cold.
-        if let Some(cold) =
-            self.manifest_with(self.log_start()).map(|manifest| Offset(manifest.bounds.clean_below))
-        {
+        if let Some(cold) = self.manifest_with(self.log_start()).map(|manifest| manifest.bounds.clean_below) {
             for status in replicas.iter_mut().filter_map(|(_, status)| status.as_mut()) {
                 (status.clean_below, status.erased_below) =
                     (status.clean_below.min(cold), status.erased_below.min(cold));

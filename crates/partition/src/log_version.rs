@@ -37,7 +37,7 @@ impl<R: Replica> Partition<R> {
     /// Must be called before the read, so that a change during the read outdates its batches.
     pub(crate) fn log_version(&self, leader_epoch: LeaderEpoch, offset: Offset) -> LogVersion {
         let clean_below = match self.manifest_with(offset) {
-            Some(manifest) => Offset(manifest.bounds.clean_below),
+            Some(manifest) => manifest.bounds.clean_below,
             None => self.inner.replica.clean_below(),
         };
         let drop_tombstones_below = self.compaction_goals().drop_tombstones_below;

@@ -413,9 +413,9 @@ impl<R: Replica> Partition<R> {
         }
         let watermarks = self.inner.watermarks();
         let (log_start, high_watermark) = (self.local_start(), watermarks.high_watermark());
-        let uploaded = |distance| {
+        let uploaded = |distance: i64| {
             let manifest = self.manifest().filter(|_| self.config().is_remote_storage_enabled)?;
-            (!manifest.objects.is_empty()).then(|| (Offset(manifest.bounds.end - distance), TimestampMs::NONE))
+            (!manifest.objects.is_empty()).then(|| (manifest.bounds.end.plus(-distance), TimestampMs::NONE))
         };
         match query {
             OffsetQuery::Earliest => Ok(Some((watermarks.log_start(), TimestampMs::NONE))),

@@ -39,10 +39,10 @@ pub use ids::{
 };
 pub use last_records::{FetchedOffsets, start_of_last_records};
 pub use log_ends::{HighWatermark, LastStableOffset, LogEnds};
-pub use position::{FilePosition, LeaderEpoch, Offset, RaftIndex, Term};
+pub use position::{FilePosition, LeaderEpoch, MetadataVersion, Offset, RaftIndex, Term};
 pub use producer::{ProducerEpoch, ProducerId, Sequence};
 pub use random::{Random, RandomRng, SystemRandom};
-pub use restore_point::RestorePointId;
+pub use restore_point::{PointNumber, RestorePointId};
 pub use stamp::Stamp;
 pub use topic_config::{
     CleanupPolicy, CompressionType, ConfigError, ConfigOverrides, Durability, TimestampType, TopicConfig,

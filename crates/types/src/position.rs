@@ -49,6 +49,12 @@ coordinate!(
     u64
 );
 coordinate!(
+    /// Number of changes made to the metadata. Repeated and rejected commands do not change the version. Two images
+    /// of the same cluster with the same version are equal.
+    MetadataVersion,
+    u64
+);
+coordinate!(
     /// Leader epoch in a batch header: the Raft term as a 32-bit integer.
     LeaderEpoch,
     i32

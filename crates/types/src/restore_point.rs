@@ -9,8 +9,8 @@ use crate::{ClusterId, TimestampMs};
 pub struct RestorePointId {
     /// The cluster that took it.
     pub cluster: ClusterId,
-    /// Counts from 1. An attempt that the metadata did not record may leave a second point with the same number.
-    pub number: u64,
+    /// An attempt that the metadata did not record may leave a second point with the same number.
+    pub number: PointNumber,
     /// The point has everything that was acknowledged before this time.
     pub at: TimestampMs,
     /// Tells two attempts apart.
@@ -18,6 +18,10 @@ pub struct RestorePointId {
     /// False while backup is off. Such a point only lists the objects in use, so that the others can be deleted.
     pub is_restorable: bool,
 }
+
+/// The place of a restore point among those of its cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct PointNumber(pub u64);
 
 impl RestorePointId {
     /// Returns the folder of a cluster's points.
@@ -31,12 +35,29 @@ impl RestorePointId {
         let mut parts = name.split('.');
         let id = Self {
             cluster: cluster.parse().ok()?,
-            number: parts.next()?.parse().ok()?,
+            number: PointNumber(parts.next()?.parse().ok()?),
             at: TimestampMs(parts.next()?.parse().ok()?),
             nonce: u32::from_str_radix(parts.next()?, 16).ok()?,
             is_restorable: parts.next()? == "point",
         };
         (id.to_string() == key).then_some(id)
+    }
+}
+
+impl PointNumber {
+    /// The number of a cluster's first point.
+    pub const FIRST: Self = Self(1);
+
+    /// Returns the number of the following point.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self(self.0 + 1)
+    }
+}
+
+impl fmt::Display for PointNumber {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.0, f)
     }
 }
 

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use highwater_archive::{Object, ObjectWriter, Pack, PartitionEntry, RestorePoint};
 use highwater_records::Batch;
-use highwater_types::{PartitionId, PartitionIndex, TopicId};
+use highwater_types::{
+    ClusterId, PartitionId, PartitionIndex, PointNumber, RestorePointId, TimestampMs, TopicId,
+};
 
 const TRAILER_LEN: usize = 24;
 
@@ -24,15 +26,23 @@ pub fn bucket_object(data: &[u8]) {
 /// Returns objects, and for each a restore point that lists it.
 pub fn object_seeds() -> Vec<Vec<u8>> {
     let partition = PartitionId { topic: TopicId(uuid::Uuid::from_bytes([7; 16])), index: PartitionIndex(0) };
+    let cluster = ClusterId(uuid::Uuid::from_bytes([1; 16]));
+    let id = RestorePointId {
+        cluster,
+        number: PointNumber::FIRST,
+        at: TimestampMs(0),
+        nonce: 0,
+        is_restorable: true,
+    };
     let pair = |batch: Vec<u8>| {
         let mut writer = ObjectWriter::default();
         writer.append(Batch::parse(batch.into()).ok()?).ok()?;
         let (record, parts) = writer.finish("key".to_owned())?;
         let entry =
-            PartitionEntry { end: record.file.next, tail: vec![record], ..PartitionEntry::new(partition) };
+            PartitionEntry { end: record.next_offset(), tail: vec![record], ..PartitionEntry::new(partition) };
         Some([
             parts.concat(),
-            RestorePoint { partitions: vec![entry], ..RestorePoint::default() }.encode_object().into(),
+            RestorePoint { partitions: vec![entry], ..RestorePoint::new(id) }.encode_object().into(),
         ])
     };
     crate::records::batch_seeds().into_iter().filter_map(pair).flatten().collect()

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_archive::ArchiveError;
-use highwater_controller::{BackupChange, MetadataImage};
+use highwater_controller::{BackupChange, ClaimId, MetadataImage};
 use highwater_types::dynamic_settings::needs_bucket;
 use tokio::time::sleep;
 
@@ -16,7 +16,7 @@ use crate::error::BrokerError;
 const CLAIM_TEXT: &[u8] = b"The nodes of a Highwater cluster recognize their bucket by this object.\n";
 
 impl Backups {
-    /// A bucket that fails does not keep the node from serving.
+    /// Only reports problems, because a bucket that fails must not keep the node from serving.
     pub(super) async fn watch_bucket(&self, every: Duration) {
         let Ok(archive) = self.archive() else { return };
         while let Err(error) = self.try_each_right().await {
@@ -34,12 +34,9 @@ impl Backups {
     }
 
     pub(super) async fn check_claim(&self) -> Result<(), BrokerError> {
-        let claim = self
-            .cluster
-            .image()
-            .backup()
-            .claim
-            .ok_or_else(|| unavailable("the cluster has not used its bucket yet"))?;
+        let Some(claim) = self.cluster.image().backup().claim else {
+            return Err(unavailable("the cluster has not used its bucket yet"));
+        };
         match self.archive()?.get(&self.key_of_claim(claim), None).await {
             Err(ArchiveError::Missing { key }) => Err(unavailable(format!(
                 "{} lacks {key}, so it is not the cluster's bucket: give all nodes the same storage.url, and share a \
@@ -51,18 +48,20 @@ impl Backups {
     }
 
     /// Makes this node's bucket that of the cluster.
-    pub(super) async fn claim(&self, claim: u64, replaces: Option<u64>) -> Result<(), BrokerError> {
+    pub(super) async fn claim(&self, claim: ClaimId, replaces: Option<ClaimId>) -> Result<(), BrokerError> {
         self.archive()?.put(&self.key_of_claim(claim), vec![Bytes::from_static(CLAIM_TEXT)]).await?;
-        self.propose(BackupChange::Claim { claim, replaces }).await.map(drop)
+        self.propose(BackupChange::Claim { claim, replaces }).await
     }
 
-    fn key_of_claim(&self, claim: u64) -> String {
-        format!("{}/claims/{claim:016x}", self.cluster.identity().0)
+    fn key_of_claim(&self, ClaimId(claim): ClaimId) -> String {
+        format!("{}/claims/{claim:016x}", self.cluster_id())
     }
 
+    /// Finds a missing permission at the start, and not only when the first object expires.
     async fn try_each_right(&self) -> Result<(), ArchiveError> {
-        let (archive, (cluster, node)) = (self.archive()?, self.cluster.identity());
-        let (folder, key) = (format!("{cluster}/claims"), format!("{cluster}/claims/test-of-node-{node}"));
+        let archive = self.archive()?;
+        let folder = format!("{}/claims", self.cluster_id());
+        let key = format!("{folder}/test-of-node-{}", self.cluster.node());
         archive.put(&key, vec![Bytes::from_static(CLAIM_TEXT)]).await?;
         archive.get(&key, None).await?;
         archive.list(&folder, Some).await?;
@@ -72,9 +71,11 @@ impl Backups {
 
 /// Returns whether a setting or a restored topic needs the bucket.
 pub(super) fn is_needed(image: &MetadataImage) -> bool {
-    image.settings().iter().flat_map(|(_, values)| values).any(|(name, value)| needs_bucket(name, value))
-        || image.backup().borrows_since.is_some()
-        || image.topics().any(|topic| topic.config.is_remote_storage_enabled )
-// Later, each partition knows whether its records have returned.
-|| image.backup().claim.is_none() && image.topics().any(|topic| topic.restored_from.is_some())
+    let mut settings = image.settings().iter().flat_map(|(_, values)| values);
+    let is_configured = settings.any(|(name, value)| needs_bucket(name, value))
+        || image.topics().any(|topic| topic.config.is_remote_storage_enabled);
+    // After the claim, each partition knows whether its restored records have returned.
+    let may_have_restored_records =
+        image.backup().claim.is_none() && image.topics().any(|topic| topic.restored_from.is_some());
+    is_configured || may_have_restored_records || image.backup().borrows_since.is_some()
 }

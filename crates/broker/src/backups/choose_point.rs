@@ -2,7 +2,7 @@
 
 use futures_util::future::BoxFuture;
 use highwater_controller::FeatureLevel;
-use highwater_types::{ClusterId, ErrorCode, RestorePointId, TimestampMs};
+use highwater_types::{ClusterId, ErrorCode, PointNumber, RestorePointId, TimestampMs};
 
 use super::Backups;
 use super::cluster_names::offer;
@@ -14,10 +14,29 @@ use crate::error::BrokerError;
 pub struct PointChoice {
     /// Name or id of the cluster that took it.
     pub cluster: Option<String>,
-    /// Inclusive.
+    /// The latest time that the point may have, inclusive.
     pub until: Option<TimestampMs>,
-    /// Its number.
-    pub number: Option<u64>,
+    /// Points of two histories may have the same number, so `until` may still be needed.
+    pub number: Option<PointNumber>,
+}
+
+/// Whose points may be chosen.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    /// This cluster is preferred, unless the choice names another.
+    AnyCluster,
+    /// A cluster cannot be filled from its own points.
+    OtherCluster,
+}
+
+impl PointChoice {
+    pub(super) fn is_early_enough(&self, point: RestorePointId) -> bool {
+        self.until.is_none_or(|until| point.at <= until)
+    }
+
+    fn admits(&self, point: RestorePointId) -> bool {
+        self.is_early_enough(point) && self.number.is_none_or(|number| point.number == number)
+    }
 }
 
 impl Backups {
@@ -31,8 +50,13 @@ impl Backups {
     ) -> BoxFuture<'_, Result<Vec<RestorePointId>, BrokerError>> {
         Box::pin(async move {
             self.require_bucket()?;
-            let (archive, mut points) = (self.archive()?, Vec::new());
-            for cluster in if let Some(cluster) = cluster { vec![cluster] } else { archive.clusters().await? } {
+            let archive = self.archive()?;
+            let clusters = match cluster {
+                Some(cluster) => vec![cluster],
+                None => archive.clusters().await?,
+            };
+            let mut points = Vec::new();
+            for cluster in clusters {
                 points.extend(archive.points(cluster).await?);
             }
             let image = self.cluster.image();
@@ -44,66 +68,71 @@ impl Backups {
         })
     }
 
-    /// Unless the choice names a cluster, prefers this one if `may_be_own`, and else takes the only other one.
+    /// Refuses a choice that leaves the cluster or its history open.
     pub(super) async fn choose_point(
         &self,
         choice: PointChoice,
-        may_be_own: bool,
+        source: Source,
     ) -> Result<RestorePointId, BrokerError> {
-        let own = self.cluster.identity().0;
-        let has_own = may_be_own && self.cluster.image().backup().newest.is_some();
-        let mut points = match &choice.cluster {
-            Some(wanted) => self.points_of(wanted).await?,
-            None => self.list_points(has_own.then_some(own)).await?,
+        let points = self.candidates(&choice, source).await?;
+        let (Some(first), Some(last)) = (points.first(), points.last()) else {
+            return Err(BrokerError::invalid_request(match source {
+                Source::AnyCluster => {
+                    "there is no restore point of that cluster; `highwater backup list` shows all in the bucket"
+                        .to_owned()
+                }
+                Source::OtherCluster => format!(
+                    "{} has no such restore point of another cluster: start new nodes with the storage.url of the lost \
+                     ones, or give them that address as storage.restore_url",
+                    self.archive()?.restore_address()
+                ),
+            }));
         };
-        points.retain(|point| may_be_own || point.cluster != own);
-        let newest: Vec<_> =
-            points.chunk_by(|one, next| one.cluster == next.cluster).filter_map(<[_]>::last).collect();
-        let is_meant = |point: &&RestorePointId| {
-            choice.until.is_none_or(|until| point.at <= until)
-                && choice.number.is_none_or(|number| point.number == number)
-        };
-        let meant = points.iter().rfind(is_meant);
-        let message = match (&newest[..], meant) {
-            ([_], Some(point)) => {
-                require_one_history(self.archive()?, &points, &choice, *point).await?;
-                return Ok(*point);
-            }
-            ([], _) if may_be_own => {
-                "there is no restore point of that cluster; `highwater backup list` shows all in the bucket"
-                    .to_owned()
-            }
-            ([], _) => format!(
-                "{} has no such restore point of another cluster: start new nodes with the storage.url of the lost ones, or give them that address as storage.restore_url",
-                self.archive()?.restore_address()
-            ),
-            ([last], None) => format!(
+        if first.cluster != last.cluster {
+            let several = self.by_cluster(&points).await?;
+            return Err(BrokerError::invalid_request(format!(
+                "several clusters have restore points in the bucket; choose one with --from: {}",
+                offer(&several)
+            )));
+        }
+        let Some(chosen) = points.iter().copied().rfind(|point| choice.admits(*point)) else {
+            return Err(BrokerError::invalid_request(format!(
                 "there is no such restore point: they reach from number {} at {} to number {} at {}",
-                points[0].number,
-                points[0].at.date(),
+                first.number,
+                first.at.date(),
                 last.number,
                 last.at.date()
-            ),
-            _ => {
-                let several = self.by_cluster(&points).await?;
-                format!(
-                    "several clusters have restore points in the bucket; choose one with --from: {}",
-                    offer(&several)
-                )
-            }
+            )));
         };
-        Err(BrokerError::invalid_request(message))
+        require_one_history(self.archive()?, &points, &choice, chosen).await?;
+        Ok(chosen)
+    }
+
+    /// Returns the sorted points of the clusters that a choice may mean.
+    async fn candidates(
+        &self,
+        choice: &PointChoice,
+        source: Source,
+    ) -> Result<Vec<RestorePointId>, BrokerError> {
+        let own = self.cluster_id();
+        let prefers_own = source == Source::AnyCluster && self.cluster.image().backup().newest.is_some();
+        let mut points = match &choice.cluster {
+            Some(wanted) => self.points_of(wanted).await?,
+            None => self.list_points(prefers_own.then_some(own)).await?,
+        };
+        if source == Source::OtherCluster {
+            points.retain(|point| point.cluster != own);
+        }
+        Ok(points)
     }
 
     /// Gives an operator an error that is not worth a retry.
     pub(super) fn require_bucket(&self) -> Result<(), BrokerError> {
         self.archive().map_err(|error| BrokerError::invalid_request(error.to_string()))?;
-        match self.cluster.image().has_level(FeatureLevel::BUCKET) {
-            true => Ok(()),
-            false => Err(BrokerError::new(
-                ErrorCode::Unsupported,
-                "backups need this version on all nodes: finish the upgrade first",
-            )),
+        if !self.cluster.image().has_level(FeatureLevel::BUCKET) {
+            let message = "backups need this version on all nodes: finish the upgrade first";
+            return Err(BrokerError::new(ErrorCode::Unsupported, message));
         }
+        Ok(())
     }
 }

@@ -52,11 +52,11 @@ impl Backups {
 
     /// Returns the name of this cluster.
     pub fn own_name(&self) -> String {
-        self.cluster.settings().cluster_name(self.cluster.identity().0)
+        self.cluster.settings().cluster_name(self.cluster_id())
     }
 
     pub(super) async fn name_of(&self, cluster: ClusterId) -> Result<String, BrokerError> {
-        if cluster == self.cluster.identity().0 {
+        if cluster == self.cluster_id() {
             return Ok(self.own_name());
         }
         let archive = self.archive()?;
@@ -113,9 +113,10 @@ fn with_name(all: Vec<SavedCluster>, name: &str) -> Result<Vec<SavedCluster>, Br
     if !found.is_empty() {
         return Ok(found);
     }
-    let hint = match others.is_empty() {
-        true => "no other has one either, so check storage.url and storage.restore_url".to_owned(),
-        false => format!("choose one with --from: {}", offer(&others)),
+    let hint = if others.is_empty() {
+        "no other has one either, so check storage.url and storage.restore_url".to_owned()
+    } else {
+        format!("choose one with --from: {}", offer(&others))
     };
     Err(BrokerError::invalid_request(format!("no cluster of that name has a restore point; {hint}")))
 }

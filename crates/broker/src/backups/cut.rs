@@ -13,23 +13,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_archive::Step;
 use highwater_controller::{FeatureLevel, MetadataImage};
 use tokio::time::{sleep, timeout};
 
-use super::calls::{Step, StepCall};
-use super::gather::{ANSWER_WAIT, Entries, partitions_of, shards_of};
+use super::ask_leaders::{ANSWER_WAIT, Entries, partitions_of, shards_of};
 use super::{Backups, RETRY_PAUSE, unavailable};
 use crate::error::BrokerError;
 
 /// A cut takes milliseconds. Commits wait this long only if a node fails meanwhile, or the cluster is huge.
-const PAUSES_MS: [u64; 3] = [500, 2000, 8000];
-/// About the time of one sync.
+const PAUSES: [Duration; 3] = [Duration::from_millis(500), Duration::from_secs(2), Duration::from_secs(8)];
+/// A marker needs one sync, so an earlier look would find nothing new.
 const MARKERS_POLL_MIN: Duration = Duration::from_millis(2);
 
 pub(super) struct Cut {
     pub(super) image: Arc<MetadataImage>,
     pub(super) shards: Entries,
-    /// Without their objects.
+    /// The entries have no objects yet.
     pub(super) partitions: Entries,
     /// Whether the transactions that had ended have got their markers.
     pub(super) has_markers: bool,
@@ -40,18 +40,16 @@ pub(super) struct Cut {
 impl Backups {
     pub(super) async fn cut(&self) -> Result<Cut, BrokerError> {
         let before = self.cluster.image();
-        let held = self.gather(Step::Hold.into(), partitions_of(&before)).await?;
+        let held = self.gather(Step::Hold, partitions_of(&before)).await?;
         // If a participant is down, a pause would only delay the commits of others.
-        let has_markers = self.wait_for_markers().await;
-        if !has_markers || !before.has_level(FeatureLevel::BUCKET_FORMAT_2) {
-            return self.read_cluster(&before, held, has_markers).await;
+        let had_markers = self.wait_for_markers().await;
+        if !had_markers || !before.has_level(FeatureLevel::BUCKET_FORMAT_2) {
+            let mut cut = self.read_cluster(&before, held).await?;
+            cut.has_markers &= had_markers;
+            return Ok(cut);
         }
-        for pause_ms in PAUSES_MS {
-            let shards = shards_of(&before);
-            let paused = self.gather(StepCall { pause_ms, ..Step::Pause.into() }, shards.clone()).await?;
-            let cut = self.read_cluster(&before, held.clone(), self.wait_for_markers().await).await;
-            let resumed = self.gather(Step::Resume.into(), paused.clone()).await?;
-            let cut = Cut { was_paused: paused.len() == shards.len() && resumed == paused, ..cut? };
+        for pause in PAUSES {
+            let cut = self.read_paused_cluster(&before, held.clone(), pause).await?;
             if cut.was_paused || !cut.has_markers {
                 return Ok(cut);
             }
@@ -61,22 +59,35 @@ impl Backups {
         ))
     }
 
-    async fn read_cluster(
+    async fn read_paused_cluster(
         &self,
         before: &MetadataImage,
-        mut partitions: Entries,
-        had_markers: bool,
+        held: Entries,
+        pause: Duration,
     ) -> Result<Cut, BrokerError> {
-        let shards = self.gather(Step::Groups.into(), shards_of(before)).await?;
+        let shards = shards_of(before);
+        let paused = self.gather(Step::Pause(pause), shards.clone()).await?;
+        let had_markers = self.wait_for_markers().await;
+        let read = self.read_cluster(before, held).await;
+        // The commits resume even if the read has failed.
+        let resumed = self.gather(Step::Resume, paused.clone()).await?;
+        let mut cut = read?;
+        cut.has_markers &= had_markers;
+        cut.was_paused = paused.len() == shards.len() && resumed == paused;
+        Ok(cut)
+    }
+
+    async fn read_cluster(&self, before: &MetadataImage, mut partitions: Entries) -> Result<Cut, BrokerError> {
+        let shards = self.gather(Step::Groups, shards_of(before)).await?;
         let image = self.cluster.image();
         // A topic may just have been undeleted. Without a pause, the groups may also have the offsets of a newer transaction.
-        let has_markers = self.wait_for_markers().await && had_markers;
+        let has_markers = self.wait_for_markers().await;
         let mut new = partitions_of(&image);
         new.retain(|id, _| before.partition(*id).is_none());
-        partitions.append(&mut self.gather(Step::Hold.into(), new).await?);
+        partitions.append(&mut self.gather(Step::Hold, new).await?);
         partitions.retain(|id, _| image.partition(*id).is_some());
         if before.has_level(FeatureLevel::BUCKET_FORMAT_2) {
-            partitions = self.gather(Step::Cut.into(), partitions).await?;
+            partitions = self.gather(Step::Cut, partitions).await?;
         }
         let now = self.cluster.image();
         if now.backup().restored_from != before.backup().restored_from || shards_of(&now) != shards_of(before) {
@@ -87,7 +98,8 @@ impl Backups {
 
     /// Waits only for the transactions that have ended by now. Returns whether they are complete.
     async fn wait_for_markers(&self) -> bool {
-        let (mut awaited, mut pause) = (None::<Vec<_>>, MARKERS_POLL_MIN);
+        let mut awaited: Option<Vec<_>> = None;
+        let mut pause = MARKERS_POLL_MIN;
         let wait = async {
             loop {
                 if let Ok(ending) = self.transactions.list_unmarked().await {

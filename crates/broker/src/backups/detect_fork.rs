@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_archive::{Archive, ArchiveError};
-use highwater_controller::{BackupChange, FeatureLevel};
+use highwater_controller::BackupChange;
 use highwater_types::{ClusterId, Stamp};
 use tokio::time::sleep;
 
@@ -28,41 +28,53 @@ pub(super) enum Folder {
     Forked,
 }
 
+/// What a listing of the stamps has found.
+pub(super) struct Stamps {
+    pub(super) sorted: Vec<Stamp>,
+    /// [`Folder::Forked`] if some history has reported a fork.
+    pub(super) folder: Folder,
+}
+
 impl Backups {
     /// Leaves proof that this history has gone on, which every earlier copy of the disks will find.
     pub(super) async fn stamp(&self) -> Result<(), BrokerError> {
-        let image = self.cluster.image();
-        if image.has_level(FeatureLevel::BUCKET_FORMAT_2) && self.check_folder().await? == Folder::Own {
-            self.record_stamp_after(image.backup().stamp).await?;
+        let last = self.recorded_stamp();
+        if self.has_format_2() && self.check_folder().await? == Folder::Own {
+            self.record_stamp_after(last).await?;
             self.check_folder().await?;
         }
         Ok(())
     }
 
-    /// If another node is faster, puts that node's stamp.
+    /// Records the next stamp, and puts it into the bucket. If another node is faster, puts that node's stamp.
     pub(super) async fn record_stamp_after(&self, last: Option<Stamp>) -> Result<(), BrokerError> {
         let number = last.map_or(1, |last| last.number.saturating_add(1));
         self.propose(BackupChange::Stamp(Stamp { number, nonce: self.random.next_u64() })).await?;
-        let recorded = self.recorded_stamp();
-        if let Some(recorded) = recorded {
+        if let Some(recorded) = self.recorded_stamp() {
             self.put_stamp(recorded).await?;
         }
         Ok(())
     }
 
-    /// Also updates the status.
+    /// Looks for the stamps of another history, reports a fork, and updates the status.
     pub(super) async fn check_folder(&self) -> Result<Folder, BrokerError> {
-        let (archive, own) = (self.archive()?, self.recorded_stamp());
-        let (mut stamps, mut folder) = list_stamps(archive).await?;
-        if let Some(own) = own.filter(|own| !stamps.contains(own)) {
+        let archive = self.archive()?;
+        let own = self.recorded_stamp();
+        let mut listed = list_stamps(archive).await?;
+        // The node that recorded the stamp may have stopped before it put it.
+        if let Some(own) = own
+            && !listed.sorted.contains(&own)
+        {
             self.put_stamp(own).await?;
-            (stamps, folder) = list_stamps(archive).await?;
+            listed = list_stamps(archive).await?;
         }
+        let Stamps { sorted: stamps, folder } = listed;
         if folder == Folder::Own && Stamp::prove_fork(&stamps, self.recorded_stamp()) {
             // This node's metadata may only be behind.
             self.cluster.refresh().await?;
             if Stamp::prove_fork(&stamps, self.recorded_stamp()) {
-                return self.report_fork().await.map(|()| Folder::Forked);
+                self.report_fork().await?;
+                return Ok(Folder::Forked);
             }
         }
         self.note(Work::Fork, (folder == Folder::Forked).then(|| FORK_TEXT.to_owned()));
@@ -87,18 +99,20 @@ impl Backups {
 
     /// Reaches a history whose next restore point is far off. Polling one object is much cheaper than listing.
     pub(super) async fn ask_all_to_check(&self) -> Result<(), BrokerError> {
-        let (archive, signal) = (self.archive()?, format!("{:016x}\n", self.random.next_u64()));
+        let archive = self.archive()?;
+        let signal = format!("{:016x}\n", self.random.next_u64());
         Ok(archive.put(&key_of_signal(archive.cluster()), vec![signal.into()]).await?)
     }
 
     /// Leaves it to [`Backups::watch_bucket`] to report a bucket that fails.
     pub(super) async fn watch_for_fork(&self, every: Duration) {
         let Ok(archive) = self.archive() else { return };
-        let (key, mut answered) = (key_of_signal(archive.cluster()), None);
+        let key = key_of_signal(archive.cluster());
+        let mut answered = None;
         loop {
             if self.cluster.image().backup().claim.is_some() {
                 let signal = archive.get(&key, None).await.ok();
-                let is_due = signal.is_some() && signal != answered || self.knows_of_fork();
+                let is_due = (signal.is_some() && signal != answered) || self.knows_of_fork();
                 if is_due && self.check_folder().await.is_ok() {
                     answered = signal;
                 }
@@ -126,13 +140,13 @@ fn key_of_signal(cluster: ClusterId) -> String {
     format!("{}/signal", Stamp::folder(cluster))
 }
 
-/// Returns the sorted stamps, and whether a fork has been reported.
-pub(super) async fn list_stamps(archive: &Archive) -> Result<(Vec<Stamp>, Folder), ArchiveError> {
+pub(super) async fn list_stamps(archive: &Archive) -> Result<Stamps, ArchiveError> {
     let keys = archive.list(&Stamp::folder(archive.cluster()), Some).await?;
-    let mut stamps: Vec<_> = keys.iter().filter_map(|key| Stamp::parse(key)).collect();
-    stamps.sort_unstable();
-    stamps.dedup();
-    Ok((stamps, if keys.contains(&key_of_fork(archive.cluster())) { Folder::Forked } else { Folder::Own }))
+    let mut sorted: Vec<_> = keys.iter().filter_map(|key| Stamp::parse(key)).collect();
+    sorted.sort_unstable();
+    sorted.dedup();
+    let folder = if keys.contains(&key_of_fork(archive.cluster())) { Folder::Forked } else { Folder::Own };
+    Ok(Stamps { sorted, folder })
 }
 
 pub(super) async fn delete_stamps(archive: &Archive, stamps: &[Stamp]) -> Result<(), ArchiveError> {

@@ -4,38 +4,15 @@
 
 use std::time::Duration;
 
+use highwater_archive::{Call, ReturnCall, ReturnedPartition};
 use highwater_partition::Partition;
-use highwater_types::{PartitionId, RaftGroupId};
-use prost::Message;
+use highwater_types::{RaftGroupId, RaftIndex};
 use tokio::time::{Instant, sleep};
 
-use super::calls::Action;
 use super::{Backups, RETRY_PAUSE};
 
-/// The followers of a busy partition are always a little behind.
+/// A node waits this long to reach the leader's entry, because the followers of a busy partition are always behind.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(2);
-
-#[derive(Clone, PartialEq, Message)]
-pub(super) struct ReturnCall {
-    #[prost(message, repeated, tag = "1")]
-    partitions: Vec<ReturnedPartition>,
-    /// With older metadata, a node may not know yet that it has a replica.
-    #[prost(uint64, tag = "2")]
-    metadata_version: u64,
-    /// Whether the answer must still hold after a crash.
-    #[prost(bool, tag = "3")]
-    wants_checkpoint: bool,
-}
-
-/// A partition whose leader has all records.
-#[derive(Clone, PartialEq, Message)]
-pub(super) struct ReturnedPartition {
-    #[prost(bytes = "vec", tag = "1")]
-    id: Vec<u8>,
-    /// Of the leader. A replica that has come this far ignores the earlier snapshots, which would take records from it.
-    #[prost(uint64, tag = "2")]
-    applied_index: u64,
-}
 
 impl Backups {
     pub(super) async fn end_returns(&self, every: Duration) {
@@ -52,7 +29,7 @@ impl Backups {
         let ReturnCall { mut partitions, metadata_version, wants_checkpoint } = call;
         let deadline = Instant::now() + CATCH_UP_WAIT;
         let is_confirmed = |asked: &ReturnedPartition| {
-            self.cluster.version() >= metadata_version && self.lacks_nothing_of(asked)
+            self.metadata_version() >= metadata_version && self.lacks_nothing_of(asked)
         };
         while !partitions.iter().all(is_confirmed) && Instant::now() < deadline {
             sleep(RETRY_PAUSE).await;
@@ -67,19 +44,17 @@ impl Backups {
     async fn end_complete_returns(&self) {
         let mut led = self.archivers();
         led.retain(|archiver| archiver.partition().is_returning() && archiver.partition().has_all_records());
-        let partitions = led.iter().map(|archiver| ReturnedPartition::of(archiver.partition())).collect();
+        let partitions = led.iter().map(|archiver| as_returned(archiver.partition())).collect();
         // Stale metadata might not list a node that has a replica.
         if led.is_empty() || self.cluster.refresh().await.is_err() {
             return;
         }
         // No node takes checkpoints while another one still downloads.
         let probe =
-            ReturnCall { partitions, metadata_version: self.cluster.version(), wants_checkpoint: false };
+            ReturnCall { partitions, metadata_version: self.metadata_version(), wants_checkpoint: false };
         let complete = self.confirmed_by_all(probe).await;
         let durable = self.confirmed_by_all(ReturnCall { wants_checkpoint: true, ..complete }).await;
-        led.retain(|archiver| {
-            durable.partitions.iter().any(|found| found.partition() == Some(archiver.partition().id()))
-        });
+        led.retain(|archiver| durable.partitions.iter().any(|found| found.id == archiver.partition().id()));
         for archiver in led {
             let partition = archiver.partition().id();
             match archiver.end_return().await {
@@ -96,14 +71,14 @@ impl Backups {
             if call.partitions.is_empty() {
                 break;
             }
-            let answer = self.call(node, Action::ConfirmReturn(call.clone())).await;
-            call.partitions = answer.map(|answer| answer.returned).unwrap_or_default();
+            let confirmed = self.call::<Vec<ReturnedPartition>>(node, Call::ConfirmReturn(call.clone())).await;
+            call.partitions = confirmed.unwrap_or_default();
         }
         call
     }
 
     fn lacks_nothing_of(&self, asked: &ReturnedPartition) -> bool {
-        let Some(id) = asked.partition() else { return false };
+        let id = asked.id;
         if let Ok(partition) = self.replicas.partition(id) {
             return applied_index(&partition) >= asked.applied_index
                 && partition.has_all_records()
@@ -116,20 +91,10 @@ impl Backups {
     }
 }
 
-impl ReturnedPartition {
-    fn of(partition: &Partition) -> Self {
-        let id = RaftGroupId::Partition(partition.id()).to_bytes().to_vec();
-        Self { id, applied_index: applied_index(partition) }
-    }
-
-    fn partition(&self) -> Option<PartitionId> {
-        match RaftGroupId::from_bytes(self.id.as_slice().try_into().ok()?) {
-            RaftGroupId::Partition(id) => Some(id),
-            RaftGroupId::Metadata => None,
-        }
-    }
+fn as_returned(partition: &Partition) -> ReturnedPartition {
+    ReturnedPartition { id: partition.id(), applied_index: applied_index(partition) }
 }
 
-fn applied_index(partition: &Partition) -> u64 {
-    partition.log().applied_id().map_or(0, |applied| applied.index.0)
+fn applied_index(partition: &Partition) -> RaftIndex {
+    partition.log().applied_id().map_or(RaftIndex::ZERO, |applied| applied.index)
 }

@@ -37,22 +37,25 @@ impl<'a> GarbageSearch<'a> {
         garbage.extend(self.points.iter().map(ToString::to_string));
         garbage.retain(|key| roots.is_garbage(key));
         self.points.retain(|point| !garbage.contains(&point.to_string()));
-        self.expiring = oldest.objects().map(|object| object.stored_key().to_owned()).gather();
+        self.expiring = oldest.stored_keys().gather();
         Ok(garbage)
     }
 
     async fn scan_one_page(&mut self, roots: &Roots) -> Result<BTreeSet<String>, ArchiveError> {
-        let (archive, folder) = (self.archive, self.folder);
-        let mut scan = self.scan.take().unwrap_or_else(move || archive.listing(folder));
-        let (mut garbage, mut needed) = (BTreeSet::new(), 0);
+        let mut scan = match self.scan.take() {
+            Some(scan) => scan,
+            None => self.archive.listing(self.folder),
+        };
+        let mut garbage = BTreeSet::new();
+        let mut needed = 0;
         while needed < NEEDED_KEYS_PER_SWEEP {
             let Some(key) = scan.next_key().await? else { return Ok(garbage) };
             if roots.is_garbage(&key) {
                 garbage.insert(key);
             } else {
                 // An attempt that was never recorded must expire together with its objects. A newer point would leave a gap.
-                let highest = self.points.last().map_or(0, |last| last.number);
-                self.points.extend(RestorePointId::parse(&key).filter(|point| point.number < highest));
+                let highest = self.points.last().map(|last| last.number);
+                self.points.extend(RestorePointId::parse(&key).filter(|point| Some(point.number) < highest));
                 needed += 1;
             }
         }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_archive::{Archive, ArchiveError};
-use highwater_types::RestorePointId;
+use highwater_archive::{Archive, ArchiveError, Call, PointRequest, total_bytes};
+use highwater_controller::BackupRecords;
+use highwater_types::{RestorePointId, TimestampMs};
 use tokio::time::{Instant, sleep};
 
-use super::calls::{Action, WantedPoint};
 use super::detect_fork::{Folder, delete_stamps, key_of_fork, list_stamps};
 use super::{Backups, PointChoice, RETRY_PAUSE, metadata_of};
 use crate::error::BrokerError;
@@ -31,7 +31,7 @@ impl Backups {
                 return Ok(());
             }
             let archive = self.archive()?;
-            let (stamps, _) = list_stamps(archive).await?;
+            let stamps = list_stamps(archive).await?.sorted;
             // A history that comes back must find that it is behind.
             self.record_stamp_after(stamps.last().copied().max(self.recorded_stamp())).await?;
             self.delete_other_points(archive).await?;
@@ -44,8 +44,9 @@ impl Backups {
 
     async fn delete_other_points(&self, archive: &Arc<Archive>) -> Result<(), BrokerError> {
         // With a later point of its own, no point of another history can pass for this one's next.
-        let since_ms = self.call_metadata_leader(Action::WantPoint(WantedPoint::default())).await?.since_ms;
-        let is_taken = || self.cluster.image().backup().newest.is_some_and(|newest| newest.at.0 >= since_ms);
+        let request = PointRequest { since: None, is_full: false };
+        let since: TimestampMs = self.call_metadata_leader(Call::WantPoint(request)).await?;
+        let is_taken = || self.cluster.image().backup().newest.is_some_and(|newest| newest.at >= since);
         let deadline = Instant::now() + POINT_WAIT;
         while !is_taken() && Instant::now() < deadline {
             sleep(RETRY_PAUSE).await;
@@ -55,37 +56,53 @@ impl Backups {
         let records = Arc::clone(self.cluster.image().backup());
         let (past, ahead) =
             points.split_at(points.partition_point(|point| point.number < records.next_number()));
-        let mut others = Vec::new();
-        for point in ahead {
-            // This history may be about to record a successor of its newest point.
-            if point.number > records.next_number() || predecessor(archive, *point).await? != records.newest {
-                others.push(point.to_string());
-            }
-        }
-        archive.delete(&others).await?;
-        let Some(mut own) = records.newest else { return Ok(()) };
-        for siblings in by_falling_number(past) {
-            if let [only] = siblings {
-                own = *only;
-                continue;
-            }
-            if own.number > siblings[0].number {
-                own = predecessor(archive, own).await?.unwrap_or(own);
-            }
-            if !siblings.contains(&own) {
-                break;
-            }
-            let is_pinned =
-                |point: &RestorePointId| records.pins.values().any(|pin| pin.source.point == *point);
-            others = siblings
-                .iter()
-                .filter(|point| **point != own && !is_pinned(point))
-                .map(ToString::to_string)
-                .collect();
-            archive.delete(&others).await?;
-        }
-        Ok(())
+        delete_others_ahead(archive, ahead, &records).await?;
+        Ok(delete_others_in_past(archive, past, &records).await?)
     }
+}
+
+/// Deletes the points beyond the newest recorded one, except a successor that this history may be about to record.
+async fn delete_others_ahead(
+    archive: &Arc<Archive>,
+    ahead: &[RestorePointId],
+    records: &BackupRecords,
+) -> Result<(), ArchiveError> {
+    let mut others = Vec::new();
+    for point in ahead {
+        if point.number > records.next_number() || predecessor(archive, *point).await? != records.newest {
+            others.push(point.to_string());
+        }
+    }
+    archive.delete(&others).await
+}
+
+/// Follows this history back from its newest point, and deletes the unpinned points that share a number with it.
+async fn delete_others_in_past(
+    archive: &Arc<Archive>,
+    past: &[RestorePointId],
+    records: &BackupRecords,
+) -> Result<(), ArchiveError> {
+    let Some(mut own) = records.newest else { return Ok(()) };
+    for siblings in by_falling_number(past) {
+        if let [only] = siblings {
+            own = *only;
+            continue;
+        }
+        if own.number > siblings[0].number {
+            own = predecessor(archive, own).await?.unwrap_or(own);
+        }
+        if !siblings.contains(&own) {
+            break;
+        }
+        let is_pinned = |point: &RestorePointId| records.pins.values().any(|pin| pin.source.point == *point);
+        let others: Vec<_> = siblings
+            .iter()
+            .filter(|point| **point != own && !is_pinned(point))
+            .map(ToString::to_string)
+            .collect();
+        archive.delete(&others).await?;
+    }
+    Ok(())
 }
 
 /// Refuses a choice that leaves the history open. `points` are the sorted ones of the cluster that took `chosen`.
@@ -96,18 +113,17 @@ pub(super) async fn require_one_history(
     chosen: RestorePointId,
 ) -> Result<(), BrokerError> {
     let numbered: Vec<_> = points.iter().copied().filter(|point| Some(point.number) == choice.number).collect();
-    let is_exact = numbered.len() == 1 || choice.number.is_some() && choice.until == Some(chosen.at);
+    let is_exact = numbered.len() == 1 || (choice.number.is_some() && choice.until == Some(chosen.at));
     if is_exact || !is_forked(archive, points, chosen).await? {
         return Ok(());
     }
     let mut message =
         "the folder has two histories or more, from copies of the cluster's disks; choose a point:".to_owned();
-    let early: Vec<_> =
-        points.iter().copied().filter(|point| choice.until.is_none_or(|until| point.at <= until)).collect();
+    let early: Vec<_> = points.iter().copied().filter(|point| choice.is_early_enough(*point)).collect();
     let offered = if numbered.is_empty() { last_of_branches(archive, &early).await? } else { numbered };
     for id in offered {
         let contents = describe(archive, id).await.unwrap_or_else(|error| error.message);
-        message += &format!("\n  --point {} --at {}  ({}, {contents})", id.number, id.at.0, id.at.date());
+        message += &format!("\n  --point {} --at {}  ({}, {contents})", id.number, id.at, id.at.date());
     }
     Err(BrokerError::invalid_request(message))
 }
@@ -138,7 +154,8 @@ async fn last_of_branches(
     archive: &Arc<Archive>,
     points: &[RestorePointId],
 ) -> Result<Vec<RestorePointId>, ArchiveError> {
-    let (mut last, mut successors) = (Vec::new(), &points[..0]);
+    let mut last = Vec::new();
+    let mut successors: &[RestorePointId] = &[];
     for siblings in by_falling_number(points) {
         if siblings.len() > successors.len() && last.len() < BRANCHES_MAX {
             let continued = predecessors(archive, successors).await?;
@@ -152,7 +169,7 @@ async fn last_of_branches(
 async fn describe(archive: &Arc<Archive>, id: RestorePointId) -> Result<String, BrokerError> {
     let point = Arc::clone(archive).download_point(id).await?;
     let topics = metadata_of(&point)?.topics().filter(|topic| !topic.name.is_internal()).count();
-    let bytes: u64 = point.objects().map(|object| object.file.size).sum();
+    let bytes = total_bytes(point.objects());
     Ok(format!("topics: {topics}, bytes: {bytes}"))
 }
 
@@ -181,5 +198,5 @@ pub(super) async fn predecessor(
     archive: &Arc<Archive>,
     point: RestorePointId,
 ) -> Result<Option<RestorePointId>, ArchiveError> {
-    Ok(RestorePointId::parse(&Arc::clone(archive).download_point(point).await?.previous))
+    Ok(Arc::clone(archive).download_point(point).await?.previous)
 }

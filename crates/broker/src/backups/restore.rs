@@ -1,15 +1,18 @@
 //! Restores a cluster or a topic. Each is one command of the metadata, after which the nodes finish it by themselves.
 
+use std::sync::Arc;
+
 use futures_util::future::BoxFuture;
-use highwater_archive::{PartitionEntry, RestorePoint};
+use highwater_archive::{Call, PartitionEntry, RestorePoint, total_bytes};
 use highwater_controller::{
     BackupChange, MetadataCommand, MetadataImage, PartitionPhase, RestoredFrom, TopicRecord,
     plan_cluster_restore, restored_topic,
 };
 use highwater_types::limits::BATCH_BYTES_MAX;
-use highwater_types::{ConfigOverrides, ErrorCode, RestorePointId, TopicConfig, TopicId};
+use highwater_types::{ConfigOverrides, ErrorCode, MetadataVersion, RestorePointId, TopicConfig, TopicId};
 
-use super::calls::Action;
+use super::choose_point::Source;
+use super::take_point::is_of_queue;
 use super::{Backups, PointChoice, metadata_of, unavailable};
 use crate::error::BrokerError;
 use crate::topics::refused;
@@ -38,11 +41,11 @@ pub struct Restored {
     pub is_consistent: bool,
     /// See [`RestorePoint::last_consistent`]. `None` if that point has expired.
     pub last_consistent: Option<RestorePointId>,
-    /// Without internal ones, and without those of queues.
+    /// Number of topics, without internal ones and those of queues.
     pub topics: usize,
-    /// Of any protocol.
+    /// Number of queues of any protocol.
     pub queues: usize,
-    /// Those with a password.
+    /// Number of users with a password.
     pub users: usize,
     /// Size of the records.
     pub bytes: u64,
@@ -51,7 +54,15 @@ pub struct Restored {
     /// Partitions that have no leader yet.
     pub pending_partitions: usize,
     /// The metadata has the restore from this version on. `None` if it was only validated.
-    pub metadata_version: Option<u64>,
+    pub metadata_version: Option<MetadataVersion>,
+}
+
+/// A restore point that has been chosen and downloaded.
+struct Chosen {
+    point: Arc<RestorePoint>,
+    saved: MetadataImage,
+    /// `None` if that point has expired.
+    last_consistent: Option<RestorePointId>,
 }
 
 impl Backups {
@@ -67,43 +78,43 @@ impl Backups {
         Box::pin(async move {
             self.cluster.refresh().await?;
             let begun = self.cluster.image().backup().restored_from;
+            // A repeated call means the point that is being restored, even if the bucket has a newer one by now.
             if let (Some(begun), None, None) = (begun, choice.until, choice.number) {
                 choice.cluster.get_or_insert_with(|| begun.cluster.to_string());
-                (choice.number, choice.until) = (Some(begun.number), Some(begun.at));
+                choice.number = Some(begun.number);
+                choice.until = Some(begun.at);
             }
             let is_named = choice.number.is_some();
-            let id = self.choose_point(choice, false).await?;
+            let id = self.choose_point(choice, Source::OtherCluster).await?;
             let cluster_name = self.name_of(id.cluster).await?;
-            let point = self.archive()?.point(id).await?;
-            let saved = metadata_of(&point)?;
-            let last_consistent = self.last_consistent(&point).await?;
+            let Chosen { point, saved, last_consistent } = self.download_chosen(id).await?;
             if begun != Some(id) {
                 if point.may_tear_transactions && !is_named {
                     return Err(torn(id, last_consistent));
                 }
                 self.plan(&saved, id)?;
                 if !validate_only {
-                    let answer = self.call_metadata_leader(Action::RestoreCluster(id.to_string())).await?;
-                    self.cluster.wait_for_version(answer.metadata_version).await?;
+                    let version: MetadataVersion = self.call_metadata_leader(Call::RestoreCluster(id)).await?;
+                    self.wait_for_metadata(version).await?;
                 }
             }
-            let (image, routing) = (self.cluster.image(), saved.routing());
-            let is_of_queue = |id| routing.queue_of_topic(id).is_some_and(|queue| queue.owns_topic);
+            let image = self.cluster.image();
+            let topics = saved
+                .topics()
+                .filter(|topic| !topic.name.is_internal() && !is_of_queue(&saved, topic.id))
+                .count();
             Ok(Restored {
                 point: id,
                 cluster_name,
                 is_consistent: point.is_consistent,
                 last_consistent,
-                topics: saved
-                    .topics()
-                    .filter(|topic| !topic.name.is_internal() && !is_of_queue(topic.id))
-                    .count(),
-                queues: routing.queues().count(),
+                topics,
+                queues: saved.routing().queues().count(),
                 users: saved.access().users.len(),
-                bytes: bytes_of(&point.partitions),
+                bytes: total_bytes(point.objects()),
                 stale_partitions: point.stale_partitions as usize,
-                pending_partitions: image.topics().map(|topic| pending(topic)).sum(),
-                metadata_version: image.backup().restored_from.map(|_| image.version().0),
+                pending_partitions: image.topics().map(|topic| pending_partitions_of(topic)).sum(),
+                metadata_version: image.backup().restored_from.is_some().then_some(image.version()),
             })
         })
     }
@@ -115,15 +126,12 @@ impl Backups {
     pub fn restore_topic(&self, request: RestoreTopic) -> BoxFuture<'_, Result<Restored, BrokerError>> {
         Box::pin(async move {
             self.cluster.refresh().await?;
-            let named = request.point.number;
-            let (mut id, archive) = (self.choose_point(request.point, true).await?, self.archive()?);
-            let cluster_name = self.name_of(id.cluster).await?;
-            let last_seen =
-                |point: &RestorePoint| RestorePointId::parse(point.deleted_topics.get(&request.name)?);
-            id = last_seen(&*archive.point(id).await?).unwrap_or(id);
-            let (point, image) = (archive.point(id).await?, self.cluster.image());
-            let saved = metadata_of(&point)?;
-            let last_consistent = self.last_consistent(&point).await?;
+            let chosen = self.choose_point(request.point.clone(), Source::AnyCluster).await?;
+            let cluster_name = self.name_of(chosen.cluster).await?;
+            let last_with_topic =
+                self.archive()?.point(chosen).await?.deleted_topics.get(&request.name).copied();
+            let id = last_with_topic.unwrap_or(chosen);
+            let Chosen { point, saved, last_consistent } = self.download_chosen(id).await?;
             let Some(topic) = saved.topic_by_name(&request.name).filter(|topic| !topic.name.is_internal())
             else {
                 let message = format!(
@@ -133,38 +141,11 @@ impl Backups {
                 );
                 return Err(BrokerError::invalid_request(message));
             };
-            let stale_partitions = stale(&point, topic);
-            if point.may_tear_transactions && stale_partitions > 0 && named != Some(id.number) {
+            let stale_partitions = stale_partitions_of(&point, topic);
+            if point.may_tear_transactions && stale_partitions > 0 && request.point.number != Some(id.number) {
                 return Err(torn(id, last_consistent));
             }
-            let source = RestoredFrom {
-                point: id,
-                topic: topic.id,
-                partitions: topic.partition_count(),
-                with_cluster: None,
-            };
-            match image.topic_by_name(&request.new_name) {
-                Some(present)
-                    if present.restored_from == Some(source) && has_settings(present, &request.configs) => {}
-                Some(present) => {
-                    let message = format!(
-                        "topic '{}' exists: restore it under another name with --as, or delete it first",
-                        present.name
-                    );
-                    return Err(BrokerError::new(ErrorCode::TopicAlreadyExists, message));
-                }
-                None => {
-                    check_level(&image, &saved)?;
-                    let (placement, mut overrides) =
-                        restored_topic(&image, &saved, topic, self.random.next_u64())
-                            .map_err(|error| refused(&error))?;
-                    overrides.extend(request.configs);
-                    let (topic, name, at) =
-                        (TopicId::draw(&*self.random), request.new_name.clone(), self.clock.now());
-                    self.propose(BackupChange::RestoreTopic { topic, name, placement, overrides, at, source })
-                        .await?;
-                }
-            }
+            self.create_restored_topic(&request, id, &saved, topic).await?;
             let image = self.cluster.image();
             Ok(Restored {
                 point: id,
@@ -174,24 +155,70 @@ impl Backups {
                 topics: 1,
                 queues: 0,
                 users: 0,
-                bytes: bytes_of(point.entries_of(topic.id)),
+                bytes: total_bytes(point.entries_of(topic.id).iter().flat_map(PartitionEntry::objects)),
                 stale_partitions,
-                pending_partitions: image.topic_by_name(&request.new_name).map_or(0, |topic| pending(topic)),
-                metadata_version: Some(image.version().0),
+                pending_partitions: image
+                    .topic_by_name(&request.new_name)
+                    .map_or(0, |topic| pending_partitions_of(topic)),
+                metadata_version: Some(image.version()),
             })
         })
     }
 
-    pub(super) async fn commit_cluster_restore(&self, key: &str) -> Result<u64, BrokerError> {
-        let id = RestorePointId::parse(key)
-            .ok_or_else(|| BrokerError::invalid_request("the call names no restore point"))?;
+    pub(super) async fn commit_cluster_restore(
+        &self,
+        id: RestorePointId,
+    ) -> Result<MetadataVersion, BrokerError> {
         let saved = metadata_of(&*self.archive()?.point(id).await?)?;
-        Ok(self.cluster.propose(&self.plan(&saved, id)?).await?.version.0)
+        Ok(self.cluster.propose(&self.plan(&saved, id)?).await?.version)
     }
 
-    async fn last_consistent(&self, point: &RestorePoint) -> Result<Option<RestorePointId>, BrokerError> {
-        let Some(id) = RestorePointId::parse(&point.last_consistent) else { return Ok(None) };
-        Ok(self.list_points(Some(id.cluster)).await?.contains(&id).then_some(id))
+    async fn download_chosen(&self, id: RestorePointId) -> Result<Chosen, BrokerError> {
+        let point = self.archive()?.point(id).await?;
+        let saved = metadata_of(&point)?;
+        let mut last_consistent = point.last_consistent;
+        if let Some(earlier) = last_consistent
+            && !self.list_points(Some(earlier.cluster)).await?.contains(&earlier)
+        {
+            last_consistent = None;
+        }
+        Ok(Chosen { point, saved, last_consistent })
+    }
+
+    /// Does nothing if an earlier call has created the topic.
+    async fn create_restored_topic(
+        &self,
+        request: &RestoreTopic,
+        point: RestorePointId,
+        saved: &MetadataImage,
+        topic: &TopicRecord,
+    ) -> Result<(), BrokerError> {
+        let image = self.cluster.image();
+        let source =
+            RestoredFrom { point, topic: topic.id, partitions: topic.partition_count(), with_cluster: None };
+        if let Some(present) = image.topic_by_name(&request.new_name) {
+            if present.restored_from == Some(source) && has_settings(present, &request.configs) {
+                return Ok(());
+            }
+            let message = format!(
+                "topic '{}' exists: restore it under another name with --as, or delete it first",
+                present.name
+            );
+            return Err(BrokerError::new(ErrorCode::TopicAlreadyExists, message));
+        }
+        check_level(&image, saved)?;
+        let (placement, mut overrides) =
+            restored_topic(&image, saved, topic, self.random.next_u64()).map_err(|error| refused(&error))?;
+        overrides.extend(request.configs.clone());
+        let change = BackupChange::RestoreTopic {
+            topic: TopicId::draw(&*self.random),
+            name: request.new_name.clone(),
+            placement,
+            overrides,
+            at: self.clock.now(),
+            source,
+        };
+        self.propose(change).await
     }
 
     fn plan(&self, saved: &MetadataImage, id: RestorePointId) -> Result<MetadataCommand, BrokerError> {
@@ -214,7 +241,7 @@ impl Backups {
 
 /// Only the operator knows which is worse: half a transaction, or the loss of all records since a consistent point.
 fn torn(id: RestorePointId, last_consistent: Option<RestorePointId>) -> BrokerError {
-    let options = |id: RestorePointId| format!("--point {} --at {}", id.number, id.at.0);
+    let options = |id: RestorePointId| format!("--point {} --at {}", id.number, id.at);
     let instead = match last_consistent {
         Some(earlier) => {
             format!("choose the consistent point of {} with {}", earlier.at.date(), options(earlier))
@@ -250,15 +277,11 @@ fn has_settings(topic: &TopicRecord, settings: &ConfigOverrides) -> bool {
 }
 
 /// Counts the partitions that did not answer for the point.
-fn stale(point: &RestorePoint, topic: &TopicRecord) -> usize {
+fn stale_partitions_of(point: &RestorePoint, topic: &TopicRecord) -> usize {
     let answered = point.entries_of(topic.id).iter().filter(|entry| !entry.is_stale).count();
     topic.partitions.len().saturating_sub(answered)
 }
 
-fn pending(topic: &TopicRecord) -> usize {
+fn pending_partitions_of(topic: &TopicRecord) -> usize {
     topic.partitions.iter().filter(|partition| partition.phase == PartitionPhase::Creating).count()
-}
-
-fn bytes_of(entries: &[PartitionEntry]) -> u64 {
-    entries.iter().flat_map(PartitionEntry::objects).map(|object| object.file.size).sum()
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use highwater_controller::FeatureLevel;
 use highwater_partition::{Partition, PartitionError};
 use highwater_types::dynamic_settings::DISK_NEARLY_FULL;
 use highwater_types::wording::bytes;
@@ -11,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Backups, Work};
 
-/// One writes to the disk while the other waits for the bucket. Each has an object in memory.
+/// One download writes to the disk while the other waits for the bucket. Each has an object in memory.
 const CONCURRENT_DOWNLOADS: usize = 2;
 /// A crash discards the downloads since the last checkpoint, and an idle node takes none by itself.
 const UNSAVED_TIME_MAX: Duration = Duration::from_secs(10);
@@ -33,7 +32,7 @@ impl Backups {
 
     /// Returns this node's replicas of the partitions whose return has not ended. Older nodes would drop the records again.
     pub(super) fn returning(&self) -> Vec<Partition> {
-        if !self.cluster.image().has_level(FeatureLevel::BUCKET_FORMAT_2) {
+        if !self.has_format_2() {
             return Vec::new();
         }
         self.replicas.partitions().into_iter().filter(Partition::is_returning).collect()
@@ -49,7 +48,7 @@ impl Backups {
         for (partition, outcome) in due.iter().zip(&outcomes) {
             match outcome {
                 Ok(()) | Err(PartitionError::Overtaken) => {}
-                Err(error) => problem = Some(self.describe_failure_of(partition.id(), error)),
+                Err(error) => problem = Some(self.describe_failure(partition.id(), error)),
             }
         }
         self.note(Work::Return, problem);

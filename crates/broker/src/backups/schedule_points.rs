@@ -3,28 +3,37 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_controller::MetadataImage;
+use highwater_archive::{Call, PointRequest};
+use highwater_controller::{ClaimId, MetadataImage};
 use highwater_types::dynamic_settings::BACKUP_INTERVAL;
 use highwater_types::{RestorePointId, TimestampMs};
 use tokio::time::timeout;
 
-use super::calls::{Action, WantedPoint};
 use super::check_bucket::is_needed;
 use super::draft::Draft;
 use super::{Backups, RETRY_PAUSE, Work};
 use crate::error::BrokerError;
 
+/// A point that an operator waits for. Of two, the greater one serves both.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct WantedPoint {
+    pub(super) is_full: bool,
+    /// The earliest time that the point may have, by the metadata leader's clock.
+    pub(super) since: TimestampMs,
+}
+
 impl WantedPoint {
     /// Returns the claim that a full point has yet to make. It comes from the request, so that a later leader of the
     /// metadata sees that the partitions have dropped their objects, and keeps the new ones.
-    pub(super) fn new_claim(self, current: Option<u64>) -> Option<u64> {
-        Some(self.since_ms.unsigned_abs()).filter(|claim| self.is_full && Some(*claim) != current)
+    pub(super) fn new_claim(self, current: Option<ClaimId>) -> Option<ClaimId> {
+        let claim = ClaimId(self.since.0.unsigned_abs());
+        (self.is_full && current != Some(claim)).then_some(claim)
     }
 
     fn exists(self, image: &MetadataImage) -> bool {
         let records = image.backup();
         let at = if self.is_full { records.full_at } else { records.newest.map(|newest| newest.at) };
-        at >= Some(TimestampMs(self.since_ms))
+        at >= Some(self.since)
     }
 }
 
@@ -43,34 +52,39 @@ impl Backups {
             self.require_bucket()?;
             self.cluster.refresh().await?;
             let image = self.cluster.image();
-            if !(image.settings().is_backup_enabled() || is_full && image.backup().claim.is_some()) {
+            // A cluster with only tiered topics needs a full point too, after it has lost its bucket.
+            let renews_claim = is_full && image.backup().claim.is_some();
+            if !image.settings().is_backup_enabled() && !renews_claim {
                 return Err(BrokerError::invalid_request(
                     "backup is off: `highwater cluster set backup.enable=true` turns it on",
                 ));
             }
-            let wanted = WantedPoint { since_ms: since.map_or(0, |since| since.0), is_full };
-            let since = TimestampMs(self.call_metadata_leader(Action::WantPoint(wanted)).await?.since_ms);
-            Ok((
-                since,
-                image.backup().newest.filter(|_| WantedPoint { since_ms: since.0, is_full }.exists(&image)),
-            ))
+            // Between nodes, the time 0 stands for now.
+            let request = PointRequest { since: since.filter(|since| *since != TimestampMs(0)), is_full };
+            let since: TimestampMs = self.call_metadata_leader(Call::WantPoint(request)).await?;
+            let exists = WantedPoint { is_full, since }.exists(&image);
+            Ok((since, if exists { image.backup().newest } else { None }))
         })
     }
 
-    pub(super) fn want_point(&self, mut wanted: WantedPoint) -> i64 {
-        if wanted.since_ms == 0 {
-            let newest = self.cluster.image().backup().newest;
-            wanted.since_ms = newest.map_or(0, |newest| newest.at.0).max(self.clock.now().0) + 1;
-        }
-        // Callers repeat their calls, so one may wait for a full point that is under way.
-        let (mut known, image) = (self.wanted.lock(), self.cluster.image());
-        if known.is_none_or(|known| {
-            known.exists(&image) || (known.is_full, known.since_ms) < (wanted.is_full, wanted.since_ms)
-        }) {
+    /// Returns the earliest time that the point will have.
+    pub(super) fn want_point(&self, request: PointRequest) -> TimestampMs {
+        let since = request.since.unwrap_or_else(|| self.time_after_newest_point());
+        let wanted = WantedPoint { is_full: request.is_full, since };
+        let mut known = self.wanted.lock();
+        let image = self.cluster.image();
+        // A lesser request does not replace one that is under way. Its caller repeats the call.
+        if known.is_none_or(|known| known.exists(&image) || known < wanted) {
             *known = Some(wanted);
             self.point_wanted.notify_one();
         }
-        wanted.since_ms
+        since
+    }
+
+    /// Returns a time that no recorded point has reached, even if the previous leader's clock was ahead.
+    fn time_after_newest_point(&self) -> TimestampMs {
+        let newest = self.cluster.image().backup().newest.map_or(TimestampMs(0), |newest| newest.at);
+        TimestampMs(newest.max(self.clock.now()).0 + 1)
     }
 
     pub(super) fn time_to_next_point(&self) -> Duration {
@@ -90,19 +104,22 @@ impl Backups {
     }
 
     pub(super) async fn take_points(&self, every: Duration) {
-        let mut draft = Draft::default();
+        let mut draft: Option<Draft> = None;
         loop {
-            let (image, left) = (self.cluster.image(), self.time_to_next_point());
+            let image = self.cluster.image();
+            let left = self.time_to_next_point();
             let wanted = self.wanted.lock().filter(|wanted| !wanted.exists(&image));
+            let takes_points = self.archive().is_ok()
+                && self.leads_metadata()
+                && (image.backup().claim.is_some() || is_needed(&image));
             let mut pause = left.min(every);
-            if self.archive().is_err()
-                || !self.leads_metadata()
-                || image.backup().claim.is_none() && !is_needed(&image)
-            {
+            if !takes_points {
                 self.note(Work::RestorePoint, None);
-                (pause, draft) = (every, Draft::default());
+                // Another leader may go on with the draft in the bucket.
+                draft = None;
+                pause = every;
             } else if left.is_zero() || wanted.is_some() {
-                let taken = self.take_point(wanted.unwrap_or_default(), &mut draft).await;
+                let taken = self.take_point(wanted, &mut draft).await;
                 pause = if taken.is_ok() { RETRY_PAUSE } else { every };
                 self.note(
                     Work::RestorePoint,

@@ -3,76 +3,55 @@
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_archive::Transfers;
+use highwater_archive::{BucketReport, Call, Transfers};
 use highwater_controller::FeatureLevel;
 use highwater_types::dynamic_settings::BACKUP_INTERVAL;
 use highwater_types::{NodeId, RestorePointId};
-use prost::Message;
 use tokio::time::timeout;
 
-use super::calls::Action;
 use super::check_bucket::is_needed;
 use super::{Backups, Work};
 
+/// An operator gets the status at once, without the nodes that hang.
 const REPORT_WAIT: Duration = Duration::from_secs(1);
+/// Keeps the status short. `highwater backup verify` names all lost objects of a point.
 const LOSSES_NAMED_MAX: usize = 3;
-
-/// What one node says about the bucket, and about the partitions that it leads.
-#[derive(Clone, PartialEq, Message)]
-pub struct BucketReport {
-    /// Size of the records whose upload is due.
-    #[prost(uint64, tag = "1")]
-    pub backlog_bytes: u64,
-    /// Size of the records that only the bucket has.
-    #[prost(uint64, tag = "2")]
-    pub cold_bytes: u64,
-    /// Size of the objects that a restore has yet to copy.
-    #[prost(uint64, tag = "3")]
-    pub borrowed_bytes: u64,
-    /// What fails now.
-    #[prost(string, repeated, tag = "4")]
-    pub problems: Vec<String>,
-    /// Describes some of the objects that were found missing or damaged.
-    #[prost(string, repeated, tag = "5")]
-    pub lost_objects: Vec<String>,
-    /// Size of the restored records that the node has yet to download, also as a follower.
-    #[prost(uint64, tag = "20")]
-    pub returning_bytes: u64,
-    /// Number of its replicas whose partitions wait for restored records on any node.
-    #[prost(uint32, tag = "21")]
-    pub returning_replicas: u32,
-}
 
 /// The cluster's use of its bucket.
 #[derive(Debug, Clone)]
 pub struct BackupStatus {
-    /// Of this cluster.
+    /// The name under which other clusters find its restore points.
     pub cluster_name: String,
-    /// Of this node. Empty if it has none.
+    /// The address of this node's bucket. Empty if it has none.
     pub bucket: String,
-    /// `None` while backup is off.
+    /// The time between two restore points. `None` while backup is off.
     pub interval: Option<Duration>,
-    /// With its age.
+    /// The newest restore point, and its age.
     pub newest: Option<(RestorePointId, Duration)>,
     /// Number of partitions that did not answer for the newest point.
     pub stale_partitions: u32,
     /// Whether the folder of another cluster may still be needed.
     pub needs_source: bool,
-    /// Of this node.
+    /// This node's traffic with the bucket.
     pub transfers: Transfers,
-    /// This node's comes first.
+    /// This node's report comes first.
     pub reports: Vec<(NodeId, BucketReport)>,
 }
 
 impl Backups {
     /// Has only this node's report. Returns `None` if it neither has a bucket nor needs one.
     pub fn local_status(&self) -> Option<BackupStatus> {
-        let (image, archive) = (self.cluster.image(), self.archive().ok());
-        let (records, settings) = (image.backup(), image.settings());
+        let image = self.cluster.image();
+        let archive = self.archive().ok();
+        let records = image.backup();
+        let settings = image.settings();
+        if archive.is_none() && records.claim.is_none() && !is_needed(&image) {
+            return None;
+        }
         let age = |point: RestorePointId| {
             Duration::from_millis(self.clock.now().0.saturating_sub(point.at.0).max(0).unsigned_abs())
         };
-        (archive.is_some() || records.claim.is_some() || is_needed(&image)).then(|| BackupStatus {
+        Some(BackupStatus {
             cluster_name: self.own_name(),
             bucket: archive.map(|archive| archive.address()).unwrap_or_default(),
             interval: settings.is_backup_enabled().then(|| settings.duration_of_cluster(BACKUP_INTERVAL)),
@@ -87,15 +66,22 @@ impl Backups {
     /// Like [`Backups::local_status`], with the reports of all nodes that answer.
     pub fn backup_status(&self) -> BoxFuture<'_, Option<BackupStatus>> {
         Box::pin(async move {
-            let (mut status, image) = (self.local_status()?, self.cluster.image());
-            let mut others: Vec<_> = image.nodes().map(|node| node.id).collect();
-            others.retain(|node| *node != self.cluster.node() && image.has_level(FeatureLevel::BUCKET));
-            let ask = |node| async move {
-                Some((node, timeout(REPORT_WAIT, self.call(node, Action::Report(()))).await.ok()?.ok()?.report))
-            };
-            status.reports.extend(join_all(others.into_iter().map(ask)).await.into_iter().flatten());
+            let mut status = self.local_status()?;
+            let image = self.cluster.image();
+            // Older nodes do not know the call.
+            if image.has_level(FeatureLevel::BUCKET) {
+                let mut others: Vec<_> = image.nodes().map(|node| node.id).collect();
+                others.retain(|node| *node != self.cluster.node());
+                let reports = join_all(others.into_iter().map(|node| self.report_of(node))).await;
+                status.reports.extend(reports.into_iter().flatten());
+            }
             Some(status)
         })
+    }
+
+    async fn report_of(&self, node: NodeId) -> Option<(NodeId, BucketReport)> {
+        let answer = timeout(REPORT_WAIT, self.call::<BucketReport>(node, Call::Report)).await.ok()?;
+        Some((node, answer.ok()?))
     }
 
     pub(super) fn report(&self) -> BucketReport {

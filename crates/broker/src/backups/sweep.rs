@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_archive::{ObjectKey, PartitionEntry, RestorePoint, Roots};
-use highwater_controller::{BackupChange, FeatureLevel, MetadataImage, PartitionPhase, Pin};
+use highwater_controller::{BackupChange, MetadataImage, PartitionPhase, Pin};
 use highwater_types::dynamic_settings::BACKUP_RETENTION;
-use highwater_types::{ClusterId, Gather as _, RestorePointId, TopicId, mutant};
+use highwater_types::{Gather as _, RestorePointId, TopicId, mutant};
 use tokio::time::sleep;
 
 use super::detect_fork::Folder;
@@ -22,14 +22,17 @@ impl Backups {
     pub(super) async fn sweep(&self, every: Duration) {
         let Ok(archive) = self.archive() else { return };
         let folder = archive.cluster().to_string();
-        let (mut search, mut swept) = (GarbageSearch::new(archive, &folder), None);
+        let mut search = GarbageSearch::new(archive, &folder);
+        let mut swept = None;
         self.announce_start(every).await;
         loop {
             let newest = self.cluster.image().backup().newest;
             if !self.leads_metadata() || self.knows_of_fork() {
                 search.points.clear();
                 self.note(Work::Sweep, None);
-            } else if let Some(point) = newest.filter(|_| newest != swept) {
+            } else if let Some(point) = newest
+                && newest != swept
+            {
                 let failure = self.sweep_once(point, &mut search).await.err();
                 match failure {
                     None => swept = newest,
@@ -63,10 +66,12 @@ impl Backups {
         if self.update_points(newest, &mut search.points).await? == Folder::Forked {
             return self.report_fork().await;
         }
-        let Some((oldest, point)) = self.oldest_to_retain(newest, &search.points).await? else { return Ok(()) };
-        let (saved, mut pins) = (metadata_of(&point)?, self.cluster.image().backup().pins.clone());
-        pins.retain(|topic, pin| needs_no_pin(oldest.cluster, &point, &saved, *topic, pin));
-        self.propose(BackupChange::Expire { oldest, unpinned: pins.into_keys().collect() }).await?;
+        let Some(point) = self.oldest_to_retain(newest, &search.points).await? else { return Ok(()) };
+        let oldest = point.id;
+        let saved = metadata_of(&point)?;
+        let mut needless = self.cluster.image().backup().pins.clone();
+        needless.retain(|topic, pin| needs_no_pin(&point, &saved, *topic, pin));
+        self.propose(BackupChange::Expire { oldest, unpinned: needless.into_keys().collect() }).await?;
         // The pins must be from the same version as the oldest point.
         let records = Arc::clone(self.cluster.image().backup());
         if records.oldest != Some(oldest) {
@@ -75,12 +80,16 @@ impl Backups {
         let point = if mutant!(SweptByNewestPoint) { archive.point(newest).await? } else { point };
         let topics =
             saved.topics().map(|topic| topic.id).chain(saved.deleted_topics().map(|deleted| deleted.topic));
-        let mut roots = Roots::new(oldest, &point, saved.version().0, topics.gather());
+        let mut roots = Roots::new(oldest, &point, saved.version(), topics.gather());
         for Pin { source, .. } in records.pins.values() {
             roots.pin(&*archive.point(source.point).await?);
         }
         let garbage = search.advance(&roots, &point).await?;
-        // After the search, because another history stamps before it uploads.
+        assert!(
+            !point.objects().any(|object| garbage.contains(object.stored_key())),
+            "the sweep would delete an object of {oldest} (B4)"
+        );
+        // The folder is checked after the search, because another history stamps before it uploads.
         if garbage.is_empty() || self.check_folder().await? == Folder::Forked {
             return Ok(());
         }
@@ -98,7 +107,7 @@ impl Backups {
         points: &mut BTreeSet<RestorePointId>,
     ) -> Result<Folder, BrokerError> {
         let archive = self.archive()?;
-        if !points.is_empty() && self.cluster.image().has_level(FeatureLevel::BUCKET_FORMAT_2) {
+        if !points.is_empty() && self.has_format_2() {
             let mut point = newest;
             while points.insert(point) {
                 point = predecessor(archive, point).await?.unwrap_or(point);
@@ -107,9 +116,10 @@ impl Backups {
         }
         *points = archive.points(newest.cluster).await?.into_iter().gather();
         // Only its points show a history whose build has no stamps.
-        let highest = points.last().map_or(0, |last| last.number);
+        let highest = points.last().map(|last| last.number);
         self.cluster.refresh().await?;
-        Ok(if highest > self.cluster.image().backup().next_number() { Folder::Forked } else { Folder::Own })
+        let next = self.cluster.image().backup().next_number();
+        Ok(if highest > Some(next) { Folder::Forked } else { Folder::Own })
     }
 
     /// Returns the predecessor of the first point within the retention, or the last consistent point if that is older and
@@ -118,44 +128,41 @@ impl Backups {
         &self,
         newest: RestorePointId,
         points: &BTreeSet<RestorePointId>,
-    ) -> Result<Option<(RestorePointId, Arc<RestorePoint>)>, BrokerError> {
-        let (archive, image) = (self.archive()?, self.cluster.image());
-        // Counted from the newest point, so that nothing expires while backups fail.
-        let since = newest.at.0.saturating_sub_unsigned(image.settings().number_of_cluster(BACKUP_RETENTION));
+    ) -> Result<Option<Arc<RestorePoint>>, BrokerError> {
+        let archive = self.archive()?;
+        let image = self.cluster.image();
+        // The retention counts from the newest point, so that nothing expires while backups fail.
+        let since = newest.at.before(image.settings().duration_of_cluster(BACKUP_RETENTION));
         let is_kept = |point: &RestorePointId| {
             point.is_restorable
-                && point.at.0 >= since
+                && point.at >= since
                 && point.number < newest.number
                 && image.backup().retains(*point)
         };
         let first = points.iter().copied().find(is_kept).unwrap_or(newest);
         let by_age = predecessor(archive, first).await?.filter(|oldest| points.contains(oldest));
-        let consistent = RestorePointId::parse(
-            &Arc::clone(archive).download_point(newest).await?.last_consistent,
-        )
-        .filter(|point| newest.is_restorable && points.contains(point) && image.backup().retains(*point));
-        match by_age.map(|by_age| consistent.filter(|point| point.number < by_age.number).unwrap_or(by_age)) {
-            Some(oldest) => Ok(Some((oldest, Arc::clone(archive).download_point(oldest).await?))),
-            None => Ok(None),
+        let last_consistent = Arc::clone(archive).download_point(newest).await?.last_consistent;
+        let Some(mut oldest) = by_age else { return Ok(None) };
+        if let Some(consistent) = last_consistent
+            && newest.is_restorable
+            && consistent.number < oldest.number
+            && points.contains(&consistent)
+            && image.backup().retains(consistent)
+        {
+            oldest = consistent;
         }
+        Ok(Some(Arc::clone(archive).download_point(oldest).await?))
     }
 }
 
 /// Returns whether, as of a point, a restored topic has only objects of its own or is gone for good (B5).
-fn needs_no_pin(
-    cluster: ClusterId,
-    point: &RestorePoint,
-    saved: &MetadataImage,
-    topic: TopicId,
-    pin: &Pin,
-) -> bool {
+fn needs_no_pin(point: &RestorePoint, saved: &MetadataImage, topic: TopicId, pin: &Pin) -> bool {
     let Some(record) = saved.topic(topic) else {
-        return saved.deleted_topic(topic).is_none() && pin.since <= saved.version().0;
+        return saved.deleted_topic(topic).is_none() && pin.since <= saved.version();
     };
     let is_own = |entry: &PartitionEntry| {
-        entry.partition().is_some_and(|id| {
-            entry.manifest.objects.iter().all(|object| object.key.starts_with(&ObjectKey::prefix(cluster, id)))
-        })
+        let prefix = ObjectKey::prefix(point.id.cluster, entry.id);
+        entry.manifest.objects.iter().all(|object| object.key.starts_with(&prefix))
     };
     let entries = point.entries_of(topic);
     entries.len() == record.partitions.len()

@@ -4,17 +4,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_archive::{PartitionEntry, RestorePoint};
-use highwater_controller::{BackupChange, FeatureLevel, MetadataImage, PartitionPhase, codec};
+use highwater_archive::{PartitionEntry, RestorePoint, Step};
+use highwater_controller::{BackupChange, ClaimId, FeatureLevel, MetadataImage, PartitionPhase, codec};
 use highwater_transactions::TransactionFilter;
 use highwater_types::topic_name::GROUPS_TOPIC;
 use highwater_types::{RestorePointId, TimestampMs, TopicId};
 use tokio::time::timeout;
 
-use super::calls::{Step, WantedPoint};
+use super::ask_leaders::{ANSWER_WAIT, Entries, partitions_of};
 use super::cut::Cut;
 use super::draft::Draft;
-use super::gather::{ANSWER_WAIT, Entries, partitions_of};
+use super::schedule_points::WantedPoint;
 use super::{Backups, metadata_of, unavailable};
 use crate::error::BrokerError;
 
@@ -31,57 +31,80 @@ struct Contents {
 }
 
 impl Backups {
-    pub(super) async fn take_point(&self, wanted: WantedPoint, draft: &mut Draft) -> Result<(), BrokerError> {
+    /// `wanted` is `None` for a point that only the interval asks for. `draft` outlives an attempt that fails.
+    pub(super) async fn take_point(
+        &self,
+        wanted: Option<WantedPoint>,
+        draft: &mut Option<Draft>,
+    ) -> Result<(), BrokerError> {
         self.prepare_bucket(wanted).await?;
-        let (archive, before) = (self.archive()?, self.cluster.image());
-        let (number, is_restorable) = (before.backup().next_number(), before.settings().is_backup_enabled());
-        let previous = self.previous_point(before.backup().newest, wanted.is_full).await?;
-        let Contents { at, image, entries, stale_partitions, is_consistent } = if is_restorable {
-            self.load_draft(draft, number).await?;
-            self.capture_all(draft, &previous).await?
+        let before = self.cluster.image();
+        let number = before.backup().next_number();
+        let is_restorable = before.settings().is_backup_enabled();
+        let is_full = wanted.is_some_and(|wanted| wanted.is_full);
+        let mut previous = self.previous_point(before.backup().newest).await?;
+        if is_full && let Some(previous) = &mut previous {
+            // A full point must not use the objects of an earlier one.
+            previous.partitions.clear();
+        }
+        let contents = if is_restorable {
+            let current = match draft.take() {
+                Some(kept) if kept.number == number => kept,
+                _ => self.load_draft(number).await?,
+            };
+            self.capture_all(draft.insert(current), previous.as_ref()).await?
         } else {
-            let (at, entries) =
-                (self.clock.now(), self.gather(Step::Inventory.into(), partitions_of(&before)).await?);
-            Contents { at, image: Arc::clone(&before), entries, stale_partitions: 0, is_consistent: false }
+            self.take_inventory(Arc::clone(&before)).await?
         };
         let id = RestorePointId {
-            cluster: archive.cluster(),
+            cluster: self.archive()?.cluster(),
             number,
-            at: at.max(TimestampMs(wanted.since_ms)),
+            at: wanted.map_or(contents.at, |wanted| wanted.since.max(contents.at)),
             nonce: self.random.next_u64() as u32,
             is_restorable,
         };
+        let image = Arc::clone(&contents.image);
+        let point = self.compose(id, contents, &before, previous.as_ref()).await;
+        self.stamp().await?;
+        self.archive()?.put(&id.to_string(), vec![point.encode_object()]).await?;
+        let self_contained_at = is_self_contained(&point, &image).then_some(image.version());
+        let stale_partitions = point.stale_partitions;
+        self.propose(BackupChange::RecordPoint { point: id, stale_partitions, is_full, self_contained_at })
+            .await
+    }
+
+    /// Adds what a point inherits from its predecessor. `before` is the metadata with which the attempt began.
+    async fn compose(
+        &self,
+        id: RestorePointId,
+        contents: Contents,
+        before: &MetadataImage,
+        previous: Option<&RestorePoint>,
+    ) -> RestorePoint {
+        let Contents { image, entries, stale_partitions, is_consistent, .. } = contents;
         // An earlier point may have seen transactions that have expired since.
-        let may_tear_transactions = is_restorable
+        let had_transactions = previous.is_some_and(|previous| previous.may_tear_transactions);
+        let may_tear_transactions = id.is_restorable
             && !is_consistent
             && before.has_level(FeatureLevel::BUCKET_FORMAT_2)
-            && (previous.may_tear_transactions || self.may_have_transactions().await);
-        let point = RestorePoint {
-            key: id.to_string(),
-            previous: before.backup().newest.map(|newest| newest.to_string()).unwrap_or_default(),
+            && (had_transactions || self.may_have_transactions().await);
+        let last_consistent = match previous {
+            _ if is_consistent => None,
+            Some(previous) if previous.is_consistent => Some(previous.id),
+            Some(previous) => previous.last_consistent,
+            None => None,
+        };
+        RestorePoint {
+            id,
+            previous: before.backup().newest,
             metadata: codec::encode_snapshot(&image),
             partitions: entries.into_values().collect(),
-            deleted_topics: deleted_topics(&previous, &image),
+            deleted_topics: previous.map(|previous| deleted_topics(previous, &image)).unwrap_or_default(),
             stale_partitions,
             is_consistent,
+            last_consistent,
             may_tear_transactions,
-            last_consistent: match (is_consistent, previous.is_consistent) {
-                (true, _) => String::new(),
-                (false, true) => previous.key,
-                (false, false) => previous.last_consistent,
-            },
-        };
-        self.stamp().await?;
-        archive.put(&point.key, vec![point.encode_object()]).await?;
-        let self_contained_at = is_self_contained(id, &point, &image).then_some(image.version().0);
-        self.propose(BackupChange::RecordPoint {
-            point: id,
-            stale_partitions,
-            is_full: wanted.is_full,
-            self_contained_at,
-        })
-        .await
-        .map(drop)
+        }
     }
 
     /// Also true if a coordinator does not answer, because its transactions are then unknown.
@@ -90,51 +113,57 @@ impl Backups {
         !listed.is_ok_and(|list| list.transactions.is_empty() && list.errors.is_empty())
     }
 
-    /// An inventory or a lost point counts as empty. A full point must not use the objects of an earlier one.
-    async fn previous_point(
-        &self,
-        id: Option<RestorePointId>,
-        is_full: bool,
-    ) -> Result<RestorePoint, BrokerError> {
-        let Some(id) = id else { return Ok(RestorePoint::default()) };
-        let mut point = match Arc::clone(self.archive()?).download_point(id).await {
-            Err(error) if error.lost_object().is_some() => RestorePoint::default(),
-            found => Arc::unwrap_or_clone(found?),
+    /// Returns `None` for a lost point. Of an inventory, only its last consistent point counts.
+    async fn previous_point(&self, id: Option<RestorePointId>) -> Result<Option<RestorePoint>, BrokerError> {
+        let Some(id) = id else { return Ok(None) };
+        let point = match Arc::clone(self.archive()?).download_point(id).await {
+            Err(error) if error.lost_object().is_some() => return Ok(None),
+            found => found?,
         };
-        if !id.is_restorable {
-            return Ok(RestorePoint { last_consistent: point.last_consistent, ..RestorePoint::default() });
-        }
-        point.partitions.retain(|_| !is_full);
-        Ok(point)
+        Ok(Some(if id.is_restorable {
+            Arc::unwrap_or_clone(point)
+        } else {
+            RestorePoint { last_consistent: point.last_consistent, ..RestorePoint::new(id) }
+        }))
     }
 
-    async fn prepare_bucket(&self, wanted: WantedPoint) -> Result<(), BrokerError> {
+    /// Claims the bucket for the first point and for a full one, and checks that this node's bucket has the claim.
+    async fn prepare_bucket(&self, wanted: Option<WantedPoint>) -> Result<(), BrokerError> {
         let claim = self.cluster.image().backup().claim;
-        let new_claim = wanted.new_claim(claim);
-        if new_claim.is_some() {
-            // Before the claim, which lets local retention go on.
+        if let Some(new_claim) = wanted.and_then(|wanted| wanted.new_claim(claim)) {
+            // The manifests must drop their objects first, because the claim lets local retention go on.
             let partitions = partitions_of(&self.cluster.image());
-            if partitions.len() != self.gather(Step::StartOver.into(), partitions).await?.len() {
+            if partitions.len() != self.gather(Step::StartOver, partitions).await?.len() {
                 return Err(unavailable("a full restore point needs a leader for each partition"));
             }
-        }
-        if new_claim.is_some() || claim.is_none() {
-            self.claim(new_claim.unwrap_or_else(|| self.random.next_u64()), claim).await?;
+            self.claim(new_claim, claim).await?;
+        } else if claim.is_none() {
+            self.claim(ClaimId(self.random.next_u64()), None).await?;
         }
         self.check_claim().await
     }
 
-    async fn capture_all(&self, draft: &mut Draft, previous: &RestorePoint) -> Result<Contents, BrokerError> {
+    async fn take_inventory(&self, image: Arc<MetadataImage>) -> Result<Contents, BrokerError> {
+        let at = self.clock.now();
+        let entries = self.gather(Step::Inventory, partitions_of(&image)).await?;
+        Ok(Contents { at, image, entries, stale_partitions: 0, is_consistent: false })
+    }
+
+    async fn capture_all(
+        &self,
+        draft: &mut Draft,
+        previous: Option<&RestorePoint>,
+    ) -> Result<Contents, BrokerError> {
         for cuts in 1..=CUTS_MAX {
             let at = self.clock.now();
             let Cut { image, shards, mut partitions, has_markers, was_paused } = self.cut().await?;
             self.add_tails(&mut partitions, draft, previous);
             let Some(mut entries) = self.gather_uploads(partitions, draft).await? else { continue };
             entries.extend(shards);
-            let (now, missing) = (self.cluster.image(), image.partitions().map(|(id, ..)| id));
-            let (stale, deleted): (Vec<_>, Vec<_>) =
-                missing.filter(|id| !entries.contains_key(id)).partition(|id| now.partition(*id).is_some());
-            // Some programs delete temporary queues all day.
+            let now = self.cluster.image();
+            let missing = image.partitions().map(|(id, ..)| id).filter(|id| !entries.contains_key(id));
+            let (stale, deleted): (Vec<_>, Vec<_>) = missing.partition(|id| now.partition(*id).is_some());
+            // A deleted temporary queue does not repeat the cut, because some programs delete them all day.
             let lacks_topic = deleted.iter().any(|id| !is_temporary(&image, id.topic));
             if lacks_topic && cuts < CUTS_MAX {
                 continue;
@@ -144,9 +173,9 @@ impl Backups {
                 return Err(unavailable("a transaction has ended, but lacks a marker"));
             }
             for id in stale.iter().chain(&deleted) {
-                entries.extend(
-                    previous.entry(*id).map(|entry| (*id, PartitionEntry { is_stale: true, ..entry.clone() })),
-                );
+                if let Some(entry) = previous.and_then(|previous| previous.entry(*id)) {
+                    entries.insert(*id, PartitionEntry { is_stale: true, ..entry.clone() });
+                }
             }
             let is_consistent = was_paused && stale.is_empty() && !lacks_topic;
             return Ok(Contents { at, image, entries, stale_partitions: stale.len() as u32, is_consistent });
@@ -163,26 +192,24 @@ fn is_temporary(image: &MetadataImage, topic: TopicId) -> bool {
     queue.is_some_and(|queue| !queue.is_durable || queue.is_auto_delete || queue.exclusive_to.is_some())
 }
 
-fn is_of_queue(image: &MetadataImage, topic: TopicId) -> bool {
+pub(super) fn is_of_queue(image: &MetadataImage, topic: TopicId) -> bool {
     image.routing().queue_of_topic(topic).is_some_and(|queue| queue.owns_topic)
 }
 
 /// Leaves out queues, because temporary ones would make the list long.
-fn deleted_topics(previous: &RestorePoint, image: &MetadataImage) -> BTreeMap<String, String> {
-    let (mut deleted, before) = (previous.deleted_topics.clone(), metadata_of(previous).unwrap_or_default());
-    let gone = before.topics().filter(|topic| image.topic(topic.id).is_none());
-    let gone = gone.filter(|topic| !is_of_queue(&before, topic.id));
-    deleted.extend(gone.map(|topic| (topic.name.to_string(), previous.key.clone())));
-    deleted.retain(|name, key| {
-        image.topic_by_name(name).is_none()
-            && RestorePointId::parse(key).is_some_and(|id| image.backup().retains(id))
-    });
+fn deleted_topics(previous: &RestorePoint, image: &MetadataImage) -> BTreeMap<String, RestorePointId> {
+    let before = metadata_of(previous).unwrap_or_default();
+    let gone =
+        before.topics().filter(|topic| image.topic(topic.id).is_none() && !is_of_queue(&before, topic.id));
+    let mut deleted = previous.deleted_topics.clone();
+    deleted.extend(gone.map(|topic| (topic.name.to_string(), previous.id)));
+    deleted.retain(|name, point| image.topic_by_name(name).is_none() && image.backup().retains(*point));
     deleted
 }
 
 /// Returns whether the cluster is certain to need nothing in the folder of another one.
-fn is_self_contained(id: RestorePointId, point: &RestorePoint, image: &MetadataImage) -> bool {
-    let own = id.cluster.to_string();
+fn is_self_contained(point: &RestorePoint, image: &MetadataImage) -> bool {
+    let own = point.id.cluster.to_string();
     let mut may_return = image.deleted_topics().filter_map(|deleted| deleted.restorable.as_ref());
     point.objects().all(|object| object.key.starts_with(&own))
         && may_return.all(|topic| topic.restored_from.is_none() && !topic.config.is_remote_storage_enabled)

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use highwater_archive::Uplink;
 use highwater_partition::{Archiver, PartitionError};
 use highwater_types::dynamic_settings::CLEANER_MEMORY;
 use highwater_types::{ErrorCode, PartitionId};
@@ -23,7 +22,8 @@ impl Backups {
             } else if !due.iter().any(|archiver| archiver.partition().config().is_tiered()) {
                 self.note(Work::Stamp, None);
             } else if stamp_due <= Instant::now() {
-                // Also before uploads, so that a running copy of the disks stops deleting. They go on without a stamp.
+                // A stamp also precedes uploads, so that a running copy of the disks stops deleting. If it fails, the
+                // uploads go on.
                 let failure = self.stamp_uploads(&due).await.err();
                 self.note(
                     Work::Stamp,
@@ -33,16 +33,20 @@ impl Backups {
             }
             due.retain(Archiver::is_due);
             let steps: Vec<_> = due.iter().map(Archiver::advance).collect();
-            // Small objects neither fill a slow link, nor show that it is fast.
-            let uplink = self.archive().ok().map(|archive| archive.uplink());
-            let uplink = uplink
-                .filter(|uplink| due.iter().any(|archiver| archiver.backlog_bytes() > uplink.object_bytes()));
-            let concurrency = uplink.map_or(CONCURRENT_TRANSFERS, Uplink::concurrency);
+            let concurrency = self.upload_concurrency(&due);
             let outcomes = stream::iter(steps).buffered(concurrency).collect().await;
             if !self.note_round(Work::Upload, due, outcomes) {
                 sleep(every).await;
             }
         }
+    }
+
+    /// Follows the link only for large uploads. Small objects neither fill a slow link, nor show that it is fast.
+    fn upload_concurrency(&self, due: &[Archiver]) -> usize {
+        let Ok(archive) = self.archive() else { return CONCURRENT_TRANSFERS };
+        let uplink = archive.uplink();
+        let has_large_uploads = due.iter().any(|archiver| archiver.backlog_bytes() > uplink.object_bytes());
+        if has_large_uploads { uplink.concurrency() } else { CONCURRENT_TRANSFERS }
     }
 
     /// Lets uploaded records leave the nodes. Without a newer stamp, an earlier copy of the disks would take their
@@ -64,7 +68,8 @@ impl Backups {
 
     pub(super) async fn copy_borrowed(&self, every: Duration) {
         loop {
-            let (mut due, mut outcomes) = (self.archivers(), Vec::new());
+            let mut outcomes = Vec::new();
+            let mut due = self.archivers();
             due.retain(|archiver| archiver.borrowed_bytes() > 0);
             if !due.is_empty() && self.check_claim().await.is_ok() {
                 let steps: Vec<_> = due.iter().map(Archiver::copy_borrowed).collect();
@@ -79,7 +84,8 @@ impl Backups {
     /// A pass of compaction may take hours, so this is a task of its own.
     pub(super) async fn rewrite(&self, every: Duration) {
         loop {
-            let (mut open, mut outcomes) = (self.archivers(), Vec::new());
+            let mut outcomes = Vec::new();
+            let mut open = self.archivers();
             open.retain(|archiver| {
                 archiver.partition().manifest().is_some_and(|manifest| manifest.bounds.is_open)
             });
@@ -95,11 +101,13 @@ impl Backups {
     }
 
     async fn rewrite_once(&self, archiver: &Archiver) -> Result<bool, PartitionError> {
-        let (memory, mut hash_key) =
-            (self.cluster.settings().number_on(self.cluster.node(), &CLEANER_MEMORY), [0; 16]);
-        self.random.fill(&mut hash_key);
+        let memory = self.cluster.settings().number_on(self.cluster.node(), &CLEANER_MEMORY);
         let memory = usize::try_from(memory).unwrap_or(usize::MAX);
-        Ok(archiver.compact(memory, hash_key).await? | archiver.merge_small().await?)
+        let mut hash_key = [0; 16];
+        self.random.fill(&mut hash_key);
+        let has_compacted = archiver.compact(memory, hash_key).await?;
+        let has_merged = archiver.merge_small().await?;
+        Ok(has_compacted || has_merged)
     }
 
     /// Returns whether any partition has advanced.
@@ -109,27 +117,19 @@ impl Backups {
         archivers: Vec<Archiver>,
         outcomes: Vec<Result<bool, PartitionError>>,
     ) -> bool {
-        let failed = archivers.iter().zip(&outcomes).find_map(|(archiver, outcome)| {
-            outcome
-                .as_ref()
-                .err()
-                .filter(|error| !passes_by_itself(error))
-                .map(|error| self.describe_failure(archiver, error))
+        let failed = archivers.iter().zip(&outcomes).find_map(|(archiver, outcome)| match outcome {
+            Err(error) if !passes_by_itself(error) => {
+                Some(self.describe_failure(archiver.partition().id(), error))
+            }
+            _ => None,
         });
         self.note(work, failed);
         outcomes.contains(&Ok(true))
     }
 
-    pub(super) fn describe_failure(&self, archiver: &Archiver, error: &PartitionError) -> String {
-        self.describe_failure_of(archiver.partition().id(), error)
-    }
-
-    pub(super) fn describe_failure_of(&self, id: PartitionId, error: &PartitionError) -> String {
-        format!(
-            "{}-{}: {error}",
-            self.cluster.topic_name(id.topic).unwrap_or_else(|| id.topic.to_string()),
-            id.index
-        )
+    pub(super) fn describe_failure(&self, id: PartitionId, error: &PartitionError) -> String {
+        let topic = self.cluster.topic_name(id.topic).unwrap_or_else(|| id.topic.to_string());
+        format!("{topic}-{}: {error}", id.index)
     }
 }
 

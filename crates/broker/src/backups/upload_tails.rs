@@ -6,14 +6,12 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use highwater_archive::{
-    Archive, ArchiveError, ObjectRecord, ObjectWriter, Owner, Pack, PackKey, PartitionEntry, Uplink,
+    Archive, ArchiveError, ObjectRecord, ObjectWriter, Owner, Pack, PackKey, PartitionEntry, StepAnswer, Uplink,
 };
-use highwater_controller::FeatureLevel;
 use highwater_partition::{Capture, CaptureOptions, Packing, PartitionError};
-use highwater_types::PartitionId;
+use highwater_types::{PartitionId, PointNumber};
 use tokio::time::Instant;
 
-use super::calls::Answer;
 use super::{Backups, CONCURRENT_TRANSFERS};
 
 /// After this time, a call begins no further upload, and reports its progress.
@@ -25,15 +23,17 @@ const PACKED_BYTES_MAX: u64 = 1 << 20;
 struct Uploads {
     options: CaptureOptions,
     open: VecDeque<PartitionEntry>,
-    answer: Answer,
+    answer: StepAnswer,
 }
 
 impl Backups {
-    pub(super) async fn upload_tails(&self, point: u64, cut: Vec<PartitionEntry>) -> Answer {
+    pub(super) async fn upload_tails(&self, point: PointNumber, cut: Vec<PartitionEntry>) -> StepAnswer {
         for entry in &cut {
-            self.archiver_of(entry).inspect(|archiver| archiver.await_capture(entry));
+            if let Some(archiver) = self.archiver_of(entry) {
+                archiver.await_capture(entry);
+            }
         }
-        let has_packs = self.cluster.image().has_level(FeatureLevel::BUCKET_FORMAT_2);
+        let has_packs = self.has_format_2();
         let failure = self.check_claim().await.err().map(|error| error.message);
         let options = CaptureOptions {
             point,
@@ -41,7 +41,7 @@ impl Backups {
             until: Instant::now() + CALL_TIME,
         };
         let mut uploads =
-            Uploads { options, open: cut.into(), answer: Answer { failure, ..Answer::default() } };
+            Uploads { options, open: cut.into(), answer: StepAnswer { failure, ..StepAnswer::default() } };
         if let Ok(archive) = self.archive() {
             let before = archive.transfers().uploaded_bytes;
             while !uploads.open.is_empty() && uploads.answer.failure.is_none() {
@@ -51,45 +51,55 @@ impl Backups {
         }
         let Uploads { open, mut answer, .. } = uploads;
         answer.unfinished.extend(open);
-        Answer { is_busy: !answer.unfinished.is_empty(), ..answer }
+        answer.is_busy = !answer.unfinished.is_empty();
+        answer
     }
 
     async fn upload_pack(&self, archive: &Archive, uploads: &mut Uploads) {
         let (mut entries, writers): (Vec<_>, Vec<_>) =
             self.fill_pack(archive.uplink(), uploads).await.into_iter().unzip();
-        let Some(first) = entries.first().and_then(PartitionEntry::partition) else { return };
+        let Some(first) = entries.first().map(|entry| entry.id) else { return };
         match self.put_together(archive, uploads.options.point, first, writers).await {
             Ok(objects) => {
-                entries.iter_mut().zip(objects).for_each(|(entry, object)| entry.tail.extend(object))
+                for (entry, object) in entries.iter_mut().zip(objects) {
+                    entry.tail.extend(object);
+                }
             }
             Err(error) => uploads.answer.failure = Some(error.to_string()),
         }
-        entries.into_iter().for_each(|entry| uploads.open.push_front(entry));
+        // These partitions need one more call to finish their entries.
+        for entry in entries {
+            uploads.open.push_front(entry);
+        }
     }
 
     /// A single object, of the partition `first`, needs no pack, and is then not uploaded again as it ages.
     async fn put_together(
         &self,
         archive: &Archive,
-        point: u64,
+        point: PointNumber,
         first: PartitionId,
         mut writers: Vec<ObjectWriter>,
     ) -> Result<Vec<Option<ObjectRecord>>, ArchiveError> {
         if writers.len() == 1 {
-            let key = archive.new_key(first, Owner::RestorePoint(point), self.cluster.version());
+            let key = archive.new_key(first, Owner::RestorePoint(point), self.metadata_version());
             return Ok(vec![archive.upload(key, writers.remove(0)).await?]);
         }
         let mut pack = Pack::new(PackKey { cluster: archive.cluster(), point, nonce: self.random.next_u64() });
         let objects = writers.into_iter().map(|writer| pack.add(writer)).collect();
         let (key, parts) = pack.finish();
-        archive.put(&key, parts).await.map(|()| objects)
+        archive.put(&key, parts).await?;
+        Ok(objects)
     }
 
     /// Works on the open partitions until their small objects fill a pack, and returns these. A failure lets the running
     /// uploads finish.
     async fn fill_pack(&self, uplink: &Uplink, uploads: &mut Uploads) -> Vec<(PartitionEntry, ObjectWriter)> {
-        let (options, Uploads { open, answer, .. }) = (uploads.options, uploads);
-        let (mut running, mut packed, mut bytes) = (FuturesUnordered::new(), Vec::new(), 0);
+        let options = uploads.options;
+        let Uploads { open, answer, .. } = uploads;
+        let mut running = FuturesUnordered::new();
+        let mut packed = Vec::new();
+        let mut bytes = 0;
         // Without packs, most uploads are too small to fill a link.
         let concurrency =
             || if options.packing == Packing::Off { CONCURRENT_TRANSFERS } else { uplink.concurrency() };
@@ -104,7 +114,7 @@ impl Backups {
             }
             let Some((outcome, archiver, entry)) = running.next().await else { return packed };
             match outcome {
-                Ok(Capture::Done) => answer.partitions.push(entry),
+                Ok(Capture::Done) => answer.done.push(entry),
                 Ok(Capture::Small(writer)) => {
                     bytes += writer.file().size;
                     packed.push((entry, *writer));
@@ -115,7 +125,7 @@ impl Backups {
                     answer.overtaken.push(entry);
                 }
                 Err(error @ PartitionError::Archive(_)) => {
-                    answer.failure = Some(self.describe_failure(&archiver, &error));
+                    answer.failure = Some(self.describe_failure(entry.id, &error));
                     answer.unfinished.push(entry);
                 }
                 Err(error) => {

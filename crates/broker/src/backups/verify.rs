@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_archive::{Archive, ArchiveError, Object, ObjectRecord, PartitionEntry};
+use highwater_archive::{Archive, ArchiveError, Object, ObjectRecord, Step, total_bytes};
 use highwater_controller::MetadataImage;
 use highwater_types::{PartitionId, RestorePointId};
 use tokio::time::Instant;
 
-use super::calls::Step;
+use super::choose_point::Source;
 use super::{Backups, CONCURRENT_TRANSFERS, PointChoice, metadata_of};
 use crate::error::BrokerError;
 
+/// After this time, a call begins no further download, so that it ends within the client's deadline.
 const CALL_TIME: Duration = Duration::from_secs(2);
 /// Keeps an answer small if a whole folder is gone.
 const PROBLEMS_PER_CALL: usize = 1000;
@@ -41,28 +42,34 @@ impl Backups {
     /// Returns an error if the point itself cannot be read, or if the bucket fails.
     pub fn verify(&self, choice: PointChoice, skipped: usize) -> BoxFuture<'_, Result<Verified, BrokerError>> {
         Box::pin(async move {
-            let (id, archive) = (self.choose_point(choice, true).await?, self.archive()?);
+            let id = self.choose_point(choice, Source::AnyCluster).await?;
+            let archive = self.archive()?;
             let cluster_name = self.name_of(id.cluster).await?;
+            // The first call checks the point in the bucket, and not a copy in memory.
             let point = if skipped == 0 {
                 archive.clone().download_point(id).await?
             } else {
                 archive.point(id).await?
             };
-            let (saved, until) = (metadata_of(&point)?, Instant::now() + CALL_TIME);
+            let saved = metadata_of(&point)?;
+            let until = Instant::now() + CALL_TIME;
             let objects: Vec<_> = point
                 .partitions
                 .iter()
-                .flat_map(|entry| entry.objects().map(move |object| (entry, object)))
+                .flat_map(|entry| entry.objects().map(move |object| (entry.id, object)))
                 .collect();
-            let (mut checked_objects, mut problems) = (skipped.min(objects.len()), Vec::new());
+            let mut checked_objects = skipped.min(objects.len());
+            let mut problems = Vec::new();
             let mut affected = BTreeSet::new();
             for some in objects[checked_objects..].chunks(CONCURRENT_TRANSFERS) {
                 let downloads: Vec<_> = some.iter().map(|(_, object)| download(archive, id, object)).collect();
-                for (outcome, (entry, object)) in join_all(downloads).await.into_iter().zip(some) {
+                for (outcome, (partition, object)) in join_all(downloads).await.into_iter().zip(some) {
                     match outcome {
                         Err(error) if error.lost_object().is_some() => {
-                            problems.push(format!("{}: {error}", place_of(&saved, entry, object)));
-                            affected.extend(entry.partition().filter(|_| id.cluster == archive.cluster()));
+                            problems.push(format!("{}: {error}", place_of(&saved, *partition, object)));
+                            if id.cluster == archive.cluster() {
+                                affected.insert(*partition);
+                            }
                         }
                         outcome => drop(outcome?),
                     }
@@ -73,7 +80,7 @@ impl Backups {
                 }
             }
             join_all(affected.into_iter().map(|partition| self.upload_again(partition))).await;
-            let bytes = point.objects().map(|object| object.file.size).sum();
+            let bytes = total_bytes(point.objects());
             Ok(Verified { point: id, cluster_name, objects: objects.len(), bytes, checked_objects, problems })
         })
     }
@@ -92,13 +99,19 @@ async fn download(
     point: RestorePointId,
     object: &ObjectRecord,
 ) -> Result<Object, ArchiveError> {
-    match point.cluster == archive.cluster() {
-        true => archive.download(object).await,
-        false => archive.examine(object).await,
+    if point.cluster == archive.cluster() {
+        archive.download(object).await
+    } else {
+        archive.examine(object).await
     }
 }
 
-fn place_of(saved: &MetadataImage, entry: &PartitionEntry, object: &ObjectRecord) -> String {
-    let name = entry.partition().and_then(|id| Some(format!("{}-{}", saved.topic(id.topic)?.name, id.index)));
-    format!("{}, offsets {} to {}", name.unwrap_or_default(), object.file.base, object.file.next - 1)
+fn place_of(saved: &MetadataImage, partition: PartitionId, object: &ObjectRecord) -> String {
+    let name = saved.topic(partition.topic).map(|topic| format!("{}-{}", topic.name, partition.index));
+    format!(
+        "{}, offsets {} to {}",
+        name.unwrap_or_default(),
+        object.base_offset(),
+        object.next_offset().plus(-1)
+    )
 }

@@ -45,16 +45,13 @@ impl LocalReplicas {
             .map_err(|error| failed(error.to_string()))?;
         // A queue's ledger may know an epoch of a partition that has no entry.
         let empty = PartitionEntry {
-            term: point.partitions.iter().map(|entry| entry.term).max().unwrap_or(0),
-            ..PartitionEntry::default()
+            term: point.partitions.iter().map(|entry| entry.term).max().unwrap_or(Term::ZERO),
+            ..PartitionEntry::new(id)
         };
         let entry = point.entry(PartitionId { topic: source.topic, ..id }).unwrap_or(&empty);
         let (options, seed) = match topic.name.as_str() {
             GROUPS_TOPIC => (shard_log_options(), shard_seed(&point, entry, source.with_cluster)),
-            _ => (
-                partition_log_options(&topic.config),
-                restored_seed(entry, source.term_after(Term(entry.term))),
-            ),
+            _ => (partition_log_options(&topic.config), restored_seed(entry, source.term_after(entry.term))),
         };
         let seed = seed.map_err(|error| failed(error.to_string()))?;
         self.host.seed_group(group, options, voters, seed).await.map_err(|error| StartFailure::new(&error))
@@ -70,14 +67,15 @@ fn shard_seed(
 ) -> Result<Seed, RestoreError> {
     let applied = AppliedGroups::default();
     applied.applier().restore(&entry.state)?;
-    let (saved, mut groups) = (applied.now(), applied.now());
+    let saved = applied.now();
+    let mut groups = applied.now();
     if let Some(RestoreTime(at)) = time {
         // A member that still runs would keep its position among the lost records, and commit it.
         groups.remove_all_members(at);
     }
     for (name, group) in saved.groups() {
         for (partition, committed) in group.offsets() {
-            let end = Offset(point.entry(partition).map_or(0, |entry| entry.end));
+            let end = point.entry(partition).map_or(Offset::ZERO, |entry| entry.end);
             if committed.offset > end {
                 let offset = CommittedOffset { offset: end, leader_epoch: None, ..committed.clone() };
                 let lowered =

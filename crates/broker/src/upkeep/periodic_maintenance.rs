@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_partition::{Partition, PartitionError};
+use highwater_partition::{ArchiverOptions, Partition, PartitionError};
 use highwater_types::dynamic_settings::{BACKUP_INTERVAL, DISK_NEARLY_FULL};
 use highwater_types::{Clock, Offset, PartitionId, RestorePointId, TimestampMs, limits};
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -68,9 +68,10 @@ impl Maintenance {
     async fn run_round(&mut self) {
         let awaits_uploads = self.can_await_uploads().await;
         let awaits_point = awaits_uploads && self.is_point_due();
-        let (version, is_backed_up) = (self.cluster.version(), self.cluster.settings().is_backup_enabled());
+        let is_backed_up = self.cluster.settings().is_backup_enabled();
+        let options = ArchiverOptions { metadata_version: self.cluster.image().version(), is_backed_up };
         for partition in self.replicas.partitions() {
-            if !awaits_point && let Some(archiver) = partition.archiver(version, is_backed_up) {
+            if !awaits_point && let Some(archiver) = partition.archiver(options) {
                 self.enforce_retention(&partition, awaits_uploads.then(|| archiver.uploaded_end()).flatten())
                     .await;
             }

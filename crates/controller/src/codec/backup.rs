@@ -5,39 +5,39 @@ use highwater_types::{RestorePointId, Stamp, TimestampMs, TopicId};
 use super::command::{read_placement, write_placement};
 use super::wire::{self, BackupKind};
 use super::{Reader, decode_snapshot, encode_snapshot};
-use crate::{BackupChange, BackupRecords, MetadataError, Pin, RestoreTime, RestoredFrom};
+use crate::{
+    BackupChange, BackupRecords, ClaimId, MetadataError, MetadataVersion, Pin, RestoreTime, RestoredFrom,
+};
 
 /// Returns `None` for a cluster without a bucket, whose snapshots older builds must be able to read.
 pub(super) fn write_records(records: &BackupRecords) -> Option<wire::Backup> {
-    let [newest, oldest, restored_from] =
-        [records.newest, records.oldest, records.restored_from].map(|point| Some(point?.to_string()));
+    let key_of = |point: Option<RestorePointId>| point.map(|point| point.to_string());
     let pins = records.pins.iter().map(|(topic, pin)| wire::Pin {
         topic: write_topic(topic),
         source: write_source(pin.source),
-        since: pin.since,
+        since: pin.since.0,
     });
-    let BackupRecords { claim, stale_partitions, borrows_since, .. } = *records;
-    Some(wire::Backup {
-        claim,
+    let backup = wire::Backup {
+        claim: records.claim.map(|claim| claim.0),
         stamp: records.stamp.map(|Stamp { number, nonce }| wire::Stamp { number, nonce }),
-        newest,
-        stale_partitions,
-        oldest,
+        newest: key_of(records.newest),
+        stale_partitions: records.stale_partitions,
+        oldest: key_of(records.oldest),
         pins: pins.collect(),
         full_at_ms: records.full_at.map(|at| at.0),
-        borrows_since,
-        restored_from,
-    })
-    .filter(|backup| *backup != wire::Backup::default())
+        borrows_since: records.borrows_since.map(|since| since.0),
+        restored_from: key_of(records.restored_from),
+    };
+    (backup != wire::Backup::default()).then_some(backup)
 }
 
 pub(super) fn read_records(reader: Reader, backup: wire::Backup) -> Result<BackupRecords, MetadataError> {
     let point = |key: Option<String>| key.map(|key| read_point(reader, &key)).transpose();
     let mut records = BackupRecords {
-        claim: backup.claim,
+        claim: backup.claim.map(ClaimId),
         stamp: backup.stamp.map(|wire::Stamp { number, nonce }| Stamp { number, nonce }),
         full_at: backup.full_at_ms.map(TimestampMs),
-        borrows_since: backup.borrows_since,
+        borrows_since: backup.borrows_since.map(MetadataVersion),
         newest: point(backup.newest)?,
         stale_partitions: backup.stale_partitions,
         oldest: point(backup.oldest)?,
@@ -47,7 +47,7 @@ pub(super) fn read_records(reader: Reader, backup: wire::Backup) -> Result<Backu
     for pin in backup.pins {
         records.pins.insert(
             reader.topic(&pin.topic)?,
-            Pin { source: read_source(reader, &pin.source)?, since: pin.since },
+            Pin { source: read_source(reader, &pin.source)?, since: MetadataVersion(pin.since) },
         );
     }
     Ok(records)
@@ -73,14 +73,16 @@ pub(super) fn read_source(reader: Reader, source: &wire::RestoredFrom) -> Result
 
 pub(super) fn write_change(change: &BackupChange) -> wire::ChangeBackup {
     let kind = match change.clone() {
-        BackupChange::Claim { claim, replaces } => BackupKind::Claim(wire::Claim { claim, replaces }),
+        BackupChange::Claim { claim, replaces } => {
+            BackupKind::Claim(wire::Claim { claim: claim.0, replaces: replaces.map(|replaced| replaced.0) })
+        }
         BackupChange::Stamp(Stamp { number, nonce }) => BackupKind::Stamp(wire::Stamp { number, nonce }),
         BackupChange::RecordPoint { point, stale_partitions, is_full, self_contained_at } => {
             BackupKind::RecordPoint(wire::RecordPoint {
                 point: point.to_string(),
                 stale_partitions,
                 is_full,
-                self_contained_at,
+                self_contained_at: self_contained_at.map(|version| version.0),
             })
         }
         BackupChange::Expire { oldest, unpinned } => BackupKind::Expire(wire::Expire {
@@ -88,7 +90,8 @@ pub(super) fn write_change(change: &BackupChange) -> wire::ChangeBackup {
             unpinned: unpinned.iter().map(write_topic).collect(),
         }),
         BackupChange::RestoreTopic { topic, name, placement, overrides, at, source } => {
-            let (topic, placement) = (write_topic(&topic), write_placement(&placement));
+            let topic = write_topic(&topic);
+            let placement = write_placement(&placement);
             let create = wire::CreateTopic { topic, name, placement, overrides, internal: false, at_ms: at.0 };
             BackupKind::RestoreTopic(wire::RestoreTopic { create, source: write_source(source) })
         }
@@ -99,14 +102,16 @@ pub(super) fn write_change(change: &BackupChange) -> wire::ChangeBackup {
 
 pub(super) fn read_change(reader: Reader, change: wire::ChangeBackup) -> Result<BackupChange, MetadataError> {
     Ok(match reader.present(change.kind, "kind that this build knows")? {
-        BackupKind::Claim(wire::Claim { claim, replaces }) => BackupChange::Claim { claim, replaces },
+        BackupKind::Claim(wire::Claim { claim, replaces }) => {
+            BackupChange::Claim { claim: ClaimId(claim), replaces: replaces.map(ClaimId) }
+        }
         BackupKind::Stamp(wire::Stamp { number, nonce }) => BackupChange::Stamp(Stamp { number, nonce }),
         BackupKind::RecordPoint(wire::RecordPoint { point, stale_partitions, is_full, self_contained_at }) => {
             BackupChange::RecordPoint {
                 point: read_point(reader, &point)?,
                 stale_partitions,
                 is_full,
-                self_contained_at,
+                self_contained_at: self_contained_at.map(MetadataVersion),
             }
         }
         BackupKind::Expire(wire::Expire { oldest, unpinned }) => BackupChange::Expire {

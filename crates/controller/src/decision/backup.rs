@@ -15,44 +15,59 @@ pub(super) fn change(
     cluster: ClusterId,
     change: &BackupChange,
 ) -> Result<Decision, MetadataError> {
-    let (mut records, mut effects) = (BackupRecords::clone(image.backup()), Vec::new());
-    let since = image.version().next().0;
+    let mut records = BackupRecords::clone(image.backup());
+    let mut effects = Vec::new();
+    let version = image.version().next();
     match change {
         BackupChange::Claim { claim, replaces } => {
-            records.claim = if records.claim == *replaces { Some(*claim) } else { records.claim }
+            if records.claim == *replaces {
+                records.claim = Some(*claim);
+            }
         }
         BackupChange::Stamp(stamp) => {
-            records.stamp = records.stamp.filter(|recorded| recorded.number >= stamp.number).or(Some(*stamp))
+            if records.stamp.is_none_or(|recorded| recorded.number < stamp.number) {
+                records.stamp = Some(*stamp);
+            }
         }
+        // A proposer repeats its command if the answer is lost.
         BackupChange::RecordPoint { point, .. } if records.newest == Some(*point) => {}
         BackupChange::RecordPoint { point, stale_partitions, is_full, self_contained_at } => {
-            if (point.cluster, point.number) != (cluster, records.next_number()) {
+            if point.cluster != cluster || point.number != records.next_number() {
                 return Err(MetadataError::RestorePointOvertaken { number: point.number });
             }
-            (records.newest, records.stale_partitions) = (Some(*point), *stale_partitions);
-            records.full_at = is_full.then_some(point.at).or(records.full_at);
-            records.borrows_since.take_if(|since| Some(*since) <= *self_contained_at);
+            records.newest = Some(*point);
+            records.stale_partitions = *stale_partitions;
+            if *is_full {
+                records.full_at = Some(point.at);
+            }
+            // A point says nothing about a restore that its metadata lacks.
+            if records.borrows_since <= *self_contained_at {
+                records.borrows_since = None;
+            }
         }
         BackupChange::Expire { oldest, unpinned } => expire(&mut records, *oldest, unpinned),
         BackupChange::RestoreTopic { topic, name, placement, overrides, at, source } => {
             let new = NewTopic { id: *topic, name, placement, overrides, internal: false, at: *at };
             effects = restore_topic(image, new, *source)?;
-            if source.point.cluster == cluster && !effects.is_empty() {
-                if !records.retains(source.point) {
-                    return Err(MetadataError::RestorePointExpired { number: source.point.number });
-                }
-                records.pins.insert(*topic, Pin { source: *source, since });
-            } else if !effects.is_empty() {
-                records.borrows_since = Some(since);
+            let is_repeated = effects.is_empty();
+            if !is_repeated {
+                keep_source(&mut records, cluster, *topic, Pin { source: *source, since: version })?;
             }
         }
         BackupChange::RestoreCluster(planned) if planned.backup().restored_from == records.restored_from => {}
         BackupChange::RestoreCluster(planned) => {
             effects = restore_cluster(image, planned)?;
-            (records.restored_from, records.borrows_since) = (planned.backup().restored_from, Some(since));
+            records.restored_from = planned.backup().restored_from;
+            records.borrows_since = Some(version);
         }
     }
-    effects.extend((records != **image.backup()).then(|| Effect::Backup(Arc::new(records))));
+    assert!(
+        records.retains_newest() || !image.backup().retains_newest(),
+        "the sweep would delete objects of the newest point: {records:?}"
+    );
+    if records != **image.backup() {
+        effects.push(Effect::Backup(Arc::new(records)));
+    }
     let mut after = image.clone();
     after.evolve(effects.clone());
     Ok(Decision { outcome: Outcome::Done, effects, changes: MetadataDelta::between(image, &after).changes })
@@ -84,6 +99,25 @@ pub(crate) fn without_topics(image: &MetadataImage) -> Vec<Effect> {
     image.topics().map(|topic| Effect::Deleted(delete_topic::deleted(topic, topic.created_at))).collect()
 }
 
+/// Pins a point of this cluster (B5). The folder of another cluster cannot be pinned, so the status says that it is needed.
+fn keep_source(
+    records: &mut BackupRecords,
+    cluster: ClusterId,
+    topic: TopicId,
+    pin: Pin,
+) -> Result<(), MetadataError> {
+    let point = pin.source.point;
+    if point.cluster != cluster {
+        records.borrows_since = Some(pin.since);
+    } else if records.retains(point) {
+        records.pins.insert(topic, pin);
+    } else {
+        return Err(MetadataError::RestorePointExpired { number: point.number });
+    }
+    Ok(())
+}
+
+/// Ignores a late command, and one that would reach the newest point.
 fn expire(records: &mut BackupRecords, oldest: RestorePointId, unpinned: &[TopicId]) {
     let precedes = |newest: RestorePointId| oldest.cluster == newest.cluster && oldest.number < newest.number;
     if records.retains(oldest) && records.newest.is_some_and(precedes) {

@@ -51,7 +51,7 @@ pub(super) fn recovered(
     recoveries.push(recovery);
     let after = ClusterRecord { id, recoveries, ..cluster.clone() };
     // The new id has a new folder in the bucket. Nothing is ever deleted from the old one (B6).
-    let records = BackupRecords { borrows_since: Some(image.version().next().0), ..BackupRecords::default() };
+    let records = BackupRecords { borrows_since: Some(image.version().next()), ..BackupRecords::default() };
     let backup = (**image.backup() != BackupRecords::default())
         .then(|| (Effect::Backup(Arc::new(records)), MetadataChange::BackupChanged));
     let (effects, changes) =

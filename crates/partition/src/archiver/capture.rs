@@ -3,8 +3,8 @@
 //! The records that do not fill an object yet are the *tail*. Its objects are listed only by restore points. In the manifest,
 //! they would add an entry to the Raft log every few minutes, and all checkpoints would carry these until retention.
 
-use highwater_archive::{Manifest, ObjectRecord, ObjectWriter, Owner, PartitionEntry};
-use highwater_types::{Offset, Term};
+use highwater_archive::{Manifest, ObjectRecord, ObjectWriter, Owner, PartitionEntry, total_bytes};
+use highwater_types::{Offset, PointNumber};
 use tokio::time::Instant;
 
 use super::{Archiver, is_worth_merging};
@@ -15,7 +15,7 @@ use crate::applier::with_goals;
 #[derive(Debug, Clone, Copy)]
 pub struct CaptureOptions {
     /// The number of the restore point.
-    pub point: u64,
+    pub point: PointNumber,
     /// Which objects are left to the caller.
     pub packing: Packing,
     /// No upload begins after this time.
@@ -57,53 +57,37 @@ impl Archiver {
         entry: &mut PartitionEntry,
         options: CaptureOptions,
     ) -> Result<Capture, PartitionError> {
-        let (cut, is_late) = (self.renew_hold(entry)?, || Instant::now() >= options.until);
+        let cut = self.renew_hold(entry)?;
         let Ok(_turn) = tokio::time::timeout_at(options.until, self.state().turn.lock()).await else {
             return Ok(Capture::Busy);
         };
         self.check_cut(entry, cut)?;
-        while self.manifest().bounds.end < entry.end && self.is_due() {
-            if is_late() {
+        while self.manifest().bounds.end < cut.end && self.is_due() {
+            if options.is_late() {
                 return Ok(Capture::Busy);
             }
             self.advance_in_turn().await?;
         }
-        let bounds = self.manifest().bounds;
-        let tail_start = Offset(entry.start.max(bounds.end));
+        let tail_start = self.keep_reusable_tail(entry).await;
+        match self.upload_tail(entry, tail_start, options).await? {
+            Capture::Done => {}
+            unfinished => return Ok(unfinished),
+        }
+        let manifest = self.manifest();
+        let goals = self.partition.compaction_goals();
         // Only the tombstones of an open manifest wait for the bucket (B7).
-        let is_outdated = || !bounds.is_open && self.partition.compaction_goals().mark > tail_start;
-        if !self.continues_manifest(entry)
-            || entry.is_unverified && !self.has_written(&entry.tail, tail_start).await
-        {
-            entry.tail.clear();
-        }
-        entry.tail = self.reusable(std::mem::take(&mut entry.tail), Offset(entry.start), cut.end);
-        (entry.manifest.bounds, entry.is_unverified) = (bounds, false);
-        self.note_uploaded(entry);
-        let mut next = entry.tail.last().map_or(tail_start, |last| Offset(last.file.next));
-        // Without packs, the caller may be an older build, which would not send the progress back.
-        while next < cut.end && (!is_late() || options.packing == Packing::Off) {
-            let writer;
-            (writer, next) = self.read_object(next..cut.end, self.tail_object_bytes()).await?;
-            if let Packing::Below(bytes) = options.packing
-                && (1..bytes).contains(&writer.file().size)
-            {
-                return Ok(Capture::Small(Box::new(writer)));
-            }
-            entry.tail.extend(self.put(Owner::RestorePoint(options.point), writer).await?);
-            self.note_uploaded(entry);
-        }
+        let has_missed_tombstones = !entry.manifest.bounds.is_open && goals.mark > tail_start;
         // An earlier change whose answer was lost may have been committed meanwhile.
-        let (manifest, goals) = (self.manifest(), self.partition.compaction_goals());
-        if next < cut.end || is_outdated() || !self.continues_manifest(entry) {
+        if has_missed_tombstones || !self.continues_manifest(entry) {
             return Ok(Capture::Busy);
         }
         self.check_cut(entry, cut)?;
         self.partition.end_hold();
-        *self.state().captured_end.lock() = Some((self.term, cut.end));
+        self.state().captured_end.set(self.term, cut.end);
         // The objects are compacted up to these goals, not those of the cut.
         entry.state = with_goals(&entry.state, goals).expect("the state was decoded before");
-        (entry.manifest, entry.term) = (Manifest::clone(&manifest), self.term.0);
+        entry.manifest = Manifest::clone(&manifest);
+        entry.term = self.term;
         Ok(Capture::Done)
     }
 
@@ -114,49 +98,100 @@ impl Archiver {
         self.note_uploaded(entry);
     }
 
-    /// Lets the backlog and retention count the entry's tail as uploaded.
-    fn note_uploaded(&self, entry: &PartitionEntry) {
-        let last = entry.tail.last().filter(|_| self.continues_manifest(entry));
-        *self.state().captured_end.lock() = last.map(|last| (self.term, Offset(last.file.next)));
+    /// Fits the entry's tail to the present manifest, and returns the offset at which it begins.
+    async fn keep_reusable_tail(&self, entry: &mut PartitionEntry) -> Offset {
+        let bounds = self.manifest().bounds;
+        let tail_start = entry.start.max(bounds.end);
+        let is_usable = self.continues_manifest(entry)
+            && (!entry.is_unverified || self.has_written(&entry.tail, tail_start).await);
+        if !is_usable {
+            entry.tail.clear();
+        }
+        entry.tail = self.reusable(std::mem::take(&mut entry.tail), entry.start, entry.end);
+        entry.manifest.bounds = bounds;
+        entry.is_unverified = false;
+        self.note_uploaded(entry);
+        tail_start
     }
 
+    /// Returns [`Capture::Done`] once the tail reaches the entry's end.
+    async fn upload_tail(
+        &self,
+        entry: &mut PartitionEntry,
+        tail_start: Offset,
+        options: CaptureOptions,
+    ) -> Result<Capture, PartitionError> {
+        let mut next = entry.tail.last().map_or(tail_start, ObjectRecord::next_offset);
+        while next < entry.end {
+            // Without packs, the caller may be an older build, which would not send the progress back.
+            if options.is_late() && options.packing != Packing::Off {
+                return Ok(Capture::Busy);
+            }
+            let (writer, end) = self.read_object(next..entry.end, self.tail_object_bytes()).await?;
+            if let Packing::Below(bytes) = options.packing
+                && (1..bytes).contains(&writer.file().size)
+            {
+                return Ok(Capture::Small(Box::new(writer)));
+            }
+            entry.tail.extend(self.put(Owner::RestorePoint(options.point), writer).await?);
+            self.note_uploaded(entry);
+            next = end;
+        }
+        Ok(Capture::Done)
+    }
+
+    /// Lets the backlog and retention count the entry's tail as uploaded.
+    fn note_uploaded(&self, entry: &PartitionEntry) {
+        match entry.tail.last() {
+            Some(last) if self.continues_manifest(entry) => {
+                self.state().captured_end.set(self.term, last.next_offset())
+            }
+            _ => self.state().captured_end.clear(),
+        }
+    }
+
+    /// Returns whether the entry's tail still begins where the manifest ends.
     fn continues_manifest(&self, entry: &PartitionEntry) -> bool {
-        let (then, now) = (entry.manifest.bounds, self.manifest().bounds);
-        (then.generation, then.end) == (now.generation, now.end)
+        let present = self.manifest().bounds;
+        entry.manifest.bounds.generation == present.generation && entry.manifest.bounds.end == present.end
     }
 
     fn tail_object_bytes(&self) -> u64 {
-        self.object_bytes()
-            .min(self.partition.archive().map_or(u64::MAX, |archive| archive.uplink().object_bytes()))
+        let link_bytes = self.partition.archive().map_or(u64::MAX, |archive| archive.uplink().object_bytes());
+        self.object_bytes().min(link_bytes)
     }
 
     /// Returns whether a tail ends with records of this log. A copy of the cluster's disks may have written the draft.
     async fn has_written(&self, tail: &[ObjectRecord], start: Offset) -> bool {
-        let Some(last) = tail.last().map(|last| &last.file) else { return true };
-        let read = self.read_object(start.max(Offset(last.base))..Offset(last.next), u64::MAX).await;
-        read.ok()
-            .and_then(|(writer, _)| writer.finish(String::new()))
-            .is_some_and(|(own, _)| own.file.index_crc == last.index_crc)
+        let Some(last) = tail.last() else { return true };
+        let offsets = start.max(last.base_offset())..last.next_offset();
+        let Ok((writer, _)) = self.read_object(offsets, u64::MAX).await else { return false };
+        writer.finish(String::new()).is_some_and(|(own, _)| own.file.index_crc == last.file.index_crc)
     }
 
     /// Returns the objects of the previous tail that need not be uploaded again. Many small ones make way for a larger one.
     fn reusable(&self, mut tail: Vec<ObjectRecord>, start: Offset, end: Offset) -> Vec<ObjectRecord> {
-        tail.retain(|object| object.file.next > start.0);
-        let Some(last) = tail.last().map(|last| &last.file) else { return tail };
+        tail.retain(|object| object.next_offset() > start);
+        let Some(last) = tail.last() else { return tail };
+        let tail_end = last.next_offset();
         // With `durability=memory`, the log may have lost these records, and given their offsets to others.
-        let term = last.epochs.last().map(|epoch| Term(epoch.term));
-        if last.next > end.0 || self.partition.log().term_at(Offset(last.next - 1)) != term {
+        let last_term = last.terms().next_back().map(|(term, _)| term);
+        if tail_end > end || self.partition.log().term_at(tail_end.plus(-1)) != last_term {
             return Vec::new();
         }
-        let fits = |run: &[ObjectRecord]| {
-            run.iter().map(|object| object.file.size).sum::<u64>() < self.tail_object_bytes()
-        };
-        if last.next < end.0
-            && let Some(kept) =
-                (0..tail.len()).find(|first| is_worth_merging(&tail[*first..]) && fits(&tail[*first..]))
+        let is_merged =
+            |run: &[ObjectRecord]| is_worth_merging(run) && total_bytes(run) < self.tail_object_bytes();
+        if tail_end < end
+            && let Some(kept) = (0..tail.len()).find(|first| is_merged(&tail[*first..]))
         {
             tail.truncate(kept);
         }
         tail
+    }
+}
+
+impl CaptureOptions {
+    fn is_late(self) -> bool {
+        Instant::now() >= self.until
     }
 }

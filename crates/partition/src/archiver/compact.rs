@@ -3,10 +3,9 @@
 //! A pass finds the outcomes of the new transactions, maps the new keys, and then rewrites each object that loses a record.
 //! Every state in between is a valid log.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use highwater_archive::{Manifest, ObjectWriter, Owner};
+use highwater_archive::{Generation, Manifest, ManifestVersion, ObjectRecord, ObjectWriter, Owner};
 use highwater_records::{Batch, RecordsError, TransactionScan, split_compacted_batches};
 use highwater_storage::disk::blocking;
 use highwater_storage::history::{ABORTED_MAX, KeyMap};
@@ -15,8 +14,10 @@ use highwater_types::Offset;
 use super::Archiver;
 use crate::PartitionError;
 
+/// Bounds the records that a scan has in memory.
 const STEP_BYTES: usize = 1 << 20;
 
+/// Decides which records a pass removes.
 struct Filter {
     map: KeyMap,
     transactions: TransactionScan,
@@ -26,27 +27,34 @@ struct Filter {
 impl Archiver {
     /// Runs one pass if the objects are behind the goals of compaction. Returns whether they were. `hash_key` must be random.
     pub async fn compact(&self, map_bytes_max: usize, hash_key: [u8; 16]) -> Result<bool, PartitionError> {
-        let (manifest, goals) = (self.manifest(), self.partition.compaction_goals());
-        let (generation, clean_below) = (manifest.bounds.generation, Offset(manifest.bounds.clean_below));
+        let manifest = self.manifest();
+        let goals = self.partition.compaction_goals();
+        let bounds = manifest.bounds;
         // As on the nodes, the last record stays.
         let drop_tombstones_below =
-            goals.drop_tombstones_below.min(clean_below).min(Offset(manifest.bounds.end - 1));
-        let droppable = Offset::ZERO..drop_tombstones_below;
+            goals.drop_tombstones_below.min(bounds.clean_below).min(bounds.end.plus(-1));
         // Each pass reads all objects, so it waits for the last upload below the goal.
-        let end = if goals.clean_below.0 <= manifest.bounds.end {
-            goals.clean_below.max(clean_below)
-        } else {
-            clean_below
-        };
-        if !manifest.bounds.is_open || end == clean_below && !manifest.has_tombstones(&droppable) {
+        let has_new_keys = bounds.clean_below < goals.clean_below && goals.clean_below <= bounds.end;
+        let is_due =
+            bounds.is_open && (has_new_keys || manifest.has_tombstones(&(Offset::ZERO..drop_tombstones_below)));
+        if !is_due {
             return Ok(false);
         }
-        let mut map =
-            KeyMap::new(clean_below.max(Offset(manifest.bounds.first)).min(end)..end, map_bytes_max, &hash_key);
-        let transactions = self.find_markers(generation, &mut map).await?;
+        let end = if has_new_keys { goals.clean_below } else { bounds.clean_below };
+        let start = bounds.clean_below.max(bounds.first).min(end);
+        let mut map = KeyMap::new(start..end, map_bytes_max, &hash_key);
+        let transactions = self.find_markers(bounds.generation, &mut map).await?;
         let filter =
-            Arc::new(self.map_keys(generation, Filter { map, transactions, drop_tombstones_below }).await?);
-        let (mapped, mut next) = (filter.map.offsets(), Offset::ZERO);
+            self.map_keys(bounds.generation, Filter { map, transactions, drop_tombstones_below }).await?;
+        self.rewrite_objects(bounds.generation, Arc::new(filter)).await?;
+        Ok(true)
+    }
+
+    /// Commits each object by itself, so that uploads and restore points get their turns in between.
+    async fn rewrite_objects(&self, generation: Generation, filter: Arc<Filter>) -> Result<(), PartitionError> {
+        let mapped = filter.map.offsets();
+        let droppable = Offset::ZERO..filter.drop_tombstones_below;
+        let mut next = Offset::ZERO;
         loop {
             let _turn = self.state().turn.lock().await;
             let manifest = self.manifest_of(generation)?;
@@ -56,31 +64,49 @@ impl Archiver {
                 .iter()
                 .find(|object| !mapped.is_empty() || object.file.has_tombstones(&droppable));
             let Some(object) = due else {
-                change.bounds.clean_below = mapped.end.0;
-                return self.commit(change).await.map(|()| true);
+                change.bounds.clean_below = mapped.end;
+                return self.commit(change).await;
             };
-            next = object.file.offsets().end;
-            let (batches, filter) =
-                (self.partition.archive()?.download(object).await?.batches, Arc::clone(&filter));
-            let writer = blocking(self.partition.log().disk(), move || filter.rewrite(batches)).await?;
-            let rewritten = writer.finish(self.new_key(Owner::Manifest(change.version))?);
-            if let Some((mut record, parts)) = rewritten {
-                // The index has a checksum of every block. Only the tombstones may be news then.
-                match (record.file.index_crc, record.file.size) == (object.file.index_crc, object.file.size) {
-                    true => record.key.clone_from(&object.key),
-                    false => self.partition.archive()?.put(&record.key, parts).await?,
-                }
-                change.added.push(record);
-            }
-            if change.added.first() != Some(object) {
-                change.removed.push(object.file.base);
+            next = object.next_offset();
+            let rewritten = self.rewrite_object(object, change.version, Arc::clone(&filter)).await?;
+            if rewritten.as_ref() != Some(object) {
+                change.removed.push(object.base_offset());
+                change.added.extend(rewritten);
                 self.commit(change).await?;
             }
         }
     }
 
-    async fn find_markers(&self, generation: u64, map: &mut KeyMap) -> Result<TransactionScan, PartitionError> {
-        let (mut scan, Range { start: mut next, .. }) = (TransactionScan::default(), map.offsets());
+    /// Returns the durable object that takes the place of `object`, or `None` if no record is left.
+    async fn rewrite_object(
+        &self,
+        object: &ObjectRecord,
+        version: ManifestVersion,
+        filter: Arc<Filter>,
+    ) -> Result<Option<ObjectRecord>, PartitionError> {
+        let archive = self.partition.archive()?;
+        let batches = archive.download(object).await?.batches;
+        let writer = blocking(self.partition.log().disk(), move || filter.rewrite(batches)).await?;
+        let Some((mut record, parts)) = writer.finish(self.new_key(Owner::Manifest(version))?) else {
+            return Ok(None);
+        };
+        // The index has a checksum of every block. If it is the same, only the count of tombstones may have changed.
+        if record.file.index_crc == object.file.index_crc && record.file.size == object.file.size {
+            record.key.clone_from(&object.key);
+        } else {
+            archive.put(&record.key, parts).await?;
+        }
+        Ok(Some(record))
+    }
+
+    /// Reads on until each transaction within the map has its outcome. Shortens the map if too many were aborted.
+    async fn find_markers(
+        &self,
+        generation: Generation,
+        map: &mut KeyMap,
+    ) -> Result<TransactionScan, PartitionError> {
+        let mut scan = TransactionScan::default();
+        let mut next = map.offsets().start;
         while self.partition.records_end().is_some() && (next < map.offsets().end || !scan.is_decided()) {
             for batch in self.read_step(generation, &mut next).await? {
                 batch.verify()?;
@@ -93,7 +119,7 @@ impl Archiver {
         Ok(scan)
     }
 
-    async fn map_keys(&self, generation: u64, mut filter: Filter) -> Result<Filter, PartitionError> {
+    async fn map_keys(&self, generation: Generation, mut filter: Filter) -> Result<Filter, PartitionError> {
         let mut next = filter.map.offsets().start;
         while next < filter.map.offsets().end {
             let batches = self.read_step(generation, &mut next).await?;
@@ -104,33 +130,36 @@ impl Archiver {
     }
 
     /// Reads from the bucket wherever it can, because the nodes may have removed aborted batches that it still has.
-    async fn read_step(&self, generation: u64, next: &mut Offset) -> Result<Vec<Batch>, PartitionError> {
-        let (manifest, from) = (self.manifest_of(generation)?, *next);
+    async fn read_step(&self, generation: Generation, next: &mut Offset) -> Result<Vec<Batch>, PartitionError> {
+        let manifest = self.manifest_of(generation)?;
+        let from = *next;
         let read = match manifest.objects_from(from) {
             // A skipped marker would turn an aborted transaction into a committed one.
-            _ if from.0 < manifest.bounds.first => return Err(PartitionError::Overtaken),
-            [] if from.0 < manifest.bounds.end => {
-                *next = Offset(manifest.bounds.end);
+            _ if from < manifest.bounds.first => return Err(PartitionError::Overtaken),
+            [] if from < manifest.bounds.end => {
+                *next = manifest.bounds.end;
                 return Ok(Vec::new());
             }
             [] if from < self.partition.log_start() => return Err(PartitionError::Overtaken),
             [] => {
-                self.partition
-                    .read_batches(from, self.partition.log().watermarks().high_watermark(), STEP_BYTES)
-                    .await?
-                    .0
+                let end = self.partition.log().watermarks().high_watermark();
+                let (read, ..) = self.partition.read_batches(from, end, STEP_BYTES).await?;
+                read
             }
             objects => self.partition.archive()?.read(objects, from, STEP_BYTES).await?,
         };
-        *next = Some(read.next_offset).filter(|next| *next > from).ok_or(PartitionError::Overtaken)?;
+        if read.next_offset <= from {
+            return Err(PartitionError::Overtaken);
+        }
+        *next = read.next_offset;
         Ok(read.slices.into_iter().flat_map(split_compacted_batches).collect::<Result<_, _>>()?)
     }
 
-    fn manifest_of(&self, generation: u64) -> Result<Arc<Manifest>, PartitionError> {
+    /// Ends a pass if this node has stopped serving, or the objects that it has mapped were dropped.
+    fn manifest_of(&self, generation: Generation) -> Result<Arc<Manifest>, PartitionError> {
         self.partition.inner.serving_status()?;
-        Some(self.manifest())
-            .filter(|manifest| manifest.bounds.generation == generation)
-            .ok_or(PartitionError::Overtaken)
+        let manifest = self.manifest();
+        if manifest.bounds.generation == generation { Ok(manifest) } else { Err(PartitionError::Overtaken) }
     }
 }
 
@@ -151,13 +180,11 @@ impl Filter {
             }
             let is_committed =
                 batch.is_transactional() && !batch.is_control() && offsets.end <= self.map.offsets().end;
-            writer.append_filtered(
-                if is_committed { batch.without_transaction() } else { batch },
-                |record| {
-                    !(record.is_tombstone && record.offset < self.drop_tombstones_below
-                        || self.map.supersedes(record))
-                },
-            )?;
+            let batch = if is_committed { batch.without_transaction() } else { batch };
+            writer.append_filtered(batch, |record| {
+                let is_expired_tombstone = record.is_tombstone && record.offset < self.drop_tombstones_below;
+                !is_expired_tombstone && !self.map.supersedes(record)
+            })?;
         }
         Ok(writer)
     }

@@ -35,7 +35,7 @@ impl Partition {
     fn end_hold_if(&self, is_over: impl FnOnce(&mut Hold) -> bool) {
         let ended = self.inner.applied.archive.hold.lock().take_if(is_over);
         if ended.is_some() {
-            self.log().hold_records(false);
+            self.log().release_records();
         }
     }
 }
@@ -43,8 +43,9 @@ impl Partition {
 impl Archiver {
     /// Returns the log start, and keeps the records from there for [`Archiver::capture`], even if they are deleted meanwhile.
     pub fn hold(&self) -> Offset {
-        self.partition.log().hold_records(true);
-        let (start, now) = (self.partition.log_start(), Instant::now());
+        self.partition.log().hold_records();
+        let start = self.partition.log_start();
+        let now = Instant::now();
         // Under this lock, the applier forgets the aborted transactions below the log start.
         let transactions = self.partition.inner.applied.transactions.lock();
         let start = start.max(transactions.log_start);
@@ -56,9 +57,8 @@ impl Archiver {
     /// but blocks while entries are applied.
     pub fn cut(&self, held: PartitionEntry) -> Result<PartitionEntry, PartitionError> {
         let applied = self.partition.log().applied_snapshot().ok_or(PartitionError::NotServing)?;
-        let state =
-            for_restore(&applied.state, Offset(held.start), None).expect("this build has encoded the state");
-        let entry = PartitionEntry { end: applied.next_offset.0, term: self.term.0, state, ..held };
+        let state = for_restore(&applied.state, held.start, None).expect("this build has encoded the state");
+        let entry = PartitionEntry { end: applied.next_offset, term: self.term, state, ..held };
         self.renew_hold(&entry)?;
         Ok(entry)
     }
@@ -71,28 +71,30 @@ impl Archiver {
     /// Also takes over the hold of an earlier leader.
     pub(super) fn renew_hold(&self, entry: &PartitionEntry) -> Result<Cut, PartitionError> {
         let first_open = first_open_in(&entry.state).map_err(|_| PartitionError::Overtaken)?;
-        let end = Offset(entry.end);
-        let cut = Cut { end, stable_end: first_open.unwrap_or(end).max(Offset(entry.start)), term: self.term };
+        let stable_end = first_open.unwrap_or(entry.end).max(entry.start);
+        let cut = Cut { end: entry.end, stable_end, term: self.term };
         if self.state().hold.lock().is_none() {
             self.hold();
         }
         if let Some(hold) = &mut *self.state().hold.lock() {
-            (hold.cut, hold.renewed_at) = (Some(cut), Instant::now());
+            hold.cut = Some(cut);
+            hold.renewed_at = Instant::now();
         }
         Ok(cut)
     }
 
     /// Checks that the manifest and the log still have exactly what they had at the cut.
     pub(super) fn check_cut(&self, entry: &PartitionEntry, cut: Cut) -> Result<(), PartitionError> {
-        let (log, bounds, start) = (self.partition.log(), self.manifest().bounds, Offset(entry.start));
-        let has_start = self.needed_from() <= start
-            && log.needed_from() <= start.max(Offset(bounds.end))
-            && bounds.first <= start.0;
+        let log = self.partition.log();
+        let bounds = self.manifest().bounds;
+        let start = entry.start;
+        let has_start =
+            self.needed_from() <= start && log.needed_from() <= start.max(bounds.end) && bounds.first <= start;
         // With `durability=memory`, the log may have lost records, and given their offsets to others.
         let has_end = (start..=log.watermarks().high_watermark()).contains(&cut.end)
-            && (start == cut.end || log.term_at(Offset(cut.end.0 - 1)).is_none_or(|term| term.0 <= entry.term));
+            && (start == cut.end || log.term_at(cut.end.plus(-1)).is_none_or(|term| term <= entry.term));
         let has_gone_on =
-            bounds.end > cut.end.0 || self.partition.compaction_goals().clean_below > cut.stable_end;
+            bounds.end > cut.end || self.partition.compaction_goals().clean_below > cut.stable_end;
         if self.partition.inner.serving_status()?.term != self.term {
             return Err(PartitionError::NotServing);
         }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use highwater_archive::{Manifest, ObjectRecord};
+use highwater_archive::{Manifest, ObjectRecord, total_bytes};
 use highwater_records::Batch;
 use highwater_storage::disk::blocking;
 use highwater_storage::history::{Cleanliness, HistoryError};
@@ -27,7 +27,7 @@ impl Partition {
     pub fn returning_bytes(&self) -> u64 {
         let Some(manifest) = self.returning_manifest() else { return 0 };
         let lacking = manifest.bounds.cold().start..self.local_start();
-        manifest.objects_in(lacking).iter().map(|object| object.file.size).sum()
+        total_bytes(manifest.objects_in(lacking))
     }
 
     /// Downloads the object before this replica's first record, and returns its size. The next checkpoint makes this durable.
@@ -39,16 +39,17 @@ impl Partition {
         let mark = self.compaction_goals().mark;
         let manifest = self.returning_manifest().ok_or(PartitionError::Overtaken)?;
         let source = Cleanliness {
-            clean_below: mark.max(Offset(manifest.bounds.clean_below)),
+            clean_below: mark.max(manifest.bounds.clean_below),
             tombstones_from: self.compaction_goals().drop_tombstones_below,
         };
-        let (cold, end) = (manifest.bounds.cold(), self.local_start());
+        let cold = manifest.bounds.cold();
+        let end = self.local_start();
         // After a snapshot, the log start can be ahead of the manifest.
         if end <= cold.start || end > cold.end {
             return Err(PartitionError::Overtaken);
         }
         let (start, batches) = match manifest.objects_in(cold.start..end).last() {
-            Some(object) => (cold.start.max(Offset(object.file.base)), self.download(object).await?),
+            Some(object) => (cold.start.max(object.base_offset()), self.download(object).await?),
             None => (cold.start, Vec::new()),
         };
         let bytes: u64 = batches.iter().map(|batch| batch.size_in_bytes() as u64).sum();
@@ -81,7 +82,7 @@ impl Archiver {
     pub async fn end_return(&self) -> Result<(), PartitionError> {
         let _turn = self.state().turn.lock().await;
         let mut change = self.partition.returning_manifest().ok_or(PartitionError::Overtaken)?.next_change();
-        change.bounds.local_start = 0;
+        change.bounds.local_start = Offset::ZERO;
         change.bounds.has_returned = true;
         self.commit(change).await
     }

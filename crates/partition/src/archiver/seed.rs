@@ -3,7 +3,7 @@
 use highwater_archive::PartitionEntry;
 use highwater_consensus::Seed;
 use highwater_storage::RestoreError;
-use highwater_types::{Offset, Term};
+use highwater_types::Term;
 
 use crate::applier::for_restore;
 
@@ -13,6 +13,6 @@ use crate::applier::for_restore;
 /// Returns an error if the entry is invalid, or from a newer build.
 pub fn restored_seed(entry: &PartitionEntry, term: Term) -> Result<Seed, RestoreError> {
     let manifest = entry.restored_manifest().map_err(|error| RestoreError(error.to_string()))?;
-    let state = for_restore(&entry.state, Offset(entry.start), Some(manifest))?;
-    Ok(Seed { term, next_offset: Offset(entry.end), state })
+    let state = for_restore(&entry.state, entry.start, Some(manifest))?;
+    Ok(Seed { term, next_offset: entry.end, state })
 }

@@ -17,15 +17,21 @@ pub(crate) struct ArchiveState {
     /// One more than the first cold offset, or 0. Each request to any topic needs this, so it takes no lock.
     cold_start: AtomicI64,
     pub(crate) hold: Mutex<Option<Hold>>,
-    /// Where this replica last ended its uploads for a restore point, and in which term.
-    pub(crate) captured_end: Mutex<Option<(Term, Offset)>>,
-    /// The end of the records that were uploaded before a stamp (B9), and the term in which this replica saw that.
-    pub(crate) stamped_end: Mutex<Option<(Term, Offset)>>,
+    /// Where this leader last ended its uploads for a restore point.
+    pub(crate) captured_end: OffsetInTerm,
+    /// The end of the records that were uploaded before a stamp (B9).
+    pub(crate) stamped_end: OffsetInTerm,
     /// The end of the expired records, if retention waits for their upload.
     pub(crate) expired_end: Mutex<Option<Offset>>,
     pub(crate) arrivals: Mutex<ArrivalTimes>,
     /// Held from reading the manifest to changing it, so that a leader's tasks do not outdate each other's uploads.
     pub(crate) turn: tokio::sync::Mutex<()>,
+}
+
+/// An offset that counts only in the term in which it was set, because another leader may have changed the bucket since.
+#[derive(Default)]
+pub(crate) struct OffsetInTerm {
+    latest: Mutex<Option<(Term, Offset)>>,
 }
 
 /// What an unfinished restore point needs of this replica.
@@ -56,7 +62,7 @@ impl ArchiveState {
 
     /// Returns whether the record at `offset` comes from a restore point.
     pub(crate) fn is_restored(&self, offset: Offset) -> bool {
-        self.manifest().is_some_and(|manifest| offset.0 < manifest.bounds.restored_end)
+        self.manifest().is_some_and(|manifest| offset < manifest.bounds.restored_end)
     }
 
     pub(crate) fn manifest(&self) -> Option<Arc<Manifest>> {
@@ -64,7 +70,8 @@ impl ArchiveState {
     }
 
     pub(crate) fn cold_start(&self) -> Option<Offset> {
-        Some(Offset(self.cold_start.load(Ordering::Acquire) - 1)).filter(|start| start.0 >= 0)
+        let start = Offset(self.cold_start.load(Ordering::Acquire) - 1);
+        (start >= Offset::ZERO).then_some(start)
     }
 
     /// Returns the log start, or the earlier one that a restore point still needs.
@@ -74,14 +81,18 @@ impl ArchiveState {
 
     /// Returns how far the objects are compacted, if tombstones have to wait for that.
     pub(crate) fn clean_below(&self) -> Option<Offset> {
-        self.manifest()
-            .filter(|manifest| manifest.bounds.is_open)
-            .map(|manifest| Offset(manifest.bounds.clean_below))
+        self.manifest().filter(|manifest| manifest.bounds.is_open).map(|manifest| manifest.bounds.clean_below)
     }
 
     /// Returns the offset below which the replica drops its records, or `None` if the change is refused.
     pub(crate) fn apply(&self, change: ManifestChange) -> Option<Offset> {
-        let next = self.manifest().unwrap_or_default().changed(change)?;
+        let current = self.manifest().unwrap_or_default();
+        let next = current.changed(change)?;
+        assert!(
+            next.bounds.local_start >= current.bounds.local_start || current.bounds.may_return(),
+            "the replicas may have dropped the records below {}, so they stay cold (B2)",
+            current.bounds.local_start
+        );
         let local_start = if next.bounds.may_return() { Offset::ZERO } else { next.bounds.cold().end };
         self.update(|manifest| *manifest = Some(Arc::new(next)));
         Some(local_start)
@@ -90,7 +101,7 @@ impl ArchiveState {
     pub(crate) fn raise_start(&self, log_start: Offset) {
         self.update(|manifest| {
             if let Some(Manifest { bounds, .. }) = manifest.as_mut().map(Arc::make_mut) {
-                bounds.start = bounds.start.max(log_start.0);
+                bounds.start = bounds.start.max(log_start);
             }
         });
     }
@@ -105,5 +116,23 @@ impl ArchiveState {
         change(&mut manifest);
         let cold = manifest.as_ref().map(|manifest| manifest.bounds.cold()).filter(|cold| !cold.is_empty());
         self.cold_start.store(cold.map_or(0, |cold| cold.start.0 + 1), Ordering::Release);
+    }
+}
+
+impl OffsetInTerm {
+    /// Returns 0 unless the offset was set in `term`.
+    pub(crate) fn get(&self, term: Term) -> Offset {
+        match *self.latest.lock() {
+            Some((set_in, offset)) if set_in == term => offset,
+            _ => Offset::ZERO,
+        }
+    }
+
+    pub(crate) fn set(&self, term: Term, offset: Offset) {
+        *self.latest.lock() = Some((term, offset));
+    }
+
+    pub(crate) fn clear(&self) {
+        *self.latest.lock() = None;
     }
 }

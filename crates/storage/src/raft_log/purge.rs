@@ -82,10 +82,15 @@ impl RaftLog {
         Ok(())
     }
 
-    /// Keeps the files of all present records, even if the log start moves, or stops doing so. A restart ends this too.
-    pub fn hold_records(&self, is_held: bool) {
+    /// Keeps the files of all present records, even if the log start moves. A restart ends the hold.
+    pub fn hold_records(&self) {
         let mut state = self.state.lock();
-        state.held_from = is_held.then_some(state.log_start);
+        state.held_from = Some(state.log_start);
+    }
+
+    /// Ends the hold of [`Self::hold_records`].
+    pub fn release_records(&self) {
+        self.state.lock().held_from = None;
     }
 
     /// Returns the log start, or the earlier offset from which records are held.

@@ -81,7 +81,7 @@ fn lost_object(bucket: &SimBucket) -> Option<String> {
             if let Some(lost) = point.objects().find(|object| !objects.contains_key(object.stored_key())) {
                 return Some(format!("{key} lists {}, which is not in the bucket", lost.key));
             }
-            key = point.previous;
+            key = point.previous?.to_string();
         }
     })
 }

@@ -7,7 +7,6 @@ use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
 use highwater_cli::output::{Table, bytes, counted, print_json, print_text};
 use highwater_controller::codec::decode_snapshot;
-use highwater_types::RestorePointId;
 use serde_json::json;
 
 pub(super) fn run(path: &Path, format: OutputFormat) -> Result<(), CliError> {
@@ -16,19 +15,20 @@ pub(super) fn run(path: &Path, format: OutputFormat) -> Result<(), CliError> {
     let damaged = |reason: String| CliError::ObjectDamaged { file: path.to_owned(), reason };
     let point = RestorePoint::decode_object(content.into()).map_err(|error| damaged(error.to_string()))?;
     let image = decode_snapshot(&point.metadata).map_err(|error| damaged(error.to_string()))?;
-    let id = RestorePointId::parse(&point.key).ok_or_else(|| damaged("its name is invalid".to_owned()))?;
+    let id = point.id;
     let mut entries: Vec<_> = image
         .partitions()
         .filter_map(|(id, topic, _)| Some((topic.name.as_str(), id.index.0, point.entry(id)?)))
         .collect();
     entries.sort_by_key(|(topic, index, _)| (*topic, *index));
-    let (queues, users) = (image.routing().queues().count() as u64, image.access().users.len() as u64);
+    let queues = image.routing().queues().count() as u64;
+    let users = image.access().users.len() as u64;
     let cluster_name = image.settings().cluster_name(id.cluster);
     if format == OutputFormat::Json {
         return print_json(&json!({
             "cluster_id": id.cluster.to_string(),
             "cluster_name": cluster_name,
-            "number": id.number,
+            "number": id.number.0,
             "taken_at_ms": id.at.0,
             "is_restorable": id.is_restorable,
             "is_consistent": point.is_consistent,
@@ -75,8 +75,8 @@ fn entry_json((topic, index, entry): (&str, u32, &PartitionEntry)) -> serde_json
     json!({
         "topic": topic,
         "partition": index,
-        "log_start": entry.start,
-        "high_watermark": entry.end,
+        "log_start": entry.start.0,
+        "high_watermark": entry.end.0,
         "is_stale": entry.is_stale,
         "objects": objects.collect::<Vec<_>>(),
     })
