@@ -21,7 +21,7 @@
 //! The journal can be in a directory of its own (see [`JournalPlace`]). This module never interprets journal or segment
 //! files.
 //!
-//! Invariants:
+//! `create.rs` writes `identity` last, and `is_data_directory.rs` refuses foreign files. Therefore:
 //! - If `identity` exists, so do the four subdirectories, unless an operator deleted one.
 //! - If `identity` is missing, nothing is written to the directory unless it is empty or its creation was
 //!   interrupted.

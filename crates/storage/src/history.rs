@@ -9,9 +9,11 @@
 //! rules C1 to C5. This module never decides when to compact.
 //!
 //! Invariants:
-//! - `tombstones_from ≤ clean_below ≤ end ≤ high watermark`, and `erased_below ≤ clean_below`.
+//! - `tombstones_from ≤ clean_below ≤ end`, and `erased_below ≤ clean_below`. `end` never goes back.
 //! - Files are in order, do not overlap, and are not empty. Offsets between them have no records.
-//! - A file is deleted only after a checkpoint without it is durable (C1).
+//!
+//! A pass reads only committed records, so `end` never exceeds the high watermark. A replaced file becomes garbage,
+//! which is deleted only after a checkpoint without it is durable (C1).
 
 mod block_index;
 mod copy;
@@ -263,6 +265,7 @@ impl Contents {
         let (first, after) = (before(offsets.start), before(offsets.end));
         let is_cut = |place: usize, at| self.files.get(place).is_some_and(|file| file.offsets().start < at);
         assert!(!is_cut(first, offsets.start) && !is_cut(after, offsets.end), "only whole files are replaced");
+        assert!(files.iter().all(|file| file.record.size > 0), "an empty file would replace {offsets:?}");
         self.files.splice(first..after, files);
         self.end = self.end.max(offsets.end);
     }

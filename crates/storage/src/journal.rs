@@ -15,12 +15,12 @@
 //! With `durability=memory`, a submission is acknowledged after the write, before the sync. Batching needs no timer,
 //! because submissions for the next commit batch accumulate in the queue while the disk syncs the current one.
 //!
-//! Invariants:
-//! - The log sequence numbers (LSNs) of commit batches have no gaps, and `durable ≤ written`.
+//! Only the commit loop writes, so the order of its steps gives these guarantees:
+//! - The log sequence numbers (LSNs) of commit batches have no gaps. `write.rs` asserts that `durable ≤ written`.
 //! - Completions of a Raft group run in submission order (R15).
-//! - A failed write or sync poisons the journal: all pending and later submissions fail, and nothing more is
-//!   written (R2).
-//! - A file is recycled only when no checkpoint needs any of its commit batches.
+//! - A failed write or sync ends the loop: all pending and later submissions fail, and nothing more is written (R2).
+//!
+//! A file is recycled only through [`Journal::recycle_before`], when no checkpoint needs any of its commit batches.
 
 mod batch_pointer;
 mod checkpoint_trigger;

@@ -16,13 +16,13 @@
 //! This module never publishes uncommitted batches, never stores other Raft entries, never decides what retention
 //! removes, and never truncates published data.
 //!
-//! Invariants:
-//! - Offsets have no gaps: each batch starts where the previous one ends, even across segments.
-//! - `start_offset ≤ next_offset`. Only the last segment may be unsealed.
-//! - Published data is never overwritten, so a reader's slice never changes.
-//! - `size + reserved ≤ allocated` for the active segment, so appending to reserved space never fails on a
-//!   full disk.
-//! - A `.log` file contains only batches. Indexes can be lost at any time and are then rebuilt.
+//! The file that changes a state asserts its invariants:
+//! - `run_table.rs` and `roll.rs`: each batch starts where the previous one ends, even across segments. Only the last
+//!   segment may be unsealed.
+//! - `extent.rs` and `staging.rs`: published data is never overwritten, so a reader's slice never changes.
+//! - `disk_space.rs`: the active segment never outgrows its allocated space.
+//!
+//! A `.log` file contains only batches. Indexes can be lost at any time and are then rebuilt.
 
 mod append_batches;
 mod batch_scanner;

@@ -11,7 +11,7 @@
 //! crc32c 8f00a1b2
 //! ```
 //!
-//! Invariants:
+//! `shutdown_in` and `begin` assume a loss whenever they are in doubt:
 //! - Unsynced writes are considered intact only if the boot and the mount are provably unchanged and the disk
 //!   did not fail while the process was running. After a failed writeback, the kernel marks pages as clean even
 //!   though they never reached the disk. A process therefore revokes its record when the disk fails (see

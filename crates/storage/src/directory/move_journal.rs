@@ -7,8 +7,8 @@
 //! 4. The old files are deleted.
 //! 5. `owner` says that the move is over, or is deleted if the journal has gone back.
 //!
-//! Invariant: the place that the identity file names always has the whole journal. Only files in the other place are
-//! deleted, and only while `owner` says that a move is under way.
+//! Because of this order, the place that the identity file names always has the whole journal. Only files in the other
+//! place are deleted, and only while `owner` says that a move is under way.
 
 use std::io::{self, IoSlice};
 use std::path::Path;

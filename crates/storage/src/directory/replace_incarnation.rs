@@ -9,7 +9,7 @@
 //!    with a directory of its own goes to the `quarantine/` there.
 //! 3. `replaces` is removed from the identity file.
 //!
-//! Invariants:
+//! This order makes a crash at any point harmless:
 //! - The new incarnation is recorded before any data is moved. A node therefore never starts with the old
 //!   incarnation and an empty directory.
 //! - After an interruption, the next start completes the replacement before reading any data.

@@ -1,7 +1,7 @@
 //! Stage 6, complete: runs the completions of submissions and publishes the journal's progress.
 //!
 //! Invariant: the published [`Progress::next`] moves past a commit batch only after all its submissions have
-//! completed.
+//! completed. The progress never goes back.
 
 use std::sync::Arc;
 
@@ -33,7 +33,11 @@ impl Completions {
 
     /// Publishes the writer's progress. All submissions written so far must have completed.
     pub(super) fn publish(&self, progress: Progress) {
-        *self.progress.lock() = progress;
+        let before = std::mem::replace(&mut *self.progress.lock(), progress);
+        assert!(
+            before.next.lsn <= progress.next.lsn && before.durable_lsn <= progress.durable_lsn,
+            "the journal goes back from {before:?} to {progress:?}"
+        );
     }
 
     /// Called after the write. Completes the submissions that need no sync and returns the rest.
@@ -45,14 +49,14 @@ impl Completions {
         if mutant!(FlushReordered) {
             now.extend(after_sync.pop());
         }
-        complete(now, written);
+        self.complete(now, written);
         after_sync
     }
 
     /// Called after the sync. Completes the submissions that were waiting for it.
     pub(super) fn after_sync(&self, waiting: Vec<Submission>, written: Position, durable_lsn: u64) {
         self.progress.lock().durable_lsn = durable_lsn;
-        complete(waiting, written);
+        self.complete(waiting, written);
     }
 
     /// Poisons the journal: fails `waiting`, all queued submissions and all later ones.
@@ -61,8 +65,10 @@ impl Completions {
         (self.on_failure)(error);
         waiting.into_iter().chain(queued).for_each(|submission| (submission.done)(Err(error.clone())));
     }
-}
 
-fn complete(submissions: Vec<Submission>, written: Position) {
-    submissions.into_iter().for_each(|submission| (submission.done)(Ok(written)));
+    fn complete(&self, submissions: Vec<Submission>, written: Position) {
+        let published = self.progress().next;
+        assert!(published.lsn <= written.lsn, "{published} was published before {written} completed");
+        submissions.into_iter().for_each(|submission| (submission.done)(Ok(written)));
+    }
 }

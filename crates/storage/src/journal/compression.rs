@@ -2,7 +2,8 @@
 //! saves at most half of the bytes written.
 //!
 //! Slow syncs of large commit batches earn the time that compression may use. A fast disk earns none, and neither does a light
-//! load. Batches that are cheaper to compress than to write earn time too. Invariant: `|budget| ≤ BUDGET_SECONDS_MAX`.
+//! load. Batches that are cheaper to compress than to write earn time too.
+//! `Compressor::add` limits both the credit and the debt to `BUDGET_SECONDS_MAX`.
 
 use std::borrow::Cow;
 use std::sync::Arc;

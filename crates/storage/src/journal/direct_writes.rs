@@ -4,7 +4,8 @@
 //! segment, but costs a sync of that file. It pays if the disk needs longer for the bytes than for the sync. Commit
 //! batches grow when the disk is the limit, which is also when the saving matters.
 //!
-//! Invariant: a batch and the name of its file are durable before its pointer is written (R26).
+//! `DirectWriter::write` replaces a frame only after its sync has succeeded. A batch and the name of its file are thus
+//! durable before its pointer is written (R26).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;

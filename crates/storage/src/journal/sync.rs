@@ -48,6 +48,7 @@ impl Writer {
     pub(super) fn sync(&mut self) -> Result<(), JournalError> {
         let synced = &mut self.synced;
         let lsn = synced.next_lsn - 1;
+        assert!(synced.durable_lsn <= lsn, "LSN {} is durable, but only {lsn} is written", synced.durable_lsn);
         if synced.is_dirty {
             let began = Instant::now();
             self.file.sync_data().map_err(|source| JournalError::Sync { lsn, source: Arc::new(source) })?;

@@ -193,9 +193,20 @@ impl Writer {
         self.bytes += end - self.position;
         self.position = end;
         self.frames += frames.len() as u64;
-        self.stated_lsn = self.synced.durable_lsn();
         self.synced.note_written(body_len);
+        self.assert_invariants();
+        self.stated_lsn = self.synced.durable_lsn();
         Ok(written)
+    }
+
+    fn assert_invariants(&self) {
+        let stated = self.stated_lsn;
+        let durable = self.synced.durable_lsn();
+        let next = self.synced.next_lsn();
+        assert!(
+            stated <= durable && durable < next,
+            "stated LSN {stated} ≤ durable {durable} < next {next} is broken"
+        );
     }
 
     /// Continues in the next file. The order matters: the next file's name must be durable before the old

@@ -7,10 +7,9 @@
 //! With `durability=memory`, a replica might lack acknowledged entries after a power loss (R20). The consensus
 //! layer decides how this affects voting and leadership.
 //!
-//! Invariants:
-//! - A replica's own incarnation is durable before other nodes learn of it, and never reverts.
-//! - `may_lack_acked_entries` survives every crash until the replica has a new incarnation or a checkpoint
-//!   without the flag is durable.
+//! [`RaftLog::set_incarnation`] reports success only after a sync, so an incarnation that other nodes know never
+//! reverts. Checkpoints store `may_lack_acked_entries`. The flag therefore survives every crash until the replica has
+//! a new incarnation, or a checkpoint without the flag is durable.
 
 use std::sync::Arc;
 

@@ -4,10 +4,10 @@
 //! One snapshot is retained per segment, as of the entry before the segment's first batch. If all records are
 //! before the log start, an additional snapshot is retained as of the end of the log.
 //!
-//! Invariants:
-//! - Snapshots are in log order, with increasing offsets.
-//! - A snapshot stays in memory until the checkpoint that lists it has written the snapshot file.
-//! - The file of a dropped snapshot is kept until a checkpoint that no longer lists it is durable.
+//! Invariant: snapshots are in log order, with increasing offsets.
+//!
+//! [`RetainedSnapshots::checkpointed`] runs when a checkpoint is durable. Until then, a new snapshot stays in memory,
+//! and the file of a dropped one stays on the disk.
 
 use std::path::{Path, PathBuf};
 
@@ -117,6 +117,12 @@ impl RetainedSnapshots {
         if self.reach(snapshot.next_offset) {
             return;
         }
+        let newest = self.list.last().map(RetainedSnapshot::last);
+        assert!(
+            newest.is_none_or(|newest| newest.index < snapshot.last.index),
+            "the snapshot at {} has a later offset than the one at {newest:?}",
+            snapshot.last
+        );
         let bytes = snapshot.encode();
         let file = SnapshotFile::of(snapshot.last, &bytes);
         self.dropped.retain(|index| *index != snapshot.last.index);

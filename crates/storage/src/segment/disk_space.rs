@@ -3,6 +3,8 @@
 //!
 //! File blocks are allocated in advance, starting with 64 KiB and doubling up to `segment.bytes`. Sealing a
 //! segment frees its unused blocks.
+//!
+//! Invariant: `size ≤ allocated` for the active segment. A reservation succeeds only if it fits between the two.
 
 use std::sync::Arc;
 
@@ -98,8 +100,13 @@ impl SegmentedLog {
     /// Publishes the space after the active segment's end, and ends the reservation of `appended` bytes.
     pub(super) fn update_room(&self, writer: &Writer, appended: u64) {
         let size = self.published.read().active().map(|active| active.extent.size);
+        let allocated = writer.allocated;
+        assert!(
+            size <= Some(allocated),
+            "the active segment has {size:?} bytes, but {allocated} are allocated"
+        );
         let mut room = self.room.lock();
-        room.allocated = size.map_or(0, |size| writer.allocated.saturating_sub(size));
+        room.allocated = size.map_or(0, |size| allocated - size);
         room.reserved = room.reserved.saturating_sub(appended);
     }
 

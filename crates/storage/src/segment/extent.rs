@@ -44,6 +44,10 @@ impl Extent {
 
     /// Adds a newly appended batch to the extent.
     pub(crate) fn extend(&mut self, base: Offset, next: Offset, size: u64, max: TimestampMs, now: TimestampMs) {
+        assert!(
+            !self.sealed && base == self.next && base < next && size > 0,
+            "{size} bytes with the offsets {base}..{next} do not extend {self:?}"
+        );
         self.created.get_or_insert(now);
         if self.newest.is_none_or(|newest| newest.timestamp < max) {
             self.newest = Some(Newest { timestamp: max, batch: base });
@@ -52,7 +56,7 @@ impl Extent {
         self.size += size;
     }
 
-    /// Returns whether the invariants hold.
+    /// Returns whether the invariants hold for an extent that was read from a manifest.
     pub(crate) fn is_consistent(&self) -> bool {
         self.base <= self.next && self.base.0 >= 0 && (self.size == 0) == (self.base == self.next)
     }

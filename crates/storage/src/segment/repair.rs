@@ -9,7 +9,7 @@
 //!   ─▶ rename it over the corrupt file ─▶ publish the new segment ─▶ sync the directory
 //! ```
 //!
-//! Invariants:
+//! [`SegmentedLog::install_repair`] asserts that the new file is complete, and then keeps this order:
 //! - The corrupt file is kept until the new file is complete and durable.
 //! - Before the new file is published, it is read back and verified: checksums, offsets, and the terms and
 //!   positions in the run table.

@@ -117,6 +117,7 @@ impl SegmentedLog {
         bytes: u64,
         usable: FreeSpace,
     ) -> Result<PublishedSegment, SegmentError> {
+        assert!(!self.has_staged(), "a new segment in {} would cut off staged batches", self.dir.display());
         // Do not create a file on a full disk.
         self.check_free(bytes.max(FIRST_BYTES), usable)?;
         self.make_directory(writer)?;
@@ -144,6 +145,8 @@ impl SegmentedLog {
         let sealed = {
             let mut published = self.published.write();
             let sealed = seal_last(&mut published);
+            let end = published.segments.last().map_or(base, |last| last.extent.next);
+            assert_eq!(base, end, "a segment starts where the previous one ends");
             published.segments.push(next.clone());
             sealed
         };

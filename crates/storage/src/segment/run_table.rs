@@ -188,7 +188,7 @@ impl RunTable {
             }
             _ => 0,
         };
-        self.runs.push(Run {
+        let run = Run {
             first_index: batch.index,
             term: batch.term,
             first_offset: batch.base_offset,
@@ -196,7 +196,11 @@ impl RunTable {
             position: batch.position,
             ordinal,
             batches: 1,
-        });
+        };
+        if let Some(previous) = self.runs.last() {
+            assert_eq!(check_order(previous, &run), Ok(()), "{run:?} does not follow {previous:?}");
+        }
+        self.runs.push(run);
     }
 
     /// Returns the term of the batch that contains `offset`.

@@ -121,8 +121,13 @@ impl SegmentedLog {
     /// Writes batches behind the staged ones, and returns the position after them. Ignores the reason for a failure,
     /// because applying the batches then meets it again.
     fn write_staged(&self, writer: &mut Writer, active: &PublishedSegment, new: &[Append<'_>]) -> Option<u64> {
-        let (extent, last) = (active.extent, self.staging.lock().0.back().copied());
+        let extent = active.extent;
+        let last = self.staging.lock().0.back().copied();
         let (offset, start) = last.map_or((extent.next, extent.size), |last| (last.next_offset, last.end));
+        assert!(
+            offset >= extent.next && start >= extent.size,
+            "staging offset {offset} at position {start} would overwrite a part of {extent:?}"
+        );
         let end = start + total_bytes(new);
         let fits = end <= writer.options.segment_bytes
             && new.last()?.batch.next_offset().0 - extent.base.0 <= SEGMENT_OFFSETS_MAX;
