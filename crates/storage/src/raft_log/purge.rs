@@ -124,7 +124,7 @@ impl RaftLog {
             state.durable_history_end = state.durable_history_end.max(history.end);
             (state.snapshots.checkpointed(snapshots), state.purged)
         };
-        // A purge leaves the active segment if it has staged batches, which may have been truncated since.
+        // The purge may have been unable to seal the active segment, and no further purge may follow.
         if let (Some(segments), Some(purged), None) = (&self.segments, purged, &self.quarantine)
             && segments.last_entry().is_some_and(|(last, _)| last <= purged.index)
             && segments.size_bytes() > 0
@@ -158,12 +158,7 @@ fn has_many_kept_entries(state: &LogState, point: LogId) -> bool {
 
 /// Detaches the segments whose entries are all at or before `upto`.
 pub(crate) fn detach(segments: &SegmentedLog, upto: LogId) -> Result<(), SegmentError> {
-    let end = first_needed_offset(segments, upto);
-    if end >= segments.staged_end() {
-        segments.seal_active()?;
-    }
-    segments.detach_before(end)?;
-    Ok(())
+    segments.detach_before(first_needed_offset(segments, upto)).map(drop)
 }
 
 /// Returns the base offset of the first segment that contains an entry after `upto`.

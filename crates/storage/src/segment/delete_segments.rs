@@ -19,11 +19,10 @@ impl SegmentedLog {
     /// stays in the log.
     pub fn detach_before(&self, offset: Offset) -> Result<usize, SegmentError> {
         let mut writer = self.writer()?;
-        let active = self.active();
+        let is_unneeded =
+            self.active().is_some_and(|active| active.extent.size > 0 && active.extent.next <= offset);
         // Staged batches keep their segment in use. Trying to roll would only pause the direct writes.
-        if active.is_some_and(|active| active.extent.size > 0 && active.extent.next <= offset)
-            && !self.has_staged()
-        {
+        if is_unneeded && !self.has_staged() {
             self.roll(&mut writer)?;
         }
         let mut published = self.published.write();
