@@ -111,7 +111,7 @@ pub enum HistoryError {
     /// A goal is above the last stable offset, which no leader commits.
     #[error("a transaction within the records to compact has no marker")]
     OpenTransaction,
-    /// See C4.
+    /// Combining the records of two replicas would bring deleted values back (C4).
     #[error("one replica has dropped tombstones whose values the other one still has")]
     Incompatible,
 }
@@ -142,17 +142,22 @@ impl History {
         self.state.lock().contents.freed_share
     }
 
-    /// Returns what the leader and operators are told.
+    /// Returns the progress of this replica's cleaner, for the leader and for operators.
     pub fn status(&self) -> CleanerStatus {
         let State { contents, pass_percent, failure, .. } = &*self.state.lock();
-        let (clean_below, erased_below) = (contents.cleanliness.clean_below, contents.erased_below);
-        CleanerStatus { clean_below, erased_below, pass_percent: *pass_percent, failure: failure.clone() }
+        CleanerStatus {
+            clean_below: contents.cleanliness.clean_below,
+            erased_below: contents.erased_below,
+            pass_percent: *pass_percent,
+            failure: failure.clone(),
+        }
     }
 
     /// Notes how an attempt to compact or erase has ended.
     pub fn note_outcome(&self, failure: Option<String>) {
         let mut state = self.state.lock();
-        (state.pass_percent, state.failure) = (0, failure);
+        state.pass_percent = 0;
+        state.failure = failure;
     }
 
     /// Frees deleted segments and history files, and keeps a power cut from bringing them back. Blocks on disk I/O.
@@ -262,9 +267,10 @@ impl Contents {
     /// Puts `files` in the place of those within `offsets`.
     fn replace(&mut self, offsets: Range<Offset>, files: Vec<Arc<HistoryFile>>) {
         let before = |offset| self.files.partition_point(|file| file.offsets().end <= offset);
-        let (first, after) = (before(offsets.start), before(offsets.end));
+        let first = before(offsets.start);
+        let after = before(offsets.end);
         let is_cut = |place: usize, at| self.files.get(place).is_some_and(|file| file.offsets().start < at);
-        assert!(!is_cut(first, offsets.start) && !is_cut(after, offsets.end), "only whole files are replaced");
+        assert!(!is_cut(first, offsets.start) && !is_cut(after, offsets.end), "{offsets:?} cuts a file in two");
         assert!(files.iter().all(|file| file.record.size > 0), "an empty file would replace {offsets:?}");
         self.files.splice(first..after, files);
         self.end = self.end.max(offsets.end);

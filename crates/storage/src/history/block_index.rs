@@ -23,7 +23,7 @@ pub struct Block {
     pub next: Offset,
     /// Position in the file.
     pub start: u64,
-    /// Exclusive.
+    /// Position after the block.
     pub end: u64,
     /// Lets a lookup by time skip the block.
     pub max_timestamp: TimestampMs,
@@ -33,7 +33,9 @@ pub struct Block {
 
 /// The blocks of a history file, or of an object in a bucket.
 #[derive(Debug, Clone, Default)]
-pub struct BlockIndex(Vec<Block>);
+pub struct BlockIndex {
+    blocks: Vec<Block>,
+}
 
 impl Block {
     /// Returns the first record in a block's bytes that is at or after `from`, and whose timestamp is at or after `time`.
@@ -60,9 +62,9 @@ impl Block {
 impl BlockIndex {
     /// Adds the file's next batch.
     pub fn push(&mut self, batch: &Batch) {
-        let open = self.0.pop_if(|last| last.end - last.start < BLOCK_BYTES);
-        let start = self.0.last().map_or(0, |last| last.end);
-        self.0.push(Block {
+        let open = self.blocks.pop_if(|last| last.end - last.start < BLOCK_BYTES);
+        let start = self.blocks.last().map_or(0, |last| last.end);
+        self.blocks.push(Block {
             next: batch.next_offset(),
             start,
             end: open.map_or(start, |open| open.end) + batch.size_in_bytes() as u64,
@@ -73,13 +75,13 @@ impl BlockIndex {
 
     /// Returns the blocks that end after `offset`.
     pub fn blocks_from(&self, offset: Offset) -> &[Block] {
-        &self.0[self.0.partition_point(|block| block.next <= offset)..]
+        &self.blocks[self.blocks.partition_point(|block| block.next <= offset)..]
     }
 
     /// Returns the entries, one after the other.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(self.0.len() * ENTRY_LEN);
-        for block in &self.0 {
+        let mut out = Vec::with_capacity(self.blocks.len() * ENTRY_LEN);
+        for block in &self.blocks {
             out.put_i64_le(block.next.0);
             out.put_u64_le(block.end);
             out.put_i64_le(block.max_timestamp.0);
@@ -90,10 +92,14 @@ impl BlockIndex {
 
     /// Returns `None` unless the bytes have this checksum, and their blocks cover a file of this size.
     pub fn decode(bytes: &[u8], crc: u32, file_size: u64) -> Option<Self> {
-        let (mut blocks, mut start) = (Vec::with_capacity(bytes.len() / ENTRY_LEN), 0);
+        let mut blocks = Vec::with_capacity(bytes.len() / ENTRY_LEN);
+        let mut start = 0;
         for mut entry in bytes.chunks_exact(ENTRY_LEN) {
-            let (next, end) =
-                (Offset(entry.get_i64_le()), Some(entry.get_u64_le()).filter(|end| *end > start)?);
+            let next = Offset(entry.get_i64_le());
+            let end = entry.get_u64_le();
+            if end <= start {
+                return None;
+            }
             blocks.push(Block {
                 next,
                 start,
@@ -103,6 +109,6 @@ impl BlockIndex {
             });
             start = end;
         }
-        (start == file_size && crc32c::crc32c(bytes) == crc).then_some(Self(blocks))
+        (start == file_size && crc32c::crc32c(bytes) == crc).then_some(Self { blocks })
     }
 }

@@ -24,7 +24,7 @@ const NOTHING: Cleanliness = Cleanliness { clean_below: Offset(i64::MAX), tombst
 pub struct HistoryChunk {
     /// Whole batches. The first may begin before the requested offset.
     pub batches: Bytes,
-    /// Exclusive. Equals the requested offset if the replica's log ends there or earlier.
+    /// Offset after the chunk. Equals the requested offset if the replica's log ends there or earlier.
     pub next: Offset,
     /// What held for the replica during the whole read.
     pub cleanliness: Cleanliness,
@@ -40,7 +40,7 @@ pub struct HistoryCopy {
     position: Offset,
     /// The highest [`HistoryChunk::lacks_below`] that has left a gap.
     pub lacks_below: Offset,
-    /// Of all parts together.
+    /// What holds for the kept history and all copied chunks together.
     cleanliness: Cleanliness,
     files: Vec<Arc<HistoryFile>>,
     writer: Writer,
@@ -65,8 +65,9 @@ impl HistoryCopy {
     /// Begins a copy that extends the history up to `end`, or continues an earlier one that can.
     pub fn up_to(log: &Arc<RaftLog>, end: Offset, earlier: Option<Self>) -> Self {
         let (version, contents) = log.history().current();
-        match earlier.filter(|copy| copy.version == version && (copy.position < end || copy.offsets.end == end))
-        {
+        let can_continue =
+            |copy: &Self| copy.version == version && (copy.position < end || copy.offsets.end == end);
+        match earlier.filter(can_continue) {
             Some(copy) => Self { offsets: copy.offsets.start..end, ..copy },
             None => Self::new(log, version, &contents, contents.end..end.max(contents.end)),
         }
@@ -81,9 +82,16 @@ impl HistoryCopy {
 
     fn new(log: &Arc<RaftLog>, version: u64, kept: &Contents, offsets: Range<Offset>) -> Self {
         let cleanliness = if kept.end == Offset::ZERO { NOTHING } else { kept.cleanliness };
-        let (position, writer) = (offsets.start, Writer::new(log));
-        let (log, files) = (Arc::clone(log), Vec::new());
-        Self { log, version, offsets, position, lacks_below: Offset::ZERO, cleanliness, files, writer }
+        Self {
+            log: Arc::clone(log),
+            version,
+            position: offsets.start,
+            offsets,
+            lacks_below: Offset::ZERO,
+            cleanliness,
+            files: Vec::new(),
+            writer: Writer::new(log),
+        }
     }
 
     /// Begins again, and replaces the whole history. This is needed if no source is compatible with it.
@@ -120,10 +128,11 @@ impl HistoryCopy {
             self.lacks_below = self.lacks_below.max(chunk.lacks_below);
         }
         for batch in split_compacted_batches(chunk.batches) {
-            let (batch, wanted) = (batch?, self.position..end);
+            let batch = batch?;
+            let wanted = self.position..end;
             self.position = batch.next_offset().clamp(self.position, end);
             self.writer.append(batch, |record| wanted.contains(&record.offset))?;
-            if self.writer.size() >= self.writer.file_bytes {
+            if self.writer.is_full() {
                 self.files.extend(self.writer.finish()?);
             }
         }
@@ -164,6 +173,7 @@ impl HistoryCopy {
     }
 }
 
+/// Returns what still holds if the records of two sources are mixed.
 fn combined(one: Cleanliness, other: Cleanliness) -> Cleanliness {
     Cleanliness {
         clean_below: one.clean_below.min(other.clean_below),

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -26,7 +27,13 @@ pub(super) struct HistoryFile {
     is_kept: AtomicBool,
     /// Takes the place of a damaged index.
     rebuilt: OnceLock<BlockIndex>,
-    damage: OnceLock<Box<(u64, Damage)>>,
+    /// Boxed, because hardly any file is damaged.
+    damage: OnceLock<Box<FoundDamage>>,
+}
+
+struct FoundDamage {
+    position: FilePosition,
+    damage: Damage,
 }
 
 impl HistoryFile {
@@ -61,10 +68,9 @@ impl HistoryFile {
                 Err(_) if !out.is_empty() => break,
                 read => read?,
             };
-            if out
-                .fill_from(&bytes, from, bytes_max)
-                .map_err(|error| self.damaged_at(block.start, error.into()))?
-            {
+            let filled = out.fill_from(&bytes, from, bytes_max);
+            let is_full = filled.map_err(|error| self.damaged_at(block.start, error.into()))?;
+            if is_full {
                 break;
             }
         }
@@ -89,24 +95,29 @@ impl HistoryFile {
 
     /// Describes the first damage that a read has found.
     pub(super) fn damage(&self) -> Option<DamagedSegment> {
-        let (position, damage) = &**self.damage.get()?;
+        let found = self.damage.get()?;
         let Range { start: base, end: next } = self.offsets();
-        let (file, position) = (self.folder.path(self.name(), LOG), FilePosition(*position));
         Some(DamagedSegment {
             base,
             next,
             first_index: None,
             size_bytes: self.record.size,
-            file,
-            position,
-            damage: damage.clone(),
+            file: self.path(),
+            position: found.position,
+            damage: found.damage.clone(),
         })
     }
 
+    pub(super) fn path(&self) -> PathBuf {
+        self.folder.path(self.name(), LOG)
+    }
+
+    /// Opens the file and its index. Rebuilds a damaged index from the file (R6).
     fn open(&self) -> Result<(Arc<dyn DiskFile>, BlockIndex), SegmentError> {
         let open = |extension| self.folder.disk.open(&self.folder.path(self.name(), extension));
         let file = open(LOG).map_err(|source| self.unreadable(0, source))?;
-        let (expected, actual) = (self.record.size, file.len().map_err(|source| self.unreadable(0, source))?);
+        let expected = self.record.size;
+        let actual = file.len().map_err(|source| self.unreadable(0, source))?;
         let decode = |bytes: &[u8]| BlockIndex::decode(bytes, self.record.index_crc, expected);
         let stored = match open(INDEX).and_then(|index| read_range(&*index, 0..index.len()?.min(expected))) {
             Err(source) if is_transient(&source) => return Err(self.unreadable(0, source)),
@@ -134,19 +145,16 @@ impl HistoryFile {
 
     fn unreadable(&self, position: u64, source: io::Error) -> SegmentError {
         match source.kind() {
-            _ if is_transient(&source) => SegmentError::io("read", self.folder.path(self.name(), LOG), source),
+            _ if is_transient(&source) => SegmentError::io("read", self.path(), source),
             io::ErrorKind::NotFound => self.damaged_at(position, Damage::Missing),
             _ => self.damaged_at(position, Damage::Unreadable { reason: source.to_string() }),
         }
     }
 
     fn damaged_at(&self, position: u64, damage: Damage) -> SegmentError {
-        self.damage.get_or_init(|| Box::new((position, damage.clone())));
-        SegmentError::Corrupt {
-            file: self.folder.path(self.name(), LOG),
-            position: FilePosition(position),
-            damage,
-        }
+        let position = FilePosition(position);
+        self.damage.get_or_init(|| Box::new(FoundDamage { position, damage: damage.clone() }));
+        SegmentError::Corrupt { file: self.path(), position, damage }
     }
 }
 

@@ -46,7 +46,8 @@ impl Folder {
 
     pub(crate) fn list(&self) -> io::Result<Vec<FileName>> {
         let parse = |name: &String| {
-            let (base, number) = name.rsplit_once('.')?.0.split_once('.')?;
+            let (stem, _extension) = name.rsplit_once('.')?;
+            let (base, number) = stem.split_once('.')?;
             Some(FileName { base: Offset(base.parse().ok()?), number: number.parse().ok()? })
         };
         match self.disk.list(&self.directory()) {
@@ -67,17 +68,21 @@ impl Folder {
     }
 
     pub(super) fn create(&self, name: FileName, extension: &str) -> Result<Arc<dyn DiskFile>, HistoryError> {
-        let (open, path) = (self.next_number.lock(), self.path(name, extension));
-        open.ok_or(HistoryError::Outdated)?;
+        let next_number = self.next_number.lock();
+        if next_number.is_none() {
+            return Err(HistoryError::Outdated);
+        }
+        let path = self.path(name, extension);
         let created = self.disk.create_dir_all(&self.directory()).and_then(|()| self.disk.create(&path));
         Ok(created.map_err(|source| SegmentError::io("create", path, source))?)
     }
 
     pub(super) fn remove(&self, name: FileName) -> Result<(), SegmentError> {
-        let open = self.next_number.lock();
-        for path in
-            [LOG, INDEX].map(|extension| self.path(name, extension)).into_iter().filter(|_| open.is_some())
-        {
+        let next_number = self.next_number.lock();
+        if next_number.is_none() {
+            return Ok(());
+        }
+        for path in [LOG, INDEX].map(|extension| self.path(name, extension)) {
             match self.disk.remove_file(&path) {
                 Err(source) if source.kind() != io::ErrorKind::NotFound => {
                     return Err(SegmentError::io("remove", path, source));

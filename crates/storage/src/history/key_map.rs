@@ -15,6 +15,8 @@ const OFFSETS_MAX: usize = 1 << 27;
 const LOAD_PERCENT: usize = 85;
 /// Enough for a pass to make progress, whatever the setting.
 const SLOTS_MIN: usize = 4;
+/// About as many loads from memory as a processor can have in flight.
+const PREFETCHED_SLOTS: usize = 16;
 
 /// The newest offset of each key within a range of offsets.
 pub struct KeyMap {
@@ -56,12 +58,12 @@ impl KeyMap {
         let within = records.iter().filter(|record| self.offsets.contains(&record.offset));
         let hashed: Vec<_> =
             within.filter_map(|record| Some((self.hash(record.key?), record.offset))).collect();
-        for group in hashed.chunks(16) {
+        for group in hashed.chunks(PREFETCHED_SLOTS) {
             // Nearly every slot is a cache miss. These loads do not depend on each other, so the processor overlaps them.
             std::hint::black_box(group.iter().fold(0, |sum, (hash, _)| sum ^ self.slots[self.home(*hash)]));
             for &(hash, offset) in group {
                 let slot = self.find(hash);
-                match (self.slots[slot] as u32 as usize).checked_sub(1) {
+                match relative_offset(self.slots[slot]) {
                     Some(older) => self.superseded[older / 64] |= 1 << (older % 64),
                     None if self.keys_left > 0 => self.keys_left -= 1,
                     None => {
@@ -69,7 +71,8 @@ impl KeyMap {
                         return;
                     }
                 }
-                self.slots[slot] = hash >> 32 << 32 | (offset.0 - self.offsets.start.0 + 1) as u128;
+                let counted_from_one = (offset.0 - self.offsets.start.0 + 1) as u128;
+                self.slots[slot] = (stored_hash(hash) << 32) | counted_from_one;
             }
         }
     }
@@ -88,16 +91,18 @@ impl KeyMap {
     }
 
     fn is_marked(&self, offset: Offset) -> bool {
-        self.offsets.contains(&offset) && {
-            let bit = (offset.0 - self.offsets.start.0) as usize;
-            self.superseded[bit / 64] & 1 << (bit % 64) != 0
+        if !self.offsets.contains(&offset) {
+            return false;
         }
+        let bit = (offset.0 - self.offsets.start.0) as usize;
+        self.superseded[bit / 64] & (1 << (bit % 64)) != 0
     }
 
     fn hash(&self, key: &[u8]) -> u128 {
         self.hasher.hash(key).as_u128()
     }
 
+    /// Returns the slot at which the search for a key begins.
     fn home(&self, hash: u128) -> usize {
         ((u64::from(hash as u32) * self.slots.len() as u64) >> 32) as usize
     }
@@ -105,7 +110,17 @@ impl KeyMap {
     /// Returns the slot of a key, or the empty one that it would take.
     fn find(&self, hash: u128) -> usize {
         let home = self.home(hash);
-        let fits = |slot: &usize| self.slots[*slot] == 0 || self.slots[*slot] >> 32 == hash >> 32;
+        let fits = |slot: &usize| self.slots[*slot] == 0 || stored_hash(self.slots[*slot]) == stored_hash(hash);
         (home..self.slots.len()).chain(0..home).find(fits).expect("the table is never full")
     }
+}
+
+/// Returns the 96 bits that a hash and its slot have in common.
+fn stored_hash(hash_or_slot: u128) -> u128 {
+    hash_or_slot >> 32
+}
+
+/// Returns how far a slot's record is from the start of the map, or `None` if the slot is empty.
+fn relative_offset(slot: u128) -> Option<usize> {
+    (slot as u32 as usize).checked_sub(1)
 }

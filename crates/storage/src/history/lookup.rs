@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use highwater_types::{Offset, Term, TimestampMs};
 
-use super::History;
 use super::file::HistoryFile;
+use super::{Contents, EpochStart, History};
 use crate::RaftLog;
 use crate::segment::{DamagedSegment, LogSlices, SegmentError, SegmentInfo};
 
@@ -33,9 +33,8 @@ impl History {
     ) -> Result<Option<T>, SegmentError> {
         loop {
             let state = self.state.lock();
-            let Some(file) =
-                state.contents.files_from(*from).iter().find(|file| is_candidate(file)).map(Arc::clone)
-            else {
+            let candidate = state.contents.files_from(*from).iter().find(|file| is_candidate(file));
+            let Some(file) = candidate.map(Arc::clone) else {
                 *from = state.contents.end.max(*from);
                 return Ok(None);
             };
@@ -50,6 +49,13 @@ impl History {
     }
 }
 
+impl Contents {
+    /// Returns the leader epochs of all files, oldest first.
+    fn epochs(&self) -> impl Iterator<Item = &EpochStart> {
+        self.files.iter().flat_map(|file| &file.record.epochs)
+    }
+}
+
 impl RaftLog {
     /// Reads the batches that end after `from`, up to `bytes_max` but at least one, wherever the next one is. Blocks on disk
     /// I/O.
@@ -57,16 +63,14 @@ impl RaftLog {
     /// # Errors
     /// Returns an error if the first batch is damaged, or if its segment has been deleted.
     pub fn read_records(&self, mut from: Offset, bytes_max: usize) -> Result<LogSlices, SegmentError> {
-        if let Some(read) =
-            self.history().search(&mut from, |_| true, |file, from| file.read(from, bytes_max).map(Some))?
-        {
+        let read_file = |file: &HistoryFile, from: Offset| file.read(from, bytes_max).map(Some);
+        if let Some(read) = self.history().search(&mut from, |_| true, read_file)? {
             return Ok(read);
         }
         let below = self.watermarks().high_watermark();
         let Some(segments) = self.segments().filter(|_| from < below) else {
             return Ok(LogSlices::empty(from));
         };
-
         segments.read(from, below, bytes_max)
     }
 
@@ -76,10 +80,9 @@ impl RaftLog {
     /// Returns an error if a file that may have the record cannot be read.
     pub fn offset_for_time(&self, time: TimestampMs, mut from: Offset, below: Offset) -> Found {
         let is_candidate = |file: &HistoryFile| file.record.max_timestamp >= time.0;
+        let search_file = |file: &HistoryFile, from: Offset| file.offset_for_time(time, from);
         loop {
-            let found = self
-                .history()
-                .search(&mut from, is_candidate, |file, from| file.offset_for_time(time, from))?;
+            let found = self.history().search(&mut from, is_candidate, search_file)?;
             let (None, Some(segments)) = (found, self.segments()) else {
                 return Ok(found.filter(|(offset, _)| *offset < below));
             };
@@ -95,8 +98,8 @@ impl RaftLog {
     pub fn term_at(&self, offset: Offset) -> Option<Term> {
         self.segments()?.term_at(offset).or_else(|| {
             let contents = &self.history().state.lock().contents;
-            let epochs = || contents.files.iter().flat_map(|file| &file.record.epochs);
-            let found = epochs().take_while(|epoch| epoch.offset <= offset.0).last().or(epochs().next());
+            let started = contents.epochs().take_while(|epoch| epoch.offset <= offset.0);
+            let found = started.last().or(contents.epochs().next());
             found.filter(|_| offset < contents.end).map(|epoch| Term(epoch.term))
         })
     }
@@ -106,11 +109,12 @@ impl RaftLog {
     pub fn end_offset_for_term(&self, term: Term) -> Option<(Term, Offset)> {
         let segments = self.segments()?;
         segments.end_offset_for_term(term).or_else(|| {
-            let (start, contents) = (segments.start_offset(), &self.history().state.lock().contents);
-            let epochs = || contents.files.iter().flat_map(|file| &file.record.epochs);
-            let found =
-                epochs().take_while(|epoch| epoch.term <= term.0).last().map_or(term, |epoch| Term(epoch.term));
-            let end = epochs().find(|epoch| epoch.term > term.0).map_or(start, |epoch| Offset(epoch.offset));
+            let segments_start = segments.start_offset();
+            let contents = &self.history().state.lock().contents;
+            let newest = contents.epochs().take_while(|epoch| epoch.term <= term.0).last();
+            let following = contents.epochs().find(|epoch| epoch.term > term.0);
+            let found = newest.map_or(term, |epoch| Term(epoch.term));
+            let end = following.map_or(segments_start, |epoch| Offset(epoch.offset));
             (contents.end > Offset::ZERO).then_some((found, end))
         })
     }

@@ -54,13 +54,13 @@ pub struct FileRecord {
     /// CRC32C of the index, which has a checksum for each byte of the file.
     #[prost(fixed32, tag = "5")]
     pub index_crc: u32,
-    /// Of all batches.
+    /// Largest timestamp of all batches.
     #[prost(sint64, tag = "6")]
     pub max_timestamp: i64,
-    /// Its offset. A transaction's marker counts as a tombstone.
+    /// Offset of the first tombstone. A transaction's marker counts as a tombstone.
     #[prost(int64, optional, tag = "7")]
     pub first_tombstone: Option<i64>,
-    /// Its offset.
+    /// Offset of the last tombstone.
     #[prost(int64, optional, tag = "8")]
     pub last_tombstone: Option<i64>,
     /// Takes the place of the segments' run table when a consumer asks where an epoch ends.
@@ -74,7 +74,7 @@ pub struct EpochStart {
     /// The leader epoch.
     #[prost(uint64, tag = "1")]
     pub term: u64,
-    /// Inclusive.
+    /// Offset of the epoch's first record in the file.
     #[prost(int64, tag = "2")]
     pub offset: i64,
 }
@@ -110,7 +110,8 @@ impl FileRecord {
     pub fn push(&mut self, batch: &Batch) {
         assert!(batch.base_offset().0 >= self.next, "the batches of a file do not overlap");
         if self.size == 0 {
-            (self.base, self.max_timestamp) = (batch.base_offset().0, TimestampMs::NONE.0);
+            self.base = batch.base_offset().0;
+            self.max_timestamp = TimestampMs::NONE.0;
         }
         let term = u64::try_from(batch.partition_leader_epoch().0).unwrap_or(0);
         if self.epochs.last().is_none_or(|last| last.term != term) {
@@ -160,11 +161,13 @@ impl HistoryManifest {
 
     pub(super) fn into_contents(self, folder: &Arc<Folder>) -> Contents {
         let files = self.files.into_iter().map(|record| Arc::new(HistoryFile::new(Arc::clone(folder), record)));
-        let (clean_below, tombstones_from) = (Offset(self.clean_below), Offset(self.tombstones_from));
         Contents {
             files: files.inspect(|file| file.keep()).collect(),
             end: Offset(self.end),
-            cleanliness: Cleanliness { clean_below, tombstones_from },
+            cleanliness: Cleanliness {
+                clean_below: Offset(self.clean_below),
+                tombstones_from: Offset(self.tombstones_from),
+            },
             erased_below: Offset(self.erased_below),
             freed_share: self.freed_share,
         }

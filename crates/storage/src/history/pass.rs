@@ -12,7 +12,7 @@
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use highwater_records::{Batch, EncodedRecord, TransactionScan, split_compacted_batches};
@@ -22,8 +22,9 @@ use super::HistoryError;
 use super::key_map::KeyMap;
 use super::writer::Writer;
 use crate::RaftLog;
-use crate::segment::SegmentError;
+use crate::segment::{SegmentError, SegmentInfo};
 
+/// Small enough that the caller can throttle a pass evenly.
 const STEP_BYTES: usize = 1 << 20;
 /// Limits the memory for aborted transactions to about 16 MiB.
 pub const ABORTED_MAX: usize = 1 << 18;
@@ -39,7 +40,7 @@ pub struct PassPlan {
     pub merges_files: bool,
     /// Memory for keys, of which each takes 19 bytes.
     pub map_bytes_max: usize,
-    /// Must be random.
+    /// Must be random, so that nobody can construct keys that collide.
     pub hash_key: [u8; 16],
 }
 
@@ -72,13 +73,17 @@ pub struct Pass {
     /// The offsets that the writer's unfinished file stands for.
     rewritten: Range<Offset>,
     step: PassStep,
+    /// Size of the batches that no earlier pass has seen.
     dirty_bytes: u64,
+    /// Size of the rewritten batches minus that of their replacements.
     freed_bytes: i64,
     read_bytes: u64,
+    /// Estimate of `read_bytes` at the end of the pass, for the progress that operators see.
     expected_bytes: u64,
 }
 
 enum Phase {
+    /// Adds the keys of the new records to the map.
     Map,
     /// Finds the outcomes of the transactions from this offset on, where the map then continues.
     FindMarkers(Offset),
@@ -88,6 +93,7 @@ enum Phase {
     RewriteSegment,
 }
 
+/// A history file or a segment that the pass may rewrite.
 struct Input {
     /// The first offset in the file. An earlier pass may have moved the start of a segment to the history.
     base: Offset,
@@ -98,6 +104,7 @@ struct Input {
     is_stale: bool,
 }
 
+/// Decides which records survive the pass.
 struct Filter {
     map: KeyMap,
     log_start: Offset,
@@ -115,7 +122,8 @@ impl Filter {
 impl PassPlan {
     /// Returns whether a pass would advance or drop a tombstone.
     pub fn is_due(&self, log: &RaftLog) -> bool {
-        let (history, clean_below) = (log.history(), log.history().cleanliness().clean_below);
+        let history = log.history();
+        let clean_below = history.cleanliness().clean_below;
         clean_below < self.clean_below || history.has_tombstones(Offset::ZERO..self.droppable(log, clean_below))
     }
 
@@ -132,19 +140,12 @@ impl Pass {
     /// # Errors
     /// Returns an error if the segment cannot be sealed.
     pub fn begin(log: Arc<RaftLog>, plan: PassPlan) -> Result<Self, HistoryError> {
-        let ((version, contents), watermarks) = (log.history().current(), log.watermarks());
-        let (log_start, clean_below) = (log.needed_from(), contents.cleanliness.clean_below);
-        let end = plan.clean_below.min(watermarks.high_watermark()).max(clean_below);
-        let segments = log.segments().ok_or(HistoryError::Outdated)?;
-        let reached = || segments.segments().into_iter().filter(|segment| segment.base < end);
-        let is_open = || reached().any(|segment| !segment.sealed);
-        if is_open() && !segments.seal_active()? && is_open() {
-            if segments.is_roll_postponed() {
-                return Err(HistoryError::Outdated);
-            }
-            let directory = crate::layout::group_directory(log.id());
-            return Err(SegmentError::io("begin a segment in", directory, ErrorKind::StorageFull.into()).into());
-        }
+        let (version, contents) = log.history().current();
+        let high_watermark = log.watermarks().high_watermark();
+        let log_start = log.needed_from();
+        let clean_below = contents.cleanliness.clean_below;
+        let end = plan.clean_below.min(high_watermark).max(clean_below);
+        let segments = seal_segments_below(&log, end)?;
         let drop_tombstones_below = plan.droppable(&log, clean_below);
         let files = contents.files.iter().map(|file| Input {
             base: file.offsets().start,
@@ -152,7 +153,7 @@ impl Pass {
             file_bytes: Some(file.record.size),
             is_stale: file.record.first_tombstone.is_some_and(|first| first < drop_tombstones_below.0),
         });
-        let new = reached().filter(|segment| segment.next > contents.end).map(|segment| Input {
+        let new = segments.iter().filter(|segment| segment.next > contents.end).map(|segment| Input {
             base: segment.base,
             offsets: segment.base.max(contents.end)..segment.next,
             file_bytes: None,
@@ -209,75 +210,106 @@ impl Pass {
         for batch in read.slices.into_iter().flat_map(split_compacted_batches) {
             let batch = batch?;
             self.step.read_bytes += batch.size_in_bytes() as u64;
-            if batch.base_offset() >= self.unread.end || !self.handle(batch)? {
+            if batch.base_offset() >= self.unread.end || self.handle(batch)?.is_break() {
                 break;
             }
         }
         self.read_bytes += self.step.read_bytes;
-        self.log.history().state.lock().pass_percent =
-            (100 * self.read_bytes / self.expected_bytes.max(1)).min(99) as u32;
+        let percent = 100 * self.read_bytes / self.expected_bytes.max(1);
+        self.log.history().state.lock().pass_percent = percent.min(99) as u32;
         Ok(std::mem::take(&mut self.step))
     }
 
-    /// Returns whether the phase continues with the next batch.
-    fn handle(&mut self, batch: Batch) -> Result<bool, HistoryError> {
-        let (offsets, size) = (batch.base_offset()..batch.next_offset(), batch.size_in_bytes());
-        let (end, is_transactional) =
-            (self.filter.map.offsets().end, batch.is_transactional() && !batch.is_control());
-        let is_aborted = self.transactions.as_ref().is_some_and(|scan| scan.aborted().contains(&batch));
-        let is_decided = is_aborted || (is_transactional && offsets.end <= end);
+    /// Breaks if the phase has changed, so that the next step reads from another offset.
+    fn handle(&mut self, batch: Batch) -> Result<ControlFlow<()>, HistoryError> {
         match self.phase {
-            Phase::Map if is_transactional && self.transactions.is_none() => {
-                (self.phase, self.unread) =
-                    (Phase::FindMarkers(offsets.start), offsets.start..self.log.watermarks().high_watermark());
-                return Ok(false);
+            Phase::Map if has_transactional_records(&batch) && self.transactions.is_none() => {
+                self.phase = Phase::FindMarkers(batch.base_offset());
+                self.unread = batch.base_offset()..self.log.watermarks().high_watermark();
+                return Ok(ControlFlow::Break(()));
             }
-            Phase::FindMarkers(_) => {
-                batch.verify()?;
-                let scan = self.transactions.get_or_insert_default();
-                scan.add(&batch, end);
-                if scan.aborted().iter().len() >= ABORTED_MAX {
-                    self.filter.map.end_at(offsets.end);
-                }
-                if offsets.end >= end && scan.is_decided() {
-                    self.unread.end = offsets.end;
-                }
-            }
-            Phase::Map => {
-                batch.verify()?;
-                if !is_aborted {
-                    self.filter.map.add(&batch.unpack()?.records()?);
-                }
-                self.dirty_bytes += size as u64;
-                self.unread.end = self.filter.map.offsets().end;
-            }
+            Phase::Map => self.map_keys(&batch)?,
+            Phase::FindMarkers(_) => self.find_markers(&batch)?,
             Phase::Check(start) => {
-                if is_decided || !batch.unpack()?.records()?.iter().all(|record| self.filter.keeps(record)) {
+                if self.would_change(&batch)? {
                     self.rewrite_file_from(start);
-                    return Ok(false);
+                    return Ok(ControlFlow::Break(()));
                 }
             }
-            Phase::RewriteFile | Phase::RewriteSegment => {
-                // After a snapshot or a repair, the batches may be cut at other offsets.
-                if offsets.start < self.rewritten.end || offsets.end > self.unread.end {
-                    return Err(HistoryError::Outdated);
-                }
-                (self.rewritten.end, self.freed_bytes) = (offsets.end, self.freed_bytes + size as i64);
-                if !is_aborted && !self.filter.map.supersedes_all(offsets) {
-                    let batch =
-                        if is_decided { batch.verify().map(|()| batch.without_transaction())? } else { batch };
-                    self.writer.append(batch, |record| self.filter.keeps(record))?;
-                }
-                if matches!(self.phase, Phase::RewriteSegment) && self.writer.size() >= self.writer.file_bytes {
-                    self.commit()?;
-                }
-            }
+            Phase::RewriteFile | Phase::RewriteSegment => self.rewrite(batch)?,
         }
-        Ok(true)
+        Ok(ControlFlow::Continue(()))
+    }
+
+    fn map_keys(&mut self, batch: &Batch) -> Result<(), HistoryError> {
+        batch.verify()?;
+        if !self.is_aborted(batch) {
+            self.filter.map.add(&batch.unpack()?.records()?);
+        }
+        self.dirty_bytes += batch.size_in_bytes() as u64;
+        self.unread.end = self.filter.map.offsets().end;
+        Ok(())
+    }
+
+    fn find_markers(&mut self, batch: &Batch) -> Result<(), HistoryError> {
+        batch.verify()?;
+        let mapped_end = self.filter.map.offsets().end;
+        let scan = self.transactions.get_or_insert_default();
+        scan.add(batch, mapped_end);
+        if scan.aborted().iter().len() >= ABORTED_MAX {
+            self.filter.map.end_at(batch.next_offset());
+        }
+        if batch.next_offset() >= mapped_end && scan.is_decided() {
+            self.unread.end = batch.next_offset();
+        }
+        Ok(())
+    }
+
+    /// Returns whether a rewrite would remove a record of the batch, or take it out of its transaction.
+    fn would_change(&self, batch: &Batch) -> Result<bool, HistoryError> {
+        if self.is_decided(batch) {
+            return Ok(true);
+        }
+        let unpacked = batch.unpack()?;
+        let records = unpacked.records()?;
+        Ok(records.iter().any(|record| !self.filter.keeps(record)))
+    }
+
+    fn rewrite(&mut self, mut batch: Batch) -> Result<(), HistoryError> {
+        let offsets = batch.base_offset()..batch.next_offset();
+        // After a snapshot or a repair, the batches may be cut at other offsets.
+        if offsets.start < self.rewritten.end || offsets.end > self.unread.end {
+            return Err(HistoryError::Outdated);
+        }
+        self.rewritten.end = offsets.end;
+        self.freed_bytes += batch.size_in_bytes() as i64;
+        if !self.is_aborted(&batch) && !self.filter.map.supersedes_all(offsets) {
+            if self.is_decided(&batch) {
+                batch.verify()?;
+                batch = batch.without_transaction();
+            }
+            self.writer.append(batch, |record| self.filter.keeps(record))?;
+        }
+        if matches!(self.phase, Phase::RewriteSegment) && self.writer.is_full() {
+            self.commit()?;
+        }
+        Ok(())
+    }
+
+    fn is_aborted(&self, batch: &Batch) -> bool {
+        self.transactions.as_ref().is_some_and(|scan| scan.aborted().contains(batch))
+    }
+
+    /// Returns whether the batch belongs to a transaction whose outcome the pass knows.
+    fn is_decided(&self, batch: &Batch) -> bool {
+        let is_mapped = batch.next_offset() <= self.filter.map.offsets().end;
+        self.is_aborted(batch) || (has_transactional_records(batch) && is_mapped)
     }
 
     fn rewrite_file_from(&mut self, start: Offset) {
-        (self.phase, self.unread.start, self.rewritten) = (Phase::RewriteFile, start, start..start);
+        self.phase = Phase::RewriteFile;
+        self.unread.start = start;
+        self.rewritten = start..start;
     }
 
     fn next_input(&mut self) -> Result<(), HistoryError> {
@@ -288,14 +320,16 @@ impl Pass {
                 if !self.transactions.get_or_insert_default().is_decided() {
                     return Err(HistoryError::OpenTransaction);
                 }
-                (self.phase, self.unread) = (Phase::Map, start..mapped.end);
+                self.phase = Phase::Map;
+                self.unread = start..mapped.end;
                 return Ok(());
             }
             Phase::Check(_) => {}
             Phase::RewriteFile | Phase::RewriteSegment => self.rewritten.end = self.unread.end,
         }
         let Some(input) = self.inputs.pop_front() else { return self.finish() };
-        let (size, size_max) = (input.file_bytes.unwrap_or(0), self.writer.file_bytes);
+        let size = input.file_bytes.unwrap_or(0);
+        let size_max = self.writer.file_bytes;
         let is_merged = self.merges_files && size < size_max / 2;
         if !is_merged || self.writer.size() + size > size_max {
             self.commit()?;
@@ -339,7 +373,8 @@ impl Pass {
 
     fn finish(&mut self) -> Result<(), HistoryError> {
         self.commit()?;
-        let (clean_below, log_start) = (self.filter.map.offsets().end, self.log.needed_from());
+        let clean_below = self.filter.map.offsets().end;
+        let log_start = self.log.needed_from();
         let freed_share =
             (self.dirty_bytes > 0).then(|| self.freed_bytes.max(0) as f32 / self.dirty_bytes as f32);
         self.log.history().change(self.version, |contents| {
@@ -351,4 +386,25 @@ impl Pass {
         self.step.is_last = true;
         Ok(())
     }
+}
+
+/// Returns the segments that start below `end`, after sealing the active one if it is among them.
+fn seal_segments_below(log: &RaftLog, end: Offset) -> Result<Vec<SegmentInfo>, HistoryError> {
+    let segments = log.segments().ok_or(HistoryError::Outdated)?;
+    let reached = || segments.segments().into_iter().filter(|segment| segment.base < end);
+    let is_open = || reached().any(|segment| !segment.sealed);
+    // Sealing also does nothing if an append has just rolled the segment, so look again.
+    if is_open() && !segments.seal_active()? && is_open() {
+        if segments.is_roll_postponed() {
+            return Err(HistoryError::Outdated);
+        }
+        let directory = crate::layout::group_directory(log.id());
+        return Err(SegmentError::io("begin a segment in", directory, ErrorKind::StorageFull.into()).into());
+    }
+    Ok(reached().collect())
+}
+
+/// A marker is transactional too, but its records are not a producer's.
+fn has_transactional_records(batch: &Batch) -> bool {
+    batch.is_transactional() && !batch.is_control()
 }

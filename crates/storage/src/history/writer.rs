@@ -51,6 +51,11 @@ impl Writer {
         self.open.as_ref().map_or(0, |open| open.file.record.size)
     }
 
+    /// Returns whether the caller should finish the file.
+    pub(super) fn is_full(&self) -> bool {
+        self.size() >= self.file_bytes
+    }
+
     /// Appends those records of a batch that `keeps` accepts.
     pub(super) fn append(
         &mut self,
@@ -58,10 +63,12 @@ impl Writer {
         keeps: impl Fn(&EncodedRecord<'_>) -> bool,
     ) -> Result<(), HistoryError> {
         let mut first = FileRecord::default();
-        let kept =
-            self.open.as_mut().map_or(&mut first, |open| &mut open.file.record).push_filtered(batch, keeps)?;
+        let record = self.open.as_mut().map_or(&mut first, |open| &mut open.file.record);
+        let kept = record.push_filtered(batch, keeps)?;
+        if kept.is_empty() {
+            return Ok(());
+        }
         let open = match &mut self.open {
-            _ if kept.is_empty() => return Ok(()),
             Some(open) => open,
             none => none.insert(OpenFile::create(&self.folder, first)?),
         };
@@ -77,16 +84,18 @@ impl Writer {
 
     /// Makes the file, its index and their names durable. Returns `None` if no record was kept since the last call.
     pub(super) fn finish(&mut self) -> Result<Option<Arc<HistoryFile>>, HistoryError> {
-        let (folder, Some(mut open)) = (&self.folder, self.open.take()) else { return Ok(None) };
+        let Some(mut open) = self.open.take() else { return Ok(None) };
+        let folder = &self.folder;
         open.flush(folder)?;
-        let (index, index_file) = (open.index.encode(), folder.create(open.file.name(), INDEX)?);
+        let index = open.index.encode();
+        let index_file = folder.create(open.file.name(), INDEX)?;
         let sync = || -> io::Result<()> {
             index_file.write_all_at(&mut [IoSlice::new(&index)], 0)?;
             open.handle.sync_data()?;
             index_file.sync_data()?;
             folder.disk.sync_dir(&folder.directory())
         };
-        sync().map_err(|source| SegmentError::io("finish", folder.path(open.file.name(), LOG), source))?;
+        sync().map_err(|source| SegmentError::io("finish", open.file.path(), source))?;
         open.file.record.index_crc = crc32c::crc32c(&index);
         Ok(Some(Arc::new(open.file)))
     }
@@ -96,13 +105,14 @@ impl OpenFile {
     fn create(folder: &Arc<Folder>, record: FileRecord) -> Result<Self, HistoryError> {
         let name = folder.new_name(Offset(record.base))?;
         let record = FileRecord { number: name.number, ..record };
-        let (handle, file) = (folder.create(name, LOG)?, HistoryFile::new(Arc::clone(folder), record));
+        let handle = folder.create(name, LOG)?;
+        let file = HistoryFile::new(Arc::clone(folder), record);
         Ok(Self { file, handle, index: BlockIndex::default(), unwritten: Vec::new() })
     }
 
     fn flush(&mut self, folder: &Folder) -> Result<(), SegmentError> {
-        let failed = |source| SegmentError::io("write", folder.path(self.file.name(), LOG), source);
-        let (needed, end) = (self.unwritten.len() as u64, self.file.record.size);
+        let failed = |source| SegmentError::io("write", self.file.path(), source);
+        let needed = self.unwritten.len() as u64;
         if needed == 0 {
             return Ok(());
         }
@@ -110,8 +120,10 @@ impl OpenFile {
         if free < needed + DISK_RESERVE_BYTES {
             return Err(SegmentError::NoSpace { needed, free, reserve: DISK_RESERVE_BYTES });
         }
-        self.handle.write_all_at(&mut [IoSlice::new(&self.unwritten)], end - needed).map_err(failed)?;
-        self.handle.start_writeback(end - needed..end);
+        let end = self.file.record.size;
+        let start = end - needed;
+        self.handle.write_all_at(&mut [IoSlice::new(&self.unwritten)], start).map_err(failed)?;
+        self.handle.start_writeback(start..end);
         self.unwritten.clear();
         Ok(())
     }
