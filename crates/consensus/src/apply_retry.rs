@@ -5,7 +5,7 @@
 //! entries that are in the journal but not yet in the segments have no reservation, and other data may have
 //! filled the disk since.
 //!
-//! Invariants:
+//! [`ApplyRetry::failed`] decides by the phase of the group:
 //! - If the error occurs while the group is starting, startup fails and can be retried. [`ApplyRetry::failure`]
 //!   returns the cause.
 //! - A running group retries the entry until it succeeds. A committed entry can be neither rejected nor

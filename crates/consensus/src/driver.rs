@@ -13,9 +13,8 @@
 //!
 //! Small batches do not wake a group until they pause (`write_activity.rs`).
 //!
-//! Invariant: when a leader gains or loses majority support, [`RaftHost::changes`] reports it within one round.
-//! This holds because every event that can change the support wakes the group: a lost, reconnected or restarted
-//! node, a vote, and a leadership transfer.
+//! Every event that can change a leader's support wakes its group: a lost, reconnected or restarted node, a vote, and a
+//! leadership transfer. [`RaftHost::changes`] therefore reports the gain or loss of a majority within one round.
 
 mod campaign_limit;
 mod election;

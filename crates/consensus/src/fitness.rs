@@ -8,7 +8,7 @@
 //! If a link between two live nodes is broken, the end with more broken links is unfit, or else the one with the higher
 //! id. All leaders and their clients are then on nodes that reach each other.
 //!
-//! Invariant: fitness only makes a node do less. A wrong verdict costs an election, never a record.
+//! Fitness only makes a node do less, so a wrong verdict costs an election, never a record.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

@@ -8,9 +8,8 @@
 //!   current leader (R14)
 //! - which members are reported to operators as not following the leader
 //!
-//! Invariant: once a leadership transfer has started, no acknowledgement counts as support for the old leader,
-//! no matter when it was sent. Followers may already vote for the successor while their earlier
-//! acknowledgements are still in flight.
+//! During a leadership transfer, [`FollowerAcks::supports`] counts no acknowledgement for the old leader, whenever it
+//! was sent. Followers may already vote for the successor while their earlier acknowledgements are still in flight.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -4,8 +4,8 @@
 //! cannot reserve the space rejects the request, and the leader retries later. Without a reservation, the
 //! append itself could run out of space, which would stop the group's Raft core and then the node.
 //!
-//! Invariant: space is reserved before an entry is appended. Its space in the segment stays reserved until the
-//! entry is applied or replaced.
+//! An entry's space in the segment stays reserved until the entry is applied or replaced, because this file holds its
+//! [`Reservation`] until then.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
 //! Generates incarnations for this node's replicas.
 //!
-//! Invariant: every new incarnation is greater than all earlier ones on this node. Within a process, the
-//! generator counts up. A later process has a greater epoch and therefore starts at a higher number. The
-//! greater of two incarnations of a replica is therefore always the newer one.
+//! Within a process, the generator counts up. A later process has a greater epoch and therefore starts at a higher
+//! number. The greater of two incarnations of a replica is thus the newer one.
 
 use highwater_types::{Incarnation, ProcessEpoch};
 use parking_lot::Mutex;

@@ -14,13 +14,11 @@
 //!      not elected, or unknown   ─▶ the old leader steps down and campaigns in a later term
 //! ```
 //!
-//! Invariants:
-//! - Once the successor has been instructed to start an election, acknowledgements no longer count as support
-//!   for the old leader, because the other voters can now vote for the successor despite their nodes' promises
-//!   (R14).
-//! - Step 3 never overlaps with a membership change.
-//! - If the request might still reach the successor later, the old leader gives up its term. A late request
-//!   therefore cannot create a second leader.
+//! Invariant: during step 3, proposals are paused and the membership does not change.
+//!
+//! From step 3 on, acknowledgements do not count as support for the old leader, because the other voters can vote for
+//! the successor despite their nodes' promises (R14). If the request might still reach the successor later, the old
+//! leader gives up its term. A late request therefore cannot create a second leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -113,6 +111,12 @@ impl RaftGroup {
         vote: Vote,
         last: Option<LogId>,
     ) -> Result<(), ConsensusError> {
+        let is_paused = *self.shared.is_transferring.borrow();
+        assert!(
+            is_paused && self.shared.membership_lock.try_lock().is_err(),
+            "group {} hands over {vote:?} while its log or its members can change",
+            self.id()
+        );
         let deadline = Instant::now() + ELECTION_DEADLINE;
         *self.shared.successor_due.lock() = Some((vote.term, deadline));
         self.shared.acks.begin_transfer(vote);

@@ -10,7 +10,7 @@
 //!                    response ◀─ StateMachine: RaftLog::apply ◀──────────────┘
 //! ```
 //!
-//! Invariants:
+//! This crate keeps the following rules. `docs/internals/rules.md` names the tests that enforce each one.
 //! - A leader never resumes its term after a restart. Each start begins a new term (R11).
 //! - `initialize` runs only on a first member, and only until the metadata records a move (R16).
 //! - A quarantined group runs no Raft core, so it neither votes nor truncates its log (R1).

@@ -18,7 +18,7 @@
 //! F supports L only if L can hear F. Otherwise, a link that works only from L to F could leave a group without
 //! a leader: L could not lead, but F could not vote for another node either.
 //!
-//! Invariants:
+//! L can rely on a promise for these reasons:
 //! - A promise expires earlier for L than for F. L counts from the time it sent the ping and subtracts the
 //!   maximum clock drift.
 //! - A promise is never shortened or forgotten. A new process grants no vote until all promises of its
@@ -153,8 +153,9 @@ impl Liveness {
     /// Responds to a ping, and promises support if the sender can hear this node. Returns `None` if this node
     /// still supports a newer process on the sender's node.
     pub(crate) fn receive_ping(&self, from: NodeId, ping: Ping) -> Option<Pong> {
-        let now = Instant::now();
         let mut peers = self.peers.write();
+        // Read the time under the lock. A thread that was held up would otherwise shorten a newer promise.
+        let now = Instant::now();
         let given = &mut peers.entry(from).or_default().given;
         if given.as_ref().is_some_and(|given| given.epoch > ping.epoch && given.until >= now) {
             return None;

@@ -7,13 +7,11 @@
 //! unwanted members remain         ─▶ they are removed
 //! ```
 //!
-//! Invariants:
-//! - Each step is a single committed change, and fails if the membership has changed since the step was chosen.
-//!   After a crash, the next leader takes the next step.
+//! Each step is a single committed change, and fails if the membership has changed since the step was chosen. After a
+//! crash, the next leader takes the next step. `replica_move_steps.rs` chooses the steps so that:
 //! - A replica is added only after it has reported its incarnation to the leader.
 //! - A move never leaves fewer copies than desired: new replicas have the log before an old replica is removed.
 //!   A replica that has lost its data or is rejoining as a new member does not count as a copy.
-//! - A leader neither removes itself nor demotes itself to a learner. It transfers its leadership first.
 //! - A learner becomes a voter only once it keeps up with the leader; see [`crate::replica_lag`].
 
 mod replica_move_steps;

@@ -15,12 +15,8 @@
 //! replica may still contain memberships that list the earlier one. The new replica must not act on these
 //! memberships.
 //!
-//! Invariants:
-//! - A replica keeps sending rejoin requests to all known voters until a leader's membership lists its
-//!   incarnation.
-//! - A request is valid for two seconds. A replica that still needs to rejoin repeats the request before it
-//!   expires.
-//! - A leader never adds a replica whose incarnation is unknown.
+//! The driver repeats a replica's request every [`REJOIN_INTERVAL`] until a leader's membership lists its incarnation.
+//! A request that is not repeated expires after [`REQUEST_LASTS`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,6 +40,7 @@ use crate::raft_host::RaftHost;
 pub(crate) const REJOIN_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a rejoin request remains valid.
 const REQUEST_LASTS: Duration = Duration::from_secs(2);
+const _: () = assert!(REJOIN_INTERVAL.as_millis() < REQUEST_LASTS.as_millis(), "a request is repeated in time");
 /// Timeout for the response to a rejoin request or an identity query.
 const DEADLINE: Duration = Duration::from_millis(400);
 /// Placeholder that matches any incarnation of the receiver.

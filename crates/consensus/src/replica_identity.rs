@@ -1,8 +1,9 @@
 //! Tracks a replica's incarnation, which identifies the replica as a member of its group. A replica that can
 //! no longer act as the same member requests to be added under a new incarnation.
 //!
-//! Invariant: a replica acts as a new member only after its new incarnation is durable, and never acts as the
-//! old member again.
+//! Invariant: a replica's own incarnation only grows, so it never acts as an old member again.
+//!
+//! It accepts entries as a new member only after the new incarnation is durable.
 
 mod vote_after_power_loss;
 
@@ -134,6 +135,8 @@ impl ReplicaIdentity {
     pub(crate) async fn admit_leader(&self, to: Incarnation) -> Result<(), RefusedRequest> {
         let is_offered = to != self.incarnation() && self.state.lock().offered == Some(to);
         if is_offered {
+            let own = self.log.incarnation();
+            assert!(Some(to) > own, "group {} would go back from incarnation {own:?} to {to}", self.log.id());
             let (sender, receiver) = oneshot::channel();
             self.log.set_incarnation(to, move |result| drop(sender.send(result)));
             match receiver.await {

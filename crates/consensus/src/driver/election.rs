@@ -6,7 +6,7 @@
 //! That leader has a head start, so that new partitions begin with the same leader epoch, as in Kafka. If a topic is created
 //! again with a lower epoch than before, librdkafka ignores its leader.
 //!
-//! Invariants:
+//! [`stand`] applies these rules, and the driver calls it only for a group without a live leader:
 //! - A replica campaigns only while its node does not support the group's leader (see `liveness.rs`). After a
 //!   restart of its node, it also waits until all promises made before the restart have expired (R14).
 //! - Eligible replicas campaign 150 ms apart, so the next one can win if the first is dead or its log is out of

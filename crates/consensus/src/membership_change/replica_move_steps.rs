@@ -1,4 +1,7 @@
 //! Decides the next step of a membership change. Pure logic without side effects.
+//!
+//! Invariant: a leader neither removes nor demotes itself, because the other members would continue to follow it while
+//! its node is alive. It transfers its leadership first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,9 +54,8 @@ pub(super) struct Actual {
     pub(super) members: BTreeMap<u64, MemberInfo>,
 }
 
-/// Returns the next step for the leader, which runs on node `own`. A leader neither removes nor demotes itself,
-/// because the other members would continue to follow it while its node is alive. The next leader removes or
-/// demotes it.
+/// Returns the next step for the leader, which runs on node `own`. If that node has to leave, the next leader removes
+/// or demotes it.
 pub(super) fn next_step_of_leader(
     own: u64,
     actual: &Actual,
@@ -68,7 +70,7 @@ pub(super) fn next_step_of_leader(
     let left_out_by = actual.configs.last().filter(|next| votes && !next.contains(&own));
     // Until another node leads, the leader stays a member under the incarnation with which it was elected.
     wanted.members.extend(actual.members.get(&own).map(|info| (own, *info)));
-    match (is_leaving, left_out_by) {
+    let step = match (is_leaving, left_out_by) {
         (false, None) => next_step(actual, &wanted, lag),
         // An earlier leader started a joint change that removes the current leader's vote, although the current
         // leader is one of the desired voters. Add the current leader to the new voter set of that change. Do
@@ -85,7 +87,16 @@ pub(super) fn next_step_of_leader(
                 step => step,
             }
         }
+    };
+    let drops_leader = |change: &ChangeMembers<u64, MemberInfo>| match change {
+        ChangeMembers::RemoveVoters(nodes) | ChangeMembers::RemoveNodes(nodes) => nodes.contains(&own),
+        ChangeMembers::ReplaceAllVoters(voters) => votes && !voters.contains(&own),
+        _ => false,
+    };
+    if let Step::Change(changes, _) = &step {
+        assert!(!changes.iter().any(drops_leader), "leader {own} would remove or demote itself: {changes:?}");
     }
+    step
 }
 
 /// `lag` has the number of entries that each member is behind, or 0 if it keeps up with the leader.

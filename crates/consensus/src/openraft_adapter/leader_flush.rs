@@ -2,7 +2,8 @@
 //!
 //! The leader's sync usually ends first. It cannot commit anything alone, so it is not worth waking a worker and the core.
 //!
-//! Invariant: a sync is held back only while no follower has any of its entries, and only until the group is quiet.
+//! [`LeaderFlush::synced`] holds a sync back only if no follower has any of its entries. The next acknowledgement
+//! releases it, or else the moment at which the group becomes quiet.
 
 use highwater_storage::LogId;
 use openraft::storage::IOFlushed;

@@ -4,11 +4,11 @@
 //! entries that wait at the leader share a sync. While the distance sets the pace, requests are pipelined.
 //! With 20 ms of round trip and a follower that needs 3 ms for a request, the leader sends one every 3 ms.
 //!
-//! Invariants:
-//! - A request is pipelined only after a success in the same stream, so never during the search for the end
-//!   of the follower's log.
-//! - openraft never learns of the conflict of a pipelined request. That request may have overtaken an earlier one.
-//! - A request without entries is never pipelined, because it takes another connection.
+//! Invariant: a request is pipelined only after a success in the same stream, so never during the search for the end of
+//! the follower's log.
+//!
+//! `send_pipelined` hides the conflict of such a request from openraft, because the request may have overtaken an
+//! earlier one. It skips a request without entries, because that would take another connection.
 
 use std::future::pending;
 use std::time::Duration;
@@ -177,6 +177,11 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
     }
 
     fn send_pipelined(&mut self, request: Request) -> Result<(), RPCError<Types>> {
+        assert!(
+            self.latency.is_some() && !self.has_ended,
+            "a request to node {} is pipelined without an earlier success",
+            self.replica.target.node
+        );
         if request.entries.is_empty() {
             // openraft counts the response to the newest request as a response to this one too, and renews the lease from
             // now. The follower's promise must cover that (R14).

@@ -12,7 +12,7 @@
 //!                                        and applies all entries up to the floor ────────▶ member
 //! ```
 //!
-//! Invariants:
+//! [`ReplicaIdentity::is_barred`] and [`ReplicaIdentity::may_vote_for`] enforce two rules:
 //! - A replica in doubt does not vote, campaign or accept entries as the old member. Its vote could elect a
 //!   leader whose log is missing a committed entry.
 //! - A replica with a vote floor never votes for a candidate whose log ends before the floor. The floor is the
