@@ -4,10 +4,9 @@
 //! validated batch ─▶ AppendQueue ─▶ Appender: check sequence, reserve space, propose ─▶ applied ─▶ response
 //! ```
 //!
-//! Invariants:
-//! - Producer sequences are checked in the order in which batches are proposed.
-//! - A batch occupies its log space and its share of the in-flight budget until it is applied or fails, even if
-//!   its caller has stopped waiting.
+//! One appender runs at a time, so producer sequences are checked in the order in which batches are proposed. The
+//! appender owns a batch's log space and its share of the in-flight budget until the batch is applied or fails, even if
+//! its caller has stopped waiting.
 
 mod appender;
 mod coalesce;

@@ -7,11 +7,9 @@
 //! This crate opens no file or socket, is independent of client protocols, and gets its clock and its bucket from the
 //! caller.
 //!
-//! Invariants:
-//! - Only records below the high watermark are readable.
-//! - A batch from an idempotent producer appears in the log at most once, however often it is sent.
-//! - Only committed log entries move the log start.
-//! - An idle partition has no tasks and no timers.
+//! Readers get only records below the high watermark (`read.rs`). A batch from an idempotent producer appears in the
+//! log at most once, however often it is sent (R19). Only committed log entries advance the log start (R8). An idle
+//! partition has no tasks and no timers (R13).
 
 mod active_producers;
 mod append;

@@ -1,7 +1,7 @@
 //! [`Partition`]: a handle for appending to and reading from one partition.
 //!
-//! Invariants: `log_start ≤ high_watermark`. Only offsets in `log_start .. high_watermark` are readable. Both
-//! bounds change only through committed log entries.
+//! Only offsets in `log_start .. high_watermark` are readable, and [`Watermarks::new`] asserts that order. Both bounds
+//! advance only through committed log entries. A replica's log start goes back while restored records return (R8).
 
 use std::fmt;
 use std::sync::Arc;

@@ -2,9 +2,8 @@
 //! decodes a record, so producer fields, timestamps and headers stay as they are. Markers and batches that are already
 //! in the log never pass through here.
 //!
-//! Invariants:
-//! - A batch has its final size before it is proposed, and that size ≤ `max.message.bytes`.
-//! - The growth of all producer-built batches that wait for their outcome ≤ [`GROWTH_BYTES_MAX`].
+//! A batch has its final size before it is proposed, and [`encode`] rejects a result above `max.message.bytes`. A
+//! semaphore limits the growth of all producer-built batches that wait for their outcome to [`GROWTH_BYTES_MAX`].
 
 use highwater_records::{Batch, Compression, RecordsError};
 use highwater_types::limits::BATCH_DECOMPRESSED_BYTES_MAX;

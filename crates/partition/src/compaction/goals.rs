@@ -4,7 +4,7 @@ use highwater_types::{Offset, TimestampMs};
 
 /// Offsets below which each replica compacts its own log. They only grow, so a late command does no harm.
 ///
-/// Invariant: `drop_tombstones_below ≤ mark ≤ clean_below`, and `erase_below ≤ clean_below`.
+/// Applying a command clamps them to `drop_tombstones_below ≤ mark ≤ clean_below` and `erase_below ≤ clean_below`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CompactionGoals {
     /// The records below this offset supersede older ones.

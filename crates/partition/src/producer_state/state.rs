@@ -155,6 +155,12 @@ impl ProducerState {
             }
         }
         self.by_age.insert((written.base_offset, batch.producer));
+        assert_eq!(
+            self.by_age.len(),
+            self.producers.len(),
+            "each producer has one age, also {}",
+            batch.producer
+        );
     }
 
     /// Returns whether a producer without a transaction had its newest batch below this offset.
