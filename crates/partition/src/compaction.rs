@@ -3,6 +3,7 @@
 //! Older nodes ignore goals, so the caller must check the feature level.
 
 mod goals;
+mod tombstones;
 mod when_to_compact;
 
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use std::time::Duration;
 use highwater_storage::RaftLog;
 use highwater_storage::history::CleanerStatus;
 use highwater_types::limits::ADMIN_TIMEOUT_MS;
-use highwater_types::{NodeId, Offset, TimestampMs, mutant};
+use highwater_types::{NodeId, Offset, TimestampMs};
 use tokio::time::timeout;
 
 use crate::replica::Replica;
@@ -19,10 +20,6 @@ use crate::{OffsetQuery, Partition, PartitionCommand, PartitionError};
 
 pub use goals::CompactionGoals;
 pub(crate) use goals::GoalsMessage;
-
-/// How long a node that does not answer holds back the mark, at most. A replica behind the mark serves no old records until it
-/// has compacted them, which a mere restart should not cause.
-const ABSENCE_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// The state of a partition's compaction, according to its leader.
 #[derive(Debug, Clone)]
@@ -63,40 +60,26 @@ impl Partition {
         silence: impl Fn(NodeId) -> Duration,
     ) -> Result<bool, PartitionError> {
         let Some(now) = self.inner.clock.trusted() else { return Ok(false) };
-        let (config, before) = (self.config(), self.compaction_goals());
-        let Some(status) = self.inner.serving_status().ok().filter(|_| config.cleanup_policy.compacts()) else {
+        let config = self.config();
+        let before = self.compaction_goals();
+        let Ok(status) = self.inner.serving_status() else { return Ok(false) };
+        if !config.cleanup_policy.compacts() {
             return Ok(false);
-        };
-        let (log, mut goals) = (self.log(), before);
-        let (watermarks, clean_below) = (self.inner.watermarks(), log.history().cleanliness().clean_below);
+        }
+        let mut goals = before;
+        let log_start = self.log_start();
+        let clean_below = self.log().history().cleanliness().clean_below;
         if clean_below >= goals.clean_below
             && let Some(end) =
-                when_to_compact::next_goal(&self.files(), clean_below.max(watermarks.log_start()), &config, now)
+                when_to_compact::next_goal(&self.files(), clean_below.max(log_start), &config, now)
         {
             let end = self.inner.applied.archive.cut(status.term).map_or(end, |cut| cut.stable_end.min(end));
             goals.clean_below = end.min(self.last_stable_offset().offset()).max(goals.clean_below);
         }
-        if now.0.saturating_sub(goals.marked_at.0) >= config.delete_retention_ms {
-            goals.drop_tombstones_below = goals.mark;
-        }
-        let archived = self.manifest().unwrap_or_default();
-        let has_tombstones =
-            |offsets| archived.has_tombstones(&offsets) || log.history().has_tombstones(offsets);
-        // There is one mark at a time, so a tombstone may wait for the previous mark first.
-        if goals.drop_tombstones_below == goals.mark && has_tombstones(goals.mark..clean_below) {
-            let patience = ABSENCE_MAX.min(Duration::from_millis(config.delete_retention_ms.unsigned_abs()));
-            let reached = self.cleaner_statuses().await.into_iter().filter_map(|(node, status)| match status {
-                _ if mutant!(MarkIgnored) => Some(clean_below),
-                Some(status) => Some(status.clean_below),
-                None => (silence(node) < patience).then_some(Offset::ZERO),
-            });
-            if let Some(mark) = reached
-                .chain(self.inner.applied.archive.clean_below())
-                .min()
-                .filter(|mark| has_tombstones(goals.mark..*mark))
-            {
-                (goals.mark, goals.marked_at) = (mark, self.inner.clock.latest());
-            }
+        goals.drop_tombstones_below = tombstones::droppable_below(&goals, &config, now);
+        if let Some(mark) = self.next_mark(&goals, clean_below, &config, silence).await {
+            goals.mark = mark;
+            goals.marked_at = self.inner.clock.latest();
         }
         self.raise_goals(before, goals).await
     }
@@ -115,10 +98,8 @@ impl Partition {
         let mut end = self.last_stable_offset().offset();
         if config.min_compaction_lag_ms > 0 {
             let since = self.inner.clock.now().0.saturating_sub(config.min_compaction_lag_ms);
-            end = self
-                .find_offset(OffsetQuery::AtTime(TimestampMs(since)))
-                .await?
-                .map_or(end, |(offset, _)| offset.min(end));
+            let first_recent = self.find_offset(OffsetQuery::AtTime(TimestampMs(since))).await?;
+            end = first_recent.map_or(end, |(offset, _)| offset.min(end));
         }
         let before = self.compaction_goals();
         self.raise_goals(before, CompactionGoals { clean_below: end, erase_below: end, ..before }).await?;
@@ -131,7 +112,8 @@ impl Partition {
     /// Returns an error if this node does not serve the partition.
     pub async fn describe_compaction(&self) -> Result<CompactionDescription, PartitionError> {
         self.inner.serving_status()?;
-        let (log, dirty_bytes) = (self.log(), self.dirty_bytes_below(Offset(i64::MAX)));
+        let log = self.log();
+        let dirty_bytes = self.dirty_bytes_below(Offset(i64::MAX));
         let share = log.history().freed_share().or((dirty_bytes == 0).then_some(0.0));
         let reclaimable_bytes =
             share.map(|share| ((dirty_bytes as f64 * f64::from(share)) as u64).min(log.size_bytes()));
@@ -139,8 +121,8 @@ impl Partition {
         // Readers still get the superseded records that are cold.
         if let Some(cold) = self.manifest_with(self.log_start()).map(|manifest| manifest.bounds.clean_below) {
             for status in replicas.iter_mut().filter_map(|(_, status)| status.as_mut()) {
-                (status.clean_below, status.erased_below) =
-                    (status.clean_below.min(cold), status.erased_below.min(cold));
+                status.clean_below = status.clean_below.min(cold);
+                status.erased_below = status.erased_below.min(cold);
             }
         }
         Ok(CompactionDescription { dirty_bytes, reclaimable_bytes, replicas })
@@ -152,24 +134,26 @@ impl Partition {
     }
 
     async fn cleaner_statuses(&self) -> Vec<(NodeId, Option<CleanerStatus>)> {
-        let (status, mut statuses) = (self.status(), Vec::new());
+        let status = self.status();
+        let mut statuses = Vec::new();
         for &node in status.all_voters().union(&status.learners) {
             statuses.push((node, self.inner.replica.cleaner_status(node).await));
         }
         statuses
     }
 
+    /// Commits the goals unless they are the same as before. Returns whether it did.
     async fn raise_goals(
         &self,
         before: CompactionGoals,
         goals: CompactionGoals,
     ) -> Result<bool, PartitionError> {
-        if goals != before {
-            let proposed = self.inner.propose(PartitionCommand::Compact(goals));
-            timeout(Duration::from_millis(ADMIN_TIMEOUT_MS), proposed)
-                .await
-                .map_err(|_| PartitionError::DeadlinePassed)??;
+        if goals == before {
+            return Ok(false);
         }
-        Ok(goals != before)
+        let proposed = self.inner.propose(PartitionCommand::Compact(goals));
+        let committed = timeout(Duration::from_millis(ADMIN_TIMEOUT_MS), proposed).await;
+        committed.map_err(|_| PartitionError::DeadlinePassed)??;
+        Ok(true)
     }
 }

@@ -13,7 +13,7 @@ pub struct CompactionGoals {
     pub erase_below: Offset,
     /// Since `marked_at`, nobody reads a value that a tombstone below this offset has deleted (C5).
     pub mark: Offset,
-    /// By the leader's clock.
+    /// When the leader set the mark, by its own clock.
     pub marked_at: TimestampMs,
     /// A mark that is older than `delete.retention.ms` (C3).
     pub drop_tombstones_below: Offset,
@@ -42,8 +42,11 @@ impl CompactionGoals {
     pub(crate) fn raise(&mut self, to: Self) {
         self.clean_below = self.clean_below.max(to.clean_below);
         self.erase_below = self.erase_below.max(to.erase_below).min(self.clean_below);
-        (self.mark, self.marked_at) =
-            (self.mark, self.marked_at).max((to.mark.min(self.clean_below), to.marked_at));
+        let mark = to.mark.min(self.clean_below);
+        if mark > self.mark || (mark == self.mark && to.marked_at > self.marked_at) {
+            self.mark = mark;
+            self.marked_at = to.marked_at;
+        }
         self.drop_tombstones_below = self.drop_tombstones_below.max(to.drop_tombstones_below).min(self.mark);
     }
 }

@@ -14,8 +14,8 @@ pub(super) fn next_goal(
 ) -> Option<Offset> {
     let age = |time: TimestampMs| now.0.saturating_sub(time.0);
     let is_overdue = |file: &SegmentInfo| {
-        age(file.created.map_or(file.max_timestamp, |created| created.min(file.max_timestamp)))
-            >= config.max_compaction_lag_ms
+        let oldest = file.created.map_or(file.max_timestamp, |created| created.min(file.max_timestamp));
+        age(oldest) >= config.max_compaction_lag_ms
     };
     // Without a minimum lag, a timestamp in the future does not hold compaction back.
     let is_old = |file: &SegmentInfo| {
