@@ -5,10 +5,11 @@
 //! - Every existing topic is indexed by id and by name.
 //! - The names of existing topics are unique, even when `.` and `_` are treated as the same character.
 //! - A topic id never belongs to both an existing and a deleted topic.
-//! - `partition_count` is the total number of partitions in all existing topics, and `loads` counts their replicas by node.
 //! - Every node referenced by a partition or a deleted topic is registered.
 //! - No registered node has a retired incarnation.
-//! - The topic of every queue exists, and no two queues share a topic.
+//!
+//! Each change of a topic updates `partition_count` and `loads`. One command creates or deletes both a queue and its
+//! topic, and decoding a snapshot checks that each queue has a topic of its own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -256,12 +257,25 @@ impl MetadataImage {
         match effect {
             Effect::Cluster(cluster) => self.cluster = Some(cluster),
             Effect::Node(node) => {
+                let retired = self.retired.find(node.id, node.incarnation);
+                assert!(retired.is_none(), "a node registers with a retired incarnation: {retired:?}");
                 Arc::make_mut(&mut self.nodes).insert(node.id, node);
             }
             Effect::NodeRemoved(node) => {
-                Arc::make_mut(&mut self.nodes).remove(&node);
+                let removed = Arc::make_mut(&mut self.nodes).remove(&node);
+                let replicas = removed.map_or(0, |removed| self.loads.placement_node(&removed).replicas);
+                assert_eq!(replicas, 0, "node {node} is removed with its replicas");
             }
-            Effect::Retired(retired) => Arc::make_mut(&mut self.retired).add(retired),
+            Effect::Retired(retired) => {
+                let current = self.node(retired.node).map(|node| node.incarnation);
+                assert_ne!(
+                    current,
+                    Some(retired.incarnation),
+                    "node {} is retired while registered",
+                    retired.node
+                );
+                Arc::make_mut(&mut self.retired).add(retired);
+            }
             Effect::Topic(topic) => self.put_topic(topic),
             Effect::Deleted(deleted_topic) => {
                 let removed = Arc::make_mut(&mut self.topics).remove_cow(&deleted_topic.topic);
@@ -272,6 +286,12 @@ impl MetadataImage {
                 Arc::make_mut(&mut self.deleted_topics).insert_cow(deleted_topic.topic, deleted_topic);
             }
             Effect::DeletedTopic(deleted_topic) => {
+                let id = deleted_topic.topic;
+                assert!(self.topic(id).is_none(), "topic {id} is deleted and exists");
+                debug_assert!(
+                    deleted_topic.holders.iter().all(|node| self.node(*node).is_some()),
+                    "a holder of the deleted topic {id} is not registered"
+                );
                 Arc::make_mut(&mut self.deleted_topics).insert_cow(deleted_topic.topic, deleted_topic);
             }
             Effect::Forgotten(topic) => {
@@ -288,10 +308,17 @@ impl MetadataImage {
 
     /// Inserts or replaces a topic, and updates the counts.
     fn put_topic(&mut self, topic: Arc<TopicRecord>) {
+        assert!(self.deleted_topic(topic.id).is_none(), "topic {} exists and is deleted", topic.id);
+        debug_assert!(
+            topic.partitions.iter().flat_map(PartitionRecord::holders).all(|node| self.node(node).is_some()),
+            "a holder of topic {} is not registered",
+            topic.id
+        );
         self.partition_count += topic.partition_count();
         Arc::make_mut(&mut self.loads).add(&topic);
         match Arc::make_mut(&mut self.topics).insert_cow(topic.id, Arc::clone(&topic)) {
             Some(replaced) => {
+                assert_eq!(replaced.name, topic.name, "topic {} is indexed by its name", topic.id);
                 self.partition_count -= replaced.partition_count();
                 Arc::make_mut(&mut self.loads).remove(&replaced);
             }

@@ -23,12 +23,12 @@
 //!            MetadataImage: an immutable view, cheap to clone
 //! ```
 //!
-//! Invariants:
-//! - The result of a command depends only on the state and the command. A rejected command changes nothing.
-//! - Commands are idempotent, except for [`MetadataCommand::AllocateProducerIds`], which allocates a new block
-//!   each time.
+//! A decision only reads the image, so the result of a command depends only on the state and the command, and a
+//! rejected command changes nothing. Commands are idempotent, except for [`MetadataCommand::AllocateProducerIds`],
+//! which allocates a new block each time. The decisions reject what would break these rules:
 //! - A topic id is never reused while any of the topic's data remains in the cluster.
-//! - Once a node is removed or registers with a new incarnation, its old incarnation can never rejoin.
+//! - Once a node is removed or registers with a new incarnation, its old incarnation cannot rejoin while it is among
+//!   the [`RetiredIncarnations`].
 //! - A node cannot be removed from the cluster while a partition record references it.
 
 mod access;

@@ -9,10 +9,10 @@
 //! done:     before and leaving are cleared, and the nodes that left may delete their data
 //! ```
 //!
-//! Invariants:
-//! - `replicas` and `leaving` are disjoint. Every node in `before` is in one of them.
-//! - Every node that may hold data or be a member of the group is in `replicas` or `leaving`. It is removed
-//!   from both only after the leader has reported the change as complete.
+//! Invariant: `replicas` and `leaving` are disjoint. Every node in `before` is in one of them.
+//!
+//! Every node that may hold data or be a member of the group is in `replicas` or `leaving`. Only the leader's report
+//! that the change is complete removes it from both.
 
 use std::sync::Arc;
 
@@ -91,5 +91,18 @@ impl PartitionRecord {
     /// node first sees older images, which might not contain its latest assignments.
     pub fn is_held_by(&self, node: NodeId) -> bool {
         self.holders().any(|holder| holder == node)
+    }
+
+    /// Call this after changing the replicas.
+    pub(crate) fn assert_invariants(&self) {
+        let Some(moving) = &self.reassignment else { return };
+        assert!(
+            !moving.leaving.iter().any(|node| self.replicas.contains(node)),
+            "a replica is leaving: {self:?}"
+        );
+        assert!(
+            moving.before.iter().all(|node| self.is_held_by(*node)),
+            "a former replica is forgotten: {self:?}"
+        );
     }
 }

@@ -56,6 +56,7 @@ impl<'a> Changed<'a> {
         }
         partition.replicas = replicas;
         partition.is_pinned |= pins;
+        partition.assert_invariants();
         self.changes.push(MetadataChange::PartitionReassigned(id));
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Decides whether a deleted topic can be brought back.
 //!
-//! Invariant: a node erases a topic's data only after a committed purge, and a purged topic never comes back. An undelete
-//! therefore cannot race with the erasing.
+//! A node erases a topic's data only after a committed purge. The purge drops the record that an undelete needs, so an
+//! undelete cannot race with the erasing.
 
 use std::sync::Arc;
 
