@@ -8,8 +8,8 @@
 //!    └──────────────── holds its full target ──────────────────┘
 //! ```
 //!
-//! Invariants: `held` and `revoking` are disjoint; `revoking` is empty unless the state is `Unrevoked`;
-//! `stated_epoch ≤ epoch`; `since ≤ epoch` for each partition.
+//! An assignment comes from a log, so `group/apply.rs` rejects it unless: `held` and `revoking` are disjoint;
+//! `revoking` is empty or the state is `Unrevoked`; `stated_epoch ≤ epoch`; `since ≤ epoch` for each partition.
 
 use std::collections::BTreeMap;
 

@@ -2,11 +2,11 @@
 //! (`apply.rs`).
 //!
 //! Invariants:
-//! - No partition is owned by two members. Once an assignment is complete, no partition is in the targets of
-//!   two members.
-//! - An instance id belongs to at most one member.
 //! - `assignment_epoch ≤ epoch`.
-//! - `subscribers` maps each topic name to its number of subscribers.
+//! - The derived fields describe only the current members. An instance id belongs to at most one of them.
+//!
+//! `apply.rs` also rejects a record that gives a partition a second owner. The coordinator asserts that none of its own
+//! records is rejected. Targets change one member at a time, so they can overlap until an assignment is complete.
 
 mod apply;
 
@@ -258,5 +258,19 @@ impl Group {
     /// Returns, for each partition, the member that holds it or has not released it yet.
     pub(crate) fn owners(&self) -> &BTreeMap<PartitionId, MemberId> {
         &self.owners
+    }
+
+    /// Checks as much as is possible in constant time, because this runs for every record.
+    fn assert_invariants(&self) {
+        let assigned = self.assignment_epoch;
+        assert!(assigned <= self.epoch(), "a group of epoch {} has targets of epoch {assigned}", self.epoch());
+        let members = self.members.len();
+        assert!(
+            self.instances.len() <= members,
+            "{members} members have {} instance ids",
+            self.instances.len()
+        );
+        let derived = [self.owners.len(), self.targets.len(), self.subscribers.len(), self.opaque_members];
+        assert!(members > 0 || derived == [0; 4], "an empty group still has {derived:?} derived entries");
     }
 }

@@ -20,7 +20,7 @@
 //!                 └ its own GroupsState, ahead by the records in flight    └▶ Coordinator::take_over
 //! ```
 //!
-//! Invariants:
+//! The protocol gives these guarantees. The model checks in `tests/` verify them for every order of events:
 //! - Only records change the replicated state. Replicas that have applied the same records have the same state,
 //!   so a new coordinator continues from the last record. Heartbeats are not logged, so every member's session
 //!   timeout starts over under a new coordinator.

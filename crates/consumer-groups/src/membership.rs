@@ -24,10 +24,10 @@
 //! request for it, possibly in the same epoch in which the member would now join. With the old id, the
 //! coordinator could not tell such late requests from new ones.
 //!
-//! Invariants:
-//! - A process that is not a member owns nothing.
-//! - A member owns the partitions in its latest assignment and those it is still releasing.
-//! - A member can resume processing a partition that it is releasing only after the release is complete.
+//! Invariant: a process that is not a member owns nothing.
+//!
+//! A member owns the partitions in its latest assignment and those it is still releasing. If it gets one of the latter
+//! back, only [`Membership::released`] lets it resume.
 
 mod change;
 
@@ -94,6 +94,10 @@ impl Membership {
     /// With long polling, the coordinator delays each response until it has something to report. The next
     /// request must then follow as soon as the previous one is answered.
     pub fn request(&mut self, now: Uptime) -> MemberRequest {
+        assert!(
+            self.is_member() || (self.assigned.is_empty() && self.giving_up.is_empty()),
+            "a process that is no member owns partitions: {self:?}"
+        );
         self.request_count = self.request_count.saturating_add(1);
         let ask = match self.is_member() {
             false => Ask::Join,

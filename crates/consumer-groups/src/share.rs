@@ -19,7 +19,7 @@
 //!
 //! A record that is deleted from the log counts as finished, unless it has a [`RecordCopy`].
 //!
-//! Invariants:
+//! The model check of queues in `tests/` verifies these guarantees, and `holdings.rs` asserts the second one:
 //! - A finished record is never delivered again.
 //! - A record is held by at most one consumer.
 //! - Every record that was ever delivered is below `reach`. A delivery is therefore reported as a first

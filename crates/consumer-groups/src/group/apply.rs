@@ -34,6 +34,12 @@ impl Group {
 
     /// Applies a record. If the record contradicts the group's state, returns an error and changes nothing.
     pub(crate) fn apply(&mut self, change: &GroupChange) -> Result<(), GroupsError> {
+        self.put(change)?;
+        self.assert_invariants();
+        Ok(())
+    }
+
+    fn put(&mut self, change: &GroupChange) -> Result<(), GroupsError> {
         match change {
             GroupChange::Group(head) => self.put_head(head),
             GroupChange::Deleted => Err(contradiction("a group is deleted within itself")),
@@ -100,14 +106,14 @@ impl Group {
         if before.is_some_and(|before| before.instance != description.instance) {
             return Err(contradiction(format!("member {id} becomes another instance")));
         }
+        if before.is_none() && self.members.len() >= GROUP_MEMBERS_MAX {
+            return Err(contradiction(format!("more than {GROUP_MEMBERS_MAX} members")));
+        }
         if let Some(instance) = &description.instance {
             if self.instances.get(instance).is_some_and(|current| current != id) {
                 return Err(contradiction(format!("instance {instance} is two members")));
             }
             self.instances.insert(instance.clone(), id.clone());
-        }
-        if before.is_none() && self.members.len() >= GROUP_MEMBERS_MAX {
-            return Err(contradiction(format!("more than {GROUP_MEMBERS_MAX} members")));
         }
         if let Some(before) = before.cloned() {
             self.unsubscribe(&before);

@@ -1,8 +1,8 @@
 //! The join phase of a classic group: the members of the next generation, and which of them have joined.
 //!
-//! Invariants:
-//! - All members have at least one protocol in common.
-//! - `joined` is the number of members that have joined.
+//! Invariant: `joined` is the number of members that have joined.
+//!
+//! A member joins only if it [is compatible](JoinPhase::is_compatible), so the members keep a protocol in common.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -188,6 +188,13 @@ impl JoinPhase {
     /// Returns the protocol preferred by the largest number of members, among those that all members support.
     /// In a tie, the first name in alphabetical order wins.
     pub(super) fn protocol(&self) -> String {
+        // This runs once for each generation, so counting the members here costs little.
+        assert_eq!(
+            self.joined().count(),
+            self.joined,
+            "the joined ones of {} members are miscounted",
+            self.len()
+        );
         let is_common = |name: &str| self.supporters.get(name) == Some(&self.members.len());
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for candidate in self.members.values() {

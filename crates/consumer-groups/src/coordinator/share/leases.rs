@@ -1,6 +1,7 @@
 //! Grants, extends and ends the leases of workers.
 //!
-//! Invariant: a lease never expires before its duration has passed on one coordinator's monotonic clock.
+//! Each coordinator counts the duration of a lease anew, on its own monotonic clock. A lease therefore never expires
+//! early.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Resets and deletes the progress of a share group that has no consumers.
 //!
-//! Invariant: the group of a queue is never reset. Its ledger is the only record of which messages the queue contains, and
-//! of where their copies are.
+//! `check_share_unused` refuses to reset the group of a queue. Its ledger is the only record of which messages the
+//! queue contains, and of where their copies are.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -105,6 +105,13 @@ impl Holdings {
             self.out.remove(offsets);
             self.returned -= run.iter().filter(|(_, holder)| holder.was_returned).count();
         }
+        assert_eq!(
+            self.by_offset.is_empty(),
+            self.by_consumer.is_empty(),
+            "{} consumers hold {} records",
+            self.by_consumer.len(),
+            self.by_offset.len()
+        );
         released
     }
 

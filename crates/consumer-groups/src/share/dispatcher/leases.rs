@@ -1,6 +1,7 @@
 //! Holds leased records, and knows when their leases expire. Every rule for held records therefore applies to them.
 //!
-//! Invariant: [`LEASE_HOLDER`] holds exactly the records that have a lease in the ledger.
+//! Invariant: no consumer but [`LEASE_HOLDER`] holds a leased record. The coordinator logs each lease that starts or
+//! ends here, and a new one holds the leases in the ledger before any consumer can join.
 
 use highwater_types::{Offset, PartitionId};
 
@@ -57,6 +58,11 @@ impl Deliveries {
         let holder = MemberId::new(LEASE_HOLDER).expect("a valid id");
         for offset in offsets {
             self.claim(ledger, &holder, offset..offset.next());
+            let held = self.held.holder(offset);
+            debug_assert!(
+                held.is_some_and(|held| held.consumer == holder),
+                "{held:?} has the leased record {offset}"
+            );
         }
     }
 }
