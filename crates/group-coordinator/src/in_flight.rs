@@ -1,5 +1,7 @@
 //! Tracks the log entries in flight and the decisions that they contain. The response to a request is sent once
 //! the entry that contains its decision is committed.
+//!
+//! Invariant: at most [`ENTRIES_MAX`] entries are in flight.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -66,6 +68,7 @@ impl<P: Future<Output = Result<(), CoordinatorError>> + Unpin> InFlightEntries<P
 
     /// Adds an entry containing these decisions.
     pub(crate) fn send(&mut self, entry: P, decisions: Vec<PendingDecision>) {
+        assert!(self.entries.len() < ENTRIES_MAX, "{} entries are in flight already", self.entries.len());
         self.entries.push_back(Sent {
             entry,
             deadline: Instant::now() + DEADLINE,

@@ -10,11 +10,10 @@
 //!            └─────── next requests of woken members ◀── responses ─┘
 //! ```
 //!
-//! Invariants:
+//! `leader_task.rs` and `in_flight.rs` keep these rules:
 //! - A response is sent only when everything it depends on is durable on a majority. If a decision has no
 //!   records, its response waits until all earlier entries are committed and the leader has a quorum.
-//! - At most two entries are in flight. All requests that arrive in the meantime share the next entry, even if
-//!   there are thousands.
+//! - All requests that arrive while the log is busy share the next entry, even if there are thousands.
 //! - A new leader first commits an entry in its own term, which proves that its state is complete. If the
 //!   outcome of an entry is unknown, the leader discards all uncommitted decisions and takes over again in the
 //!   same way.
