@@ -10,11 +10,6 @@
 //! A delayed exchange routes a message only after its delay. A policy contains settings for several queues.
 //!
 //! This crate does no I/O. [`Routing`] is part of the cluster's metadata, so every node can route messages by itself.
-//!
-//! Invariants:
-//! - A binding exists only as long as both its exchange and its destination exist.
-//! - The exchanges that AMQP predeclares always exist.
-//! - A rejected change has no effect.
 
 mod argument;
 mod binding;

@@ -1,4 +1,8 @@
 //! All exchanges, queues, bindings and policies, and how they change.
+//!
+//! Invariants:
+//! - A binding exists only as long as both its exchange and its destination exist.
+//! - The exchanges that AMQP predeclares always exist.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -33,7 +37,7 @@ pub struct Routing {
     names_by_topic: Arc<Map<TopicId, Arc<str>, CHUNK_LEN>>,
     /// All bindings, ordered by destination. Each binding is also stored in its exchange, indexed by routing key.
     bindings: Arc<Set<Arc<Binding>, CHUNK_LEN>>,
-    /// Invariant: each queue has the settings that these policies give it.
+    /// Each change of a policy or a queue applies these again, so a queue always has the settings that they give it.
     policies: Arc<BTreeMap<Arc<str>, Arc<Policy>>>,
 }
 
@@ -321,6 +325,7 @@ impl Routing {
     fn remove_exchanges(&mut self, mut names: Vec<Arc<str>>) {
         while let Some(name) = names.pop() {
             let Some(exchange) = Arc::make_mut(&mut self.exchanges).remove_cow(&name) else { continue };
+            assert!(!exchange.is_predeclared(), "the predeclared exchange '{name}' is removed");
             let bindings = Arc::make_mut(&mut self.bindings);
             exchange.bindings.all(&mut |binding| {
                 bindings.remove_cow(binding);
@@ -346,6 +351,14 @@ impl Routing {
             Arc::make_mut(&mut self.bindings).remove_cow(&binding);
             unused.extend(self.remove_from_exchange(&binding));
         }
+        debug_assert!(
+            self.bindings
+                .range::<Binding, _>(&first..)
+                .next()
+                .is_none_or(|next| next.destination != first.destination),
+            "a binding outlives its destination {:?}",
+            first.destination
+        );
         unused
     }
 
