@@ -10,8 +10,8 @@
 //! A queue is a topic with one partition, and a share group with the topic's name. This crate decides what
 //! happens to a message, whichever protocol its clients use. It keeps the properties of a message in AMQP's encoding.
 //!
-//! Invariant: a front end reaches a queue only through a [`QueueSession`] or a [`share_consumer`], which check the
-//! client's rights and apply its quotas.
+//! A front end reaches a queue only through a [`QueueSession`] or a [`share_consumer`], which check the client's rights
+//! and apply its quotas. A test in `tests/house` checks that this crate does not hand out the broker.
 
 pub mod api_messages;
 pub mod blocking;

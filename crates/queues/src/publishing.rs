@@ -1,7 +1,7 @@
 //! Appends messages to their queues, and retries while a queue has no leader or a disk is full.
 //!
-//! Invariant: a client learns of every message that is not stored, by a negative confirm or else by an error. The
-//! exception is a message whose queue has just been deleted, as in RabbitMQ.
+//! [`Publishing::on_published`] tells a client of every message that is not stored, by a negative confirm or else by an
+//! error. The exception is a message whose queue has just been deleted, as in RabbitMQ.
 //!
 //! Messages that arrive together are stored together: [`Publishing::publish`] only collects them, and they are sent as soon as
 //! the caller waits for the next event, or calls [`Publishing::send`] before it waits for anything else. No message waits for

@@ -9,7 +9,7 @@
 //! A straggler keeps its offset, and with it its place in the queue, its holder and its number of returns. The ledger of its
 //! queue says where the copy is. This file defines the format of copies, and reads them.
 //!
-//! Invariants:
+//! `evacuate.rs` and `compact.rs` store new copies in the ledger before anything is deleted. Therefore:
 //! - An unfinished message is deleted from its log only after the ledger contains a durable copy.
 //! - A copy is deleted only after its message is finished, or after the ledger contains a later copy.
 

@@ -122,6 +122,11 @@ impl UnsentBatches {
     /// Removes a batch, because it is sent now.
     pub(crate) fn take(&mut self, id: u64) -> Option<Batch> {
         let batch = self.batches.remove(&id)?;
+        debug_assert!(
+            self.batches.range(..id).all(|(_, earlier)| earlier.queue != batch.queue),
+            "batch {id} overtakes an earlier one for queue '{}'",
+            batch.queue.name
+        );
         self.bytes -= batch.bytes;
         Some(batch)
     }

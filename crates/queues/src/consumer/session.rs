@@ -1,6 +1,7 @@
 //! A consumer's membership in its queue's share group: requests messages, and passes them to the client's task.
 //!
-//! Invariant: the session sends heartbeats as long as it exists, however slowly its client receives the messages.
+//! While the session waits for its client or for the log, `while_alive` sends heartbeats. A slow client therefore keeps
+//! its messages.
 
 use std::collections::VecDeque;
 use std::future::pending;

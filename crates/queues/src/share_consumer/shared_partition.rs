@@ -4,8 +4,8 @@
 //! coordinator ── deliveries ──▶ waiting ── response ──▶ held ── acknowledgement ──▶ finished or returned
 //! ```
 //!
-//! Invariant: the coordinator considers all waiting and held records as held by this consumer, unless it has
-//! given up the consumer's session.
+//! The coordinator considers all waiting and held records as held by this consumer. If it has given up the consumer's
+//! session, the consumer joins again and claims them.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

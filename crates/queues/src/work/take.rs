@@ -1,7 +1,8 @@
 //! `Take`: joins the queue's share group, reads the messages that it is assigned, and exchanges its membership for
 //! their leases.
 //!
-//! Invariant: a message counts a delivery only if it is in a response for which the client was still waiting.
+//! A message counts a delivery only if it is in a response for which the client was still waiting. Otherwise, `grant`
+//! ends its lease as unseen.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
