@@ -11,9 +11,9 @@ use highwater_records::Record;
 
 use crate::dead_letters::{DeadLetters, NoCopy, Original};
 use crate::death_header::Death;
-use crate::expiry::death_before_delivery;
 use crate::message::{PublishedMessage, content_bytes, read_stored};
 use crate::settler::Held;
+use crate::when_to_dead_letter::{Attempt, death_before_delivery};
 use crate::{Confirmation, Message, QueueGrant, QueueSession, Rejectable};
 
 /// Opens the messages for the consumers of one client.
@@ -65,10 +65,9 @@ impl Deliverer {
         self.queues.rights().require(to::Consume, topic_name.as_str())?;
         let rejectable = Rejectable::new(queue, &message, &self.queues.engine.0.memory);
         let Message { record, delivery: ShareDelivery { returns, is_redelivered, .. }, held, .. } = message;
-        let (message, now) = (read_stored(&record, &queue.name), self.queues.broker.clock().now());
-        if let Some(death) =
-            death_before_delivery(queue, &record, &message.content.properties, returns, has_waited, now)
-        {
+        let message = read_stored(&record, &queue.name);
+        let attempt = Attempt { returns, has_waited, now: self.queues.broker.clock().now() };
+        if let Some(death) = death_before_delivery(queue, &record, &message.content.properties, attempt) {
             return self.dead_letters.add(queue, message, Some(held), death).await.map(|()| None);
         }
         self.meter.count(content_bytes(&message.content));

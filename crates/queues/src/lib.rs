@@ -58,6 +58,7 @@ pub mod share_consumer;
 mod stragglers;
 mod unsent;
 mod upkeep;
+mod when_to_dead_letter;
 mod withdrawal;
 mod work;
 

@@ -18,8 +18,8 @@ use tokio::time::timeout;
 use crate::api_messages::add_error;
 use crate::dead_letters::{DeadLetters, RETRY_AFTER};
 use crate::death_header::Death;
-use crate::expiry::death_before_delivery;
 use crate::message::{read_record, read_stored};
+use crate::when_to_dead_letter::{Attempt, death_before_delivery};
 use crate::{Confirmation, QueueEngine, QueueTopic};
 
 /// Maximum time to store dead letters. The consumer sends no heartbeats in the meantime, so this is well below its
@@ -60,14 +60,8 @@ impl RulesByOffset {
     /// Returns why a message must not be delivered, or `None` if it may be.
     pub(crate) fn death_before_delivery(&self, record: &Record, returns: u32) -> Option<Death> {
         let properties = read_stored(record, &self.queue.name).content.properties;
-        death_before_delivery(
-            &self.queue,
-            record,
-            &properties,
-            returns,
-            false,
-            self.engine.0.broker.clock().now(),
-        )
+        let attempt = Attempt { returns, has_waited: false, now: self.engine.0.broker.clock().now() };
+        death_before_delivery(&self.queue, record, &properties, attempt)
     }
 
     /// Stores the dead letters of messages, which must be in ascending order. Returns the outcome that the consumer must

@@ -18,7 +18,6 @@ use std::time::Duration;
 use highwater_broker::{Broker, BrokerError, QueueOnTopic, TopicRef};
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::upkeep_member;
-use highwater_gateway::convert::record_format::timestamp_ms;
 use highwater_routing::{Overflow, Queue};
 use highwater_types::{ErrorCode, Gather as _, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId};
 use tokio::sync::watch;
@@ -27,10 +26,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::recount::Recount;
 use crate::dead_letters::DeadLetters;
-use crate::death_header::Death;
 use crate::expiry::expires_at;
 use crate::gap_check::GapCheck;
 use crate::message::{read_record, read_stored};
+use crate::when_to_dead_letter::death_of_withdrawn;
 use crate::{MessageSizes, OldestMessage, QueueEngine, QueueTopic, Withdrawal};
 
 /// Interval between checks for queues that this node coordinates now. New queues are noticed immediately.
@@ -343,10 +342,8 @@ impl QueueUpkeep {
         let (mut bytes, now) = (0, self.broker.clock().now());
         while let Some((record, held)) = withdrawal.next().await? {
             bytes += record.value.as_ref().map_or(0, |body| body.len());
-            let published_at = timestamp_ms(&record);
             let message = read_stored(&record, &self.queue.name);
-            let expires_at = expires_at(&queue, &message.content.properties, published_at);
-            let death = if expires_at.is_some_and(|at| at <= now) { Death::Expired } else { Death::MaxLength };
+            let death = death_of_withdrawn(&queue, &record, &message.content.properties, now);
             dead_letters.add(&queue, message, Some(held), death).await?;
             if bytes > IN_FLIGHT_BYTES_MAX {
                 dead_letters.flush().await?;

@@ -28,6 +28,7 @@ use super::offset_runs::runs;
 use super::{AcknowledgeError, ShareContext};
 use crate::death_header::Death;
 use crate::offset_gaps::gaps;
+use crate::when_to_dead_letter::death_by_group_limit;
 use crate::{RulesByOffset, read_straggler, stored};
 
 /// Time after a request to the coordinator in which the session's upkeep, which runs every second, sends no heartbeat. A
@@ -230,9 +231,7 @@ impl SharedPartition {
         let records = batches.flat_map(|batch| batch.records().map_while(Result::ok));
         let death = |record: Record| {
             let returns = self.waiting.get(&record.offset)?.returns;
-            let is_given_up = limit.is_some_and(|limit| returns >= limit);
-            let death =
-                queue.death_before_delivery(&record, returns).or(is_given_up.then_some(Death::DeliveryLimit));
+            let death = queue.death_before_delivery(&record, returns).or(death_by_group_limit(returns, limit));
             Some((record.offset, death?))
         };
         let deaths: Vec<_> =
@@ -567,7 +566,7 @@ fn batch_of(record: &Record, epoch: Option<LeaderEpoch>) -> Result<Bytes, Broker
 /// Returns the outcome for a record that a client has not finished. `returns` is the number of its earlier returns, and
 /// `limit` the maximum number of deliveries.
 fn returned(returns: u32, limit: Option<u32>) -> Outcome {
-    if limit.is_some_and(|limit| returns.saturating_add(1) >= limit) {
+    if death_by_group_limit(returns.saturating_add(1), limit).is_some() {
         return Outcome::Finished;
     }
     let doublings = returns.checked_sub(RETURNS_WITHOUT_DELAY);

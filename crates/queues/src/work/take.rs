@@ -28,9 +28,9 @@ use super::receipt::{Receipt, Secret};
 use super::selection::Selection;
 use super::{MESSAGES_MAX, WorkQueue, at_most, lease_time};
 use crate::engine::LEADER_TIMEOUT;
-use crate::expiry::death_before_delivery;
 use crate::message::read_stored;
 use crate::queue_log::QueueLog;
+use crate::when_to_dead_letter::{Attempt, death_before_delivery};
 use crate::{QueueSession, retry};
 
 /// Well below the time after which proxies cut a quiet call.
@@ -249,17 +249,14 @@ impl Take {
                 selection.outcomes.push((delivery, Outcome::Finished));
                 continue;
             };
-            let (properties, now) =
-                (read_stored(&record, &queue.name).content.properties, broker.clock().now());
+            let properties = read_stored(&record, &queue.name).content.properties;
+            let attempt = Attempt {
+                returns: delivery.returns,
+                has_waited: assigned.have_waited,
+                now: broker.clock().now(),
+            };
             let receipt = Receipt { topic: self.queue.topic.id, secret, offset: delivery.offset };
-            match death_before_delivery(
-                &queue,
-                &record,
-                &properties,
-                delivery.returns,
-                assigned.have_waited,
-                now,
-            ) {
+            match death_before_delivery(&queue, &record, &properties, attempt) {
                 Some(death) => selection.dead.push((delivery, death)),
                 None => selection.add(&queue.name, delivery, record, receipt),
             }
