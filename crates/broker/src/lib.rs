@@ -24,7 +24,7 @@
 //!
 //! New components receive their dependencies through their constructor, in [`Broker::start`].
 //!
-//! Invariants:
+//! All components follow these rules of design:
 //! - Once a change has been acknowledged, every later request to this node observes it.
 //! - Errors have no offset field, because an offset in a response always means success.
 //! - Readers never poll. Each partition wakes the readers that are waiting for its records.

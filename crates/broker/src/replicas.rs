@@ -3,9 +3,8 @@
 //! This module never reads the cluster metadata itself. [`crate::upkeep`] decides which replicas belong on this
 //! node.
 //!
-//! Invariants:
-//! - A Raft group is initialized only while its partition is in phase `Creating` (R16). A metadata command ends
-//!   this phase once the partition has a leader.
+//! Its submodules and `upkeep` keep these rules:
+//! - Only a first member initializes a Raft group, and only while the metadata lists the first members (R16).
 //! - Data is removed only if a committed tombstone's grace period has passed, or if a committed reassignment
 //!   has moved the replica to another node (R10). If a partition is merely missing from the metadata, its data
 //!   is kept.

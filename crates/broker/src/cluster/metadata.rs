@@ -1,8 +1,8 @@
 //! The replicated metadata on this node. Applies committed commands to the state machine in
 //! [`highwater_controller`] and publishes each new image.
 //!
-//! Invariant: the new image is published before the response to the command is returned. A caller that has
-//! received the response therefore sees the change in this node's image.
+//! The applier publishes the new image before it returns the response to the command. A caller that has received the
+//! response therefore sees the change in this node's image.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

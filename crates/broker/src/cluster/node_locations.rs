@@ -1,8 +1,8 @@
 //! Finds nodes whose addresses have changed. The metadata has each node's address, but only a majority can change it. If all
 //! addresses change at once, the nodes therefore first tell each other through their seeds where they are.
 //!
-//! Invariant: what a seed says never replaces the address of a node that is reachable, and applies only to the data directory
-//! that the metadata knows.
+//! `learn` ignores what a seed says about a node that is reachable, or about a data directory that the metadata does
+//! not know.
 
 use futures_util::future::join_all;
 use highwater_types::{ClusterId, Incarnation, NodeId};

@@ -1,7 +1,7 @@
 //! Allocates ids for idempotent producers, from blocks that the metadata assigns to this node.
 //!
-//! Invariant: no id is ever allocated twice in the cluster, even after a crash. A block is committed before its
-//! first id is used, and a restart discards the block's unused ids.
+//! A block is committed before its first id is used, and a restart discards the block's unused ids. No id is therefore
+//! allocated twice in the cluster, even after a crash.
 //!
 //! A new cluster may be about to restore a lost one, whose producers still run. Two producers with one id lose records,
 //! so clusters do not share ids either:

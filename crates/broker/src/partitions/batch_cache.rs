@@ -3,7 +3,8 @@
 //! The cache never decides whether a record may be read. Each page passes the checks of the gateway and of the
 //! partition, which then names the [`LogVersion`] to look for.
 //!
-//! Invariant: the entries count toward the outbound budget, take at most half of it, and go when it is exhausted.
+//! The entries count toward the outbound budget. `has_room_for` gives them at most half of it, and the next sweep drops
+//! them when it is exhausted.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

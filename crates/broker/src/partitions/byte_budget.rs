@@ -1,7 +1,7 @@
 //! Limits the total size of the requests that a node holds in memory, across all connections.
 //!
-//! Invariant: the total size of all live [`BytesPermit`]s never exceeds the capacity. Waiting requests are
-//! served in order of arrival, so small requests cannot starve a large one.
+//! Each byte of a [`BytesPermit`] is a permit of one semaphore, so the total never exceeds the capacity. The semaphore
+//! serves waiting requests in order of arrival, so small requests cannot starve a large one.
 
 use std::sync::Arc;
 

@@ -3,8 +3,8 @@
 //! A reader waits only before it reads, when it holds nothing. Memory that exists already is counted at once, even
 //! above the capacity, because waiting would not free it. No read starts while `held ≥ capacity`.
 //!
-//! Invariant: whoever holds bytes while it waits for a client or for more records gives them up if the budget stays
-//! exhausted.
+//! Whoever holds bytes while it waits for a client or for more records must give them up if the budget stays exhausted.
+//! [`OutboundBudget::wanted_back`] tells a reader when.
 
 use std::pin::pin;
 use std::sync::Arc;

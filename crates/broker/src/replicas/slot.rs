@@ -6,8 +6,8 @@
 //!    └── retry ─┘
 //! ```
 //!
-//! Invariant: `Starting` and `Retired` are claims. The task that sets one of these states has exclusive control
-//! of the replica until it sets the next state. No other task starts the replica or removes its data.
+//! `Starting` and `Retired` are claims. `claim` skips a replica in either state, and `retire` one that is starting, so
+//! no other task starts the replica or removes its data. Stopping a topic drops its claims.
 
 use highwater_consensus::RaftGroup;
 use highwater_controller::TopicRecord;

@@ -1,6 +1,6 @@
 //! Starts the replicas that the metadata assigns to this node.
 //!
-//! Invariant: only the task that claimed a replica starts it.
+//! A task starts only the replicas that it has claimed under the lock of all topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;

@@ -8,12 +8,11 @@
 //!                                └── delay ◀──┘
 //! ```
 //!
-//! Invariants:
-//! - Other tasks never wait for a transfer, because a successor may take seconds to catch up, or never catch
-//!   up.
-//! - Up to [`AT_ONCE`] transfers run concurrently, at most one per partition, so a slow transfer does not hold
-//!   up the others.
-//! - Only in-sync replicas can become successors. If one of them fails to take over, the next one is tried.
+//! Invariant: up to [`AT_ONCE`] transfers run concurrently, at most one per partition, so a slow transfer does not hold
+//! up the others.
+//!
+//! The transfers have a task of their own, because a successor may take seconds to catch up, or never catch up. Only
+//! in-sync replicas become successors. If one of them fails to take over, the next one is tried.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
@@ -138,7 +137,9 @@ impl LeaderBalancer {
         if successors.is_empty() {
             return None;
         }
-        self.in_progress.insert(partition);
+        let is_new = self.in_progress.insert(partition);
+        assert!(is_new, "the leadership of {partition} is transferred twice at once");
+        assert!(self.in_progress.len() <= AT_ONCE, "{} transfers run at once", self.in_progress.len());
         Some(async move { (partition, hand_over(partition, &group, &successors).await) })
     }
 

@@ -1,7 +1,8 @@
 //! Erases the journal after replicas have left this node. Their records would otherwise stay in it until they happen to be
 //! overwritten, which takes days on a quiet node.
 //!
-//! Invariant: [`layout::ERASURE_DUE`] exists from before a removal until after the erasure, so a restart forgets neither.
+//! The marker [`layout::ERASURE_DUE`] is created before a removal and deleted after the erasure, so a restart does not
+//! forget the erasure. A removal goes ahead even if the disk is too full for the marker.
 
 use std::io;
 use std::path::Path;

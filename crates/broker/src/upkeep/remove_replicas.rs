@@ -10,9 +10,9 @@
 //! If the replica is assigned to this node again before its data is removed, it continues as the same Raft
 //! member. If the data is already gone, a new replica joins as a new member.
 //!
-//! Invariant: before a replica's data is removed, the metadata must confirm the move once more, after the
-//! replica has stopped acknowledging entries. The Raft group is therefore stopped before the second refresh,
-//! and stays stopped until the data has been removed.
+//! Before a replica's data is removed, the metadata must confirm the move once more, after the replica has stopped
+//! acknowledging entries. The Raft group is therefore stopped before the second refresh, and stays stopped until the
+//! data has been removed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
