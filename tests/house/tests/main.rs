@@ -2,5 +2,6 @@
 #![allow(clippy::unwrap_used, reason = "clippy exempts tests, but not their helpers")]
 
 mod documents;
+mod invariants;
 mod layers;
 mod sources;
