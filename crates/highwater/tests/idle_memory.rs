@@ -52,5 +52,5 @@ async fn an_idle_queue_stays_within_its_share_of_memory() {
 #[test]
 fn a_node_uses_no_huge_pages() {
     let (_folder, node) = started();
-    assert_eq!(status(&node, "THP_enabled:"), "0");
+    assert!(highwater_system::os::IS_PORTABLE || status(&node, "THP_enabled:") == "0");
 }

@@ -12,8 +12,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use highwater_system::tcp_info;
-use rustix::net::sockopt;
+use highwater_system::os;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep};
 
@@ -27,7 +26,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// blamed on its clients.
 const PING_CHECKS: u32 = 5;
 /// Just below 15 seconds, because the last acknowledgement can arrive a moment after the client's last bytes.
-const UNACKNOWLEDGED_MS_MAX: u32 = 14_000;
+const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(14);
 
 /// Measures the silence on one connection.
 pub(crate) struct SilenceWatch {
@@ -73,21 +72,12 @@ impl SilenceWatch {
 
 /// Only one ping is sent at a time. If the machine vanishes after it has acknowledged that, only these probes show it.
 fn enable_keepalive(socket: &TcpStream) -> io::Result<()> {
-    sockopt::set_tcp_keepidle(socket, PING_AFTER)?;
-    sockopt::set_tcp_keepintvl(socket, CHECK_INTERVAL)?;
-    sockopt::set_tcp_keepcnt(socket, PING_CHECKS)?;
-    Ok(sockopt::set_socket_keepalive(socket, true)?)
+    os::enable_keepalive(socket.as_fd(), PING_AFTER, CHECK_INTERVAL, PING_CHECKS)
 }
 
 /// Returns whether the kernel at the other end still answers.
 pub(crate) fn machine_answers(socket: &TcpStream) -> bool {
-    tcp_info::read(socket.as_fd()).is_some_and(|tcp| {
-        // The times are ages in milliseconds. An old acknowledgement alone proves nothing, because a full receive buffer
-        // is probed at growing intervals of up to two minutes. One probe may be lost or on its way.
-        let ignores_data = tcp.tcpi_retransmits > 0 && tcp.tcpi_last_data_sent < tcp.tcpi_last_ack_recv;
-        let ignores_probes = tcp.tcpi_probes > 1;
-        tcp.tcpi_last_ack_recv < UNACKNOWLEDGED_MS_MAX || !(ignores_data || ignores_probes)
-    })
+    os::unacknowledged_for(socket.as_fd()).is_some_and(|silence| silence < UNACKNOWLEDGED_MAX)
 }
 
 #[cfg(test)]

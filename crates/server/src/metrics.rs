@@ -16,7 +16,6 @@ mod logins;
 mod machine;
 mod memory;
 mod process;
-mod procfs;
 mod queues;
 mod quotas;
 mod replication;

@@ -152,7 +152,7 @@ async fn events_are_counted_and_a_deleted_topic_disappears() {
     assert_eq!(page.sum("highwater_group_topic_lag_records", &[("group", "billing")]), 2.0);
     assert_eq!((page.sum("highwater_ready", &[]), page.sum("highwater_controller", &[])), (1.0, 1.0));
     assert_eq!(page.sum("highwater_cluster_partitions_without_leader", &[]), 0.0);
-    assert!(page.sum("process_resident_memory_bytes", &[]) > 1e6);
+    assert!(highwater_system::os::IS_PORTABLE || page.sum("process_resident_memory_bytes", &[]) > 1e6);
 
     let request = v1::DeleteTopicRequest { topic: "orders".to_owned(), ..Default::default() };
     node.admin().await.delete_topic(request).await.expect("deleted");

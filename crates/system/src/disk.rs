@@ -18,7 +18,7 @@
 
 mod blocking;
 mod disk_mutex;
-mod error;
+pub(crate) mod error;
 mod path;
 mod real;
 pub mod sigbus;
@@ -110,7 +110,7 @@ pub trait DiskFile: Send + Sync + 'static {
     /// written.
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], position: u64) -> io::Result<()>;
     /// Allocates blocks up to `length` without changing the file's length. Fails with `StorageFull` if the
-    /// disk is full.
+    /// disk is full. Some file systems, and systems other than Linux, reserve nothing.
     fn allocate(&self, length: u64) -> io::Result<()>;
     /// Truncates the file or extends it with zeros. Frees any blocks allocated beyond `length`. Must not be
     /// called while a reader holds a slice that extends beyond `length`.

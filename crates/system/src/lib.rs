@@ -1,6 +1,7 @@
-//! What Highwater needs from the operating system: a disk, with a simulated twin, and the state of a TCP connection.
+//! What Highwater needs from the operating system: a disk, with a simulated twin, and the calls that only Linux has, with
+//! a portable twin.
 //!
 //! This is the only crate with `unsafe` code or memory-mapped files. It does not know what any file contains.
 
 pub mod disk;
-pub mod tcp_info;
+pub mod os;

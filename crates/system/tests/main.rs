@@ -2,4 +2,5 @@
 #![allow(clippy::unwrap_used, reason = "clippy exempts tests, but not their helpers")]
 
 mod disk_conformance;
+mod os_conformance;
 mod sim_disk;

@@ -1,6 +1,9 @@
 //! The terminal that text is printed to, with its size and color support. Pipes and files have neither.
 
 use std::io::{self, IsTerminal as _};
+use std::os::fd::AsFd;
+
+use highwater_system::os::terminal_size;
 
 use super::escaped;
 
@@ -108,14 +111,12 @@ impl Screen {
     }
 }
 
-pub(super) fn width_of(terminal: &impl std::os::fd::AsFd) -> Option<usize> {
-    let size = rustix::termios::tcgetwinsize(terminal).ok()?;
-    Some(usize::from(size.ws_col)).filter(|width| *width > 0)
+pub(super) fn width_of(terminal: &impl AsFd) -> Option<usize> {
+    Some(terminal_size(terminal.as_fd())?.columns).filter(|width| *width > 0)
 }
 
-fn height_of(terminal: &impl std::os::fd::AsFd) -> Option<usize> {
-    let size = rustix::termios::tcgetwinsize(terminal).ok()?;
-    Some(usize::from(size.ws_row)).filter(|height| *height > 0)
+fn height_of(terminal: &impl AsFd) -> Option<usize> {
+    Some(terminal_size(terminal.as_fd())?.rows).filter(|height| *height > 0)
 }
 
 fn has_colours() -> bool {

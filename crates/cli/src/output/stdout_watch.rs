@@ -5,7 +5,7 @@ use std::future::pending;
 use std::io;
 use std::os::fd::AsFd as _;
 
-use tokio::io::Interest;
+use highwater_system::os;
 use tokio::net::unix::pipe::Sender;
 
 /// Notices that the reader of stdout is gone, even while nothing is written.
@@ -28,7 +28,7 @@ impl StdoutWatch {
     /// Waits until the reader closes the pipe. Cancel-safe.
     pub async fn closed(&self) {
         if let Some(stdout) = &self.stdout
-            && stdout.ready(Interest::ERROR).await.is_ok()
+            && os::reader_gone(stdout).await.is_ok()
         {
             return;
         }

@@ -25,7 +25,7 @@ use bucket::DevBucket;
 pub(crate) use faults::FaultCommand;
 pub(crate) use layout::Layout;
 pub(crate) use local_cluster::LocalCluster;
-pub(crate) use node_signal::{NodeSignal, send_signal};
+pub(crate) use node_signal::send_signal;
 
 /// Default data directory of a single node.
 const NODE_DATA: &str = "highwater-data";

@@ -164,7 +164,7 @@ fn exposed_data_warning(config: &NodeConfig) -> Option<String> {
     let metadata = std::fs::metadata(&config.data).ok()?;
     let mode = metadata.mode() & 0o7777;
     // The node cannot change the directory of another owner, such as the volume of a container.
-    let is_own = metadata.uid() == rustix::process::geteuid().as_raw();
+    let is_own = metadata.uid() == highwater_system::os::effective_user_id();
     (is_own && mode & ACCESSIBLE_TO_OTHERS != 0).then(|| {
         let data = config.data.display();
         format!(

@@ -15,9 +15,10 @@ use highwater_checker::History;
 use highwater_cli::error::CliError;
 use highwater_cli::output::print_text;
 use highwater_client::{Client, ClientConfig, v1};
+use highwater_system::os::ProcessSignal;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::dev::{Layout, LocalCluster, NodeSignal, send_signal};
+use super::dev::{Layout, LocalCluster, send_signal};
 use super::run_node::{StopOn, StopSignals};
 use producers::Producers;
 use summary::Summary;
@@ -67,7 +68,7 @@ async fn tour(cluster: &mut LocalCluster) -> Result<(), CliError> {
     let victim = leaders.first().copied().flatten().unwrap_or(1);
     let led = (0..PARTITIONS).zip(&leaders).filter(|(_, leader)| **leader == Some(victim));
     let led: Vec<u32> = led.map(|(partition, _)| partition).collect();
-    let pid = send_signal(&layout, victim, NodeSignal::Kill)?;
+    let pid = send_signal(&layout, victim, ProcessSignal::Kill)?;
     let killed = Instant::now();
     print_text(&format!(
         "kill -9 of node {victim} (process {pid}), which led {} of {PARTITIONS} partitions; producing \

@@ -101,10 +101,13 @@ fn three_nodes_grow_to_five_one_dies_one_disk_fills_and_the_cluster_ends_healthy
     settles(&[0, 0, 10, 10, 10], 3);
     assert!(nodes[1].log_tail(500).contains("the disk is full"), "{}", nodes[1].log_tail(40));
 
-    nodes[1].kill().expect("killed");
-    disks[1].fill();
-    nodes[1] = start(2);
-    let second = Shell { servers: addresses[1].clone() };
-    wait_for("node 2 starts on its full disk", || second.run("node list").status.success());
+    // Only Linux keeps the space for this start from other programs.
+    if !highwater_system::os::IS_PORTABLE {
+        nodes[1].kill().expect("killed");
+        disks[1].fill();
+        nodes[1] = start(2);
+        let second = Shell { servers: addresses[1].clone() };
+        wait_for("node 2 starts on its full disk", || second.run("node list").status.success());
+    }
     load.settle();
 }

@@ -12,12 +12,11 @@
 
 use std::io;
 use std::io::IoSlice;
+use std::os::fd::AsFd as _;
 use std::task::{Context, Poll, ready};
 
 use highwater_system::disk::FilePart;
-use rustix::fs::sendfile;
-use rustix::io::Errno;
-use rustix::net::sockopt::set_tcp_cork;
+use highwater_system::os;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
@@ -49,7 +48,7 @@ pub(super) struct PageCacheSender {
 
 impl PageCacheSender {
     /// Writes some of the bytes before the mapped slice. If there are none, sends some bytes of the mapped slice. Returns
-    /// the number of bytes, or `None` if the file system does not support `sendfile` or a sandbox forbids it.
+    /// the number of bytes, or `None` if the caller has to copy them, because the system cannot send from this file.
     pub(super) fn poll_write(
         &mut self,
         socket: &TcpStream,
@@ -59,7 +58,7 @@ impl PageCacheSender {
     ) -> Poll<io::Result<Option<usize>>> {
         if !self.is_corked {
             // Ignore an error, because the cork only saves packets.
-            self.is_corked = set_tcp_cork(socket, true).is_ok();
+            self.is_corked = os::cork(socket.as_fd()).is_ok();
         }
         loop {
             ready!(socket.poll_write_ready(context))?;
@@ -78,20 +77,14 @@ impl PageCacheSender {
     pub(super) fn flush(&mut self, socket: Option<&TcpStream>) -> io::Result<()> {
         if let Some(socket) = socket.filter(|_| self.is_corked) {
             self.is_corked = false;
-            set_tcp_cork(socket, false)?;
+            os::uncork(socket.as_fd())?;
         }
         Ok(())
     }
 }
 
 fn send(socket: &TcpStream, part: &FilePart, bytes: usize) -> io::Result<Option<usize>> {
-    let mut position = part.position();
-    match sendfile(socket, part, Some(&mut position), bytes) {
-        Ok(sent) => Ok(Some(sent)),
-        // `PERM` comes from system call filters, such as those of systemd and containers.
-        Err(Errno::INVAL | Errno::NOSYS | Errno::PERM) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
+    os::send_from_file(socket.as_fd(), part.as_fd(), part.position(), bytes)
 }
 
 #[cfg(test)]

@@ -59,6 +59,14 @@ impl Family {
         self.with(Vec::new(), value)
     }
 
+    /// Calls `set` if the value is known. Otherwise, the metric has only its help text.
+    pub(super) fn if_known<T>(self, value: Option<T>, set: fn(Self, T) -> Self) -> Self {
+        match value {
+            Some(value) => set(self, value),
+            None => self,
+        }
+    }
+
     /// Like [`Family::value`], but for a fractional value.
     pub(super) fn fraction(mut self, value: f64) -> Self {
         self.values.push((Vec::new(), Value::Real(value)));
@@ -114,7 +122,7 @@ impl Value {
 
 /// Converts a count to a floating-point number, the only kind of number in Prometheus. Exact up to 2⁵³.
 #[allow(clippy::cast_precision_loss, reason = "Prometheus has no other numbers")]
-pub(super) fn real(value: u64) -> f64 {
+fn real(value: u64) -> f64 {
     value as f64
 }
 

@@ -3,8 +3,9 @@
 
 use std::io;
 
+use highwater_system::os;
+
 use super::family::Family;
-use super::procfs::Process;
 
 /// Returns the process metrics, which are available even before the node has started.
 pub(super) fn families(is_ready: bool) -> Vec<Family> {
@@ -27,7 +28,7 @@ pub(super) fn families(is_ready: bool) -> Vec<Family> {
 }
 
 fn of_process() -> io::Result<Vec<Family>> {
-    let process = Process::read()?;
+    let process = os::process_usage()?;
     Ok(vec![
         Family::counter(
             "process_cpu_seconds_total",
@@ -38,21 +39,21 @@ fn of_process() -> io::Result<Vec<Family>> {
             "process_resident_memory_bytes",
             "Resident memory size of the process, including mapped segments, in bytes.",
         )
-        .value(process.resident_bytes),
+        .if_known(process.resident_bytes, Family::value),
         Family::gauge(
             "highwater_memory_bytes",
             "Resident memory size of the process without mapped segments, in bytes. The kernel can reclaim \
              mapped segments at any time.",
         )
-        .value(process.anonymous_bytes),
+        .if_known(process.anonymous_bytes, Family::value),
         Family::gauge("process_virtual_memory_bytes", "Virtual memory size of the process, in bytes.")
-            .value(process.virtual_bytes),
+            .if_known(process.virtual_bytes, Family::value),
         Family::gauge("process_open_fds", "Number of open file descriptors.").value(process.files),
         Family::gauge("process_max_fds", "Maximum number of open file descriptors.").value(process.files_max),
         Family::gauge(
             "process_start_time_seconds",
             "Start time of the process, in seconds since the Unix epoch.",
         )
-        .fraction(process.started_at_seconds),
+        .if_known(process.started_at_seconds, Family::fraction),
     ])
 }

@@ -7,6 +7,7 @@ use highwater_archive::Bucket;
 use highwater_gateway::dial::Dial;
 use highwater_peer::{Dialer, TcpDialer};
 use highwater_storage::disk::{Disk, raise_open_files_max};
+use highwater_system::os;
 use highwater_tls::{Application, CertificateOwner, NodeTls, PlainClients, TlsConnector};
 use highwater_types::{Clock, Random, SystemClock, SystemRandom};
 use tonic::transport::Endpoint;
@@ -104,6 +105,7 @@ impl NodeEnvironment {
     /// # Errors
     /// Returns an error if a listener cannot listen on its address or is not allowed to.
     pub async fn machine(config: &NodeConfig) -> Result<Self, StartError> {
+        os::warn_unless_linux();
         raise_open_files_max();
         let tls = load_certificates(config)?;
         let plain = if config.insecure { PlainClients::Allowed } else { PlainClients::Refused };

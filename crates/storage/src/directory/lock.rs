@@ -4,13 +4,10 @@
 //! crash. The file itself is never deleted. It contains the pid of the lock holder, so that a process that
 //! cannot get the lock can name the holder in its error message.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-
-use rustix::fs::FlockOperation;
-use rustix::io::Errno;
 
 use super::error::DirectoryError;
 use super::layout::LOCK;
@@ -34,12 +31,12 @@ impl DirectoryLock {
             .truncate(false)
             .open(root.join(LOCK))
             .map_err(failed)?;
-        match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        match file.try_lock() {
             Ok(()) => {}
-            Err(Errno::WOULDBLOCK) => {
+            Err(TryLockError::WouldBlock) => {
                 return Err(DirectoryError::Locked { path: root.to_path_buf(), pid: holder(&file) });
             }
-            Err(error) => return Err(failed(error.into())),
+            Err(TryLockError::Error(error)) => return Err(failed(error)),
         }
         let pid = format!("{}\n", std::process::id());
         file.write_all_at(pid.as_bytes(), 0).and_then(|()| file.set_len(pid.len() as u64)).map_err(failed)?;
@@ -51,8 +48,8 @@ impl DirectoryLock {
 /// Returns `None` if the directory is not locked.
 pub fn locked_by(root: &Path) -> Option<u32> {
     let file = File::open(root.join(LOCK)).ok()?;
-    match rustix::fs::flock(&file, FlockOperation::NonBlockingLockShared) {
-        Err(Errno::WOULDBLOCK) => Some(holder(&file).unwrap_or(0)),
+    match file.try_lock_shared() {
+        Err(TryLockError::WouldBlock) => Some(holder(&file).unwrap_or(0)),
         // Closing the file releases the shared lock.
         Ok(()) | Err(_) => None,
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use rustix::time::{ClockId, clock_gettime};
+use highwater_system::os::thread_cpu_time;
 
 use super::frame::Frame;
 use super::options::JournalOptions;
@@ -101,10 +101,9 @@ fn seconds_for(bytes: usize, bytes_per_second: f64) -> f64 {
 
 /// Returns the result of `work`, its CPU time, and its time without a core.
 fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration, Duration) {
-    let cpu_time = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
-    let (cpu_before, began) = (cpu_time(), Instant::now());
+    let (cpu_before, began) = (thread_cpu_time(), Instant::now());
     let result = work();
-    let (elapsed, running) = (began.elapsed(), cpu_time().saturating_sub(cpu_before));
+    let (elapsed, running) = (began.elapsed(), thread_cpu_time().saturating_sub(cpu_before));
     (result, running, elapsed.saturating_sub(running))
 }
 

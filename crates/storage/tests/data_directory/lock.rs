@@ -68,5 +68,7 @@ fn a_second_process_is_refused_until_the_first_one_is_killed() {
     assert!(message.contains(&format!("process {}", holder.id())), "{message}");
     holder.kill().unwrap();
     holder.wait().unwrap();
-    assert_eq!(open(root.path()).unwrap().shutdown(), Shutdown::ProcessDied);
+    // Only Linux can prove that the page cache has survived.
+    let expected = if highwater_system::os::IS_PORTABLE { Shutdown::PowerLost } else { Shutdown::ProcessDied };
+    assert_eq!(open(root.path()).unwrap().shutdown(), expected);
 }

@@ -7,7 +7,6 @@ mod file;
 mod gradual_delete;
 mod mapped_files;
 mod mapping;
-mod mount_id;
 mod open_files;
 mod writeback;
 
@@ -25,6 +24,7 @@ use super::blocking::assert_may_block;
 use super::error::failed;
 use super::path::{components, parent};
 use super::{Disk, DiskFile, sigbus};
+use crate::os;
 use file::RealFile;
 use gradual_delete::GradualDelete;
 use open_files::SpareDescriptors;
@@ -256,14 +256,11 @@ impl Disk for RealDisk {
     }
 
     fn boot_id(&self) -> io::Result<String> {
-        let path = Path::new("/proc/sys/kernel/random/boot_id");
-        let id = fs::read_to_string(path).map_err(|error| failed("read", path, error))?;
-        Ok(id.trim().to_owned())
+        os::boot_id()
     }
 
     fn mount_id(&self) -> io::Result<Option<String>> {
-        mount_id::mount_id(&self.root.path)
-            .map_err(|error| failed("identify the mount of", &self.root.path, error))
+        os::mount_id(&self.root.path).map_err(|error| failed("identify the mount of", &self.root.path, error))
     }
 
     fn is_simulated(&self) -> bool {

@@ -3,6 +3,8 @@
 
 use std::path::Path;
 
+use highwater_system::os::IS_PORTABLE;
+
 use super::{check, check_contains};
 use crate::TestError;
 use crate::loop_disk::LoopDisk;
@@ -28,12 +30,14 @@ pub async fn remounted(disk: &LoopDisk, logs: &Path) -> Result<(), TestError> {
     disk.power_on()?;
     node.set_log(logs.join("mounted.log"));
     node.start().await?;
-    check_contains(&node.log_tail(), &[DISTRUST, "the file system was mounted anew"])?;
+    let reason = if IS_PORTABLE { "nothing proves" } else { "the file system was mounted anew" };
+    check_contains(&node.log_tail(), &[DISTRUST, reason])?;
     node.kill()?;
     node.set_log(logs.join("killed.log"));
     node.start().await?;
     let log = node.log_tail();
-    check(!log.contains(DISTRUST), || format!("the node takes a kill for a power cut:\n{log}"))?;
+    // Only Linux can prove that the page cache has survived.
+    check(log.contains(DISTRUST) == IS_PORTABLE, || format!("the node misjudges a kill:\n{log}"))?;
 
     node.kill()
 }

@@ -1,7 +1,7 @@
 //! `dev kill`, `pause`, `resume` and `start`: inject faults into the nodes of a running `dev --nodes`, and undo
 //! them.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Instant;
 
@@ -10,10 +10,11 @@ use highwater_cli::error::CliError;
 use highwater_cli::output::print_text;
 use highwater_launcher::is_ready;
 use highwater_storage::directory::locked_by;
+use highwater_system::os::{ProcessSignal, is_paused, process_exists};
 
 use super::layout::Layout;
 use super::local_cluster::{NODE_TIMEOUT, POLL_INTERVAL, final_error};
-use super::node_signal::{NodeSignal, is_paused, send_signal};
+use super::node_signal::send_signal;
 use super::{CLUSTER_DATA, start_socket};
 
 /// Command that changes the state of a node in a running `dev --nodes`.
@@ -49,20 +50,20 @@ impl FaultCommand {
         layout.check(node)?;
         let done = match self {
             Self::Kill(_) => {
-                let pid = send_signal(&layout, node, NodeSignal::Kill)?;
+                let pid = send_signal(&layout, node, ProcessSignal::Kill)?;
                 // The kernel releases the lock on the data directory once the process has exited.
                 wait_until(|| locked_by(&layout.folder(node)) != Some(pid));
                 format!("killed node {node} (process {pid})")
             }
             Self::Pause(_) => {
-                let pid = send_signal(&layout, node, NodeSignal::Pause)?;
+                let pid = send_signal(&layout, node, ProcessSignal::Pause)?;
                 // Wait until all threads of the node have stopped. If `dev --nodes` exited before that, the
                 // kernel would not terminate the paused node.
                 wait_until(|| is_paused(pid));
                 format!("paused node {node} (process {pid})")
             }
             Self::Resume(_) => {
-                format!("resumed node {node} (process {})", send_signal(&layout, node, NodeSignal::Resume)?)
+                format!("resumed node {node} (process {})", send_signal(&layout, node, ProcessSignal::Resume)?)
             }
             Self::Start(_) => match start(&layout, node)? {
                 true => format!("node {node} is ready on {}", layout.grpc(node)),
@@ -108,8 +109,8 @@ fn start(layout: &Layout, node: u8) -> Result<bool, CliError> {
                 log: layout.log(node),
             });
         }
-        // The parent process reaps the node, so the node's /proc entry disappears as soon as it exits.
-        if !Path::new(&format!("/proc/{pid}")).exists() {
+        // The parent process reaps the node, so its process id is gone as soon as it exits.
+        if !process_exists(pid) {
             let log = layout.log(node);
             return Err(CliError::NodeGone { node, last: final_error(&log), log });
         }

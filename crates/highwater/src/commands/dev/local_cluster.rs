@@ -18,12 +18,13 @@ use std::time::Duration;
 use highwater_cli::error::CliError;
 use highwater_launcher::{NodeProcess, is_ready, log_tail};
 use highwater_storage::directory::locked_by;
+use highwater_system::os::ProcessSignal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::layout::Layout;
-use super::node_signal::{NodeSignal, send_signal};
+use super::node_signal::send_signal;
 
 /// Timeout for a node to become ready. Also the timeout for a node left over from an earlier `dev` run to
 /// release its data directory.
@@ -169,7 +170,7 @@ impl LocalCluster {
         for node in self.layout.ids() {
             // A paused node cannot stop, so resume it. Ignore errors, because the process may already have
             // exited.
-            let _ = send_signal(&self.layout, node, NodeSignal::Resume);
+            let _ = send_signal(&self.layout, node, ProcessSignal::Resume);
         }
         while !self.nodes.is_empty() {
             self.ended().await;

@@ -4,12 +4,12 @@
 //! A request is a single byte, the node's number. The response is text: either the process id or the reason for
 //! the failure.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Read as _, Write as _};
-use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use highwater_system::os::with_short_path;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
@@ -45,8 +45,8 @@ impl StartSocket {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => {}
         }
-        let (_folder, short) = short_path(data)?;
-        Ok(Self { listener: UnixListener::bind(short)?, path })
+        let listener = with_short_path(data, |data| UnixListener::bind(data.join(SOCKET)))?;
+        Ok(Self { listener, path })
     }
 
     /// Accepts the next connection. Cancel-safe.
@@ -80,20 +80,10 @@ impl StartRequest {
 
 /// Sends a start request to the running `dev --nodes`. Returns the process id, or the reason for the failure.
 pub(super) fn request_start(data: &Path, node: u8) -> io::Result<Result<u32, String>> {
-    let (_folder, short) = short_path(data)?;
-    let mut stream = std::os::unix::net::UnixStream::connect(short)?;
+    let mut stream = with_short_path(data, |data| std::os::unix::net::UnixStream::connect(data.join(SOCKET)))?;
     stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
     stream.write_all(&[node])?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;
     Ok(answer.parse().map_err(|_| answer))
-}
-
-/// Returns a path to the socket that goes through an open file descriptor for the directory. Socket paths are
-/// limited to about 100 bytes, and the directory's own path may be too long. The returned path is valid as long
-/// as the returned file is open.
-fn short_path(data: &Path) -> io::Result<(File, PathBuf)> {
-    let folder = File::open(data)?;
-    let path = format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd());
-    Ok((folder, path.into()))
 }

@@ -7,15 +7,13 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustix::fs::FallocateFlags;
-use rustix::io::Errno;
-
 use super::Root;
 use super::mapping::RealMapping;
 use super::writeback::OpenFile;
 use crate::disk::blocking::assert_may_block;
 use crate::disk::error::failed;
 use crate::disk::{DiskFile, Mapping};
+use crate::os;
 
 /// Maximum number of buffers in a vectored write (the kernel's `UIO_MAXIOV`).
 const VECTOR_PARTS_MAX: usize = 1024;
@@ -78,13 +76,7 @@ impl DiskFile for RealFile {
         if length == 0 {
             return Ok(());
         }
-        let reserve = || rustix::fs::fallocate(&self.open.file, FallocateFlags::KEEP_SIZE, 0, length);
-        match rustix::io::retry_on_intr(reserve) {
-            // Some file systems do not support `fallocate`. There, a full disk is detected only when a write
-            // fails.
-            Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
-            Err(error) => Err(self.failed("allocate space for", error)),
-        }
+        os::allocate(&self.open.file, length).map_err(|error| self.failed("allocate space for", error))
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {

@@ -2,12 +2,10 @@
 //!
 //! Freeing a segment of 1 GiB at once holds up the journal's syncs for about a second: the file system discards the blocks, and
 //! a virtual machine returns the cached pages to its host. Whenever a file cannot be freed gradually, it is simply closed.
-#![expect(unsafe_code, reason = "no library that we use wraps file leases")]
 
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -15,6 +13,8 @@ use std::thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+
+use crate::os;
 
 /// Each waiting file keeps a descriptor and its blocks.
 const WAITING_MAX: usize = 16;
@@ -24,8 +24,6 @@ const FREE_BYTES_MIN: u64 = 2 << 30;
 const PAUSE_MAX: Duration = Duration::from_millis(120);
 /// Just lets a sync pass between two steps.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
-/// Missing in the crate `libc`.
-const F_SETSIG: libc::c_int = 10;
 
 /// Handle to the thread, which exits when the handle is dropped.
 #[derive(Debug)]
@@ -91,21 +89,9 @@ fn step_bytes() -> u64 {
 }
 
 /// Returns whether the file has no other name, and nobody else has opened or mapped it: neither a slow consumer, nor a program
-/// that makes a backup. Only then does the kernel grant a write lease.
+/// that makes a backup.
 fn is_unreachable(file: &File) -> bool {
-    // SAFETY: the descriptor stays open while `file` is borrowed, and these commands take no pointers.
-    let set = |command, value: libc::c_int| unsafe { libc::fcntl(file.as_raw_fd(), command, value) } == 0;
-    file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
-        && has_exact_leases(file)
-        // Opening the file through /proc breaks the lease. The default signal for that would end the process.
-        && set(F_SETSIG, libc::SIGURG)
-        && set(libc::F_SETLEASE, libc::F_WRLCK)
-        && set(libc::F_SETLEASE, libc::F_UNLCK)
-}
-
-/// Returns whether the file system is ext4, XFS or Btrfs. On an overlay, a lease overlooks a mapping whose descriptor is closed.
-fn has_exact_leases(file: &File) -> bool {
-    rustix::fs::fstatfs(file).is_ok_and(|disk| matches!(disk.f_type as u32, 0xef53 | 0x5846_5342 | 0x9123_683e))
+    file.metadata().is_ok_and(|metadata| metadata.nlink() == 0) && os::is_only_user(file)
 }
 
 #[cfg(test)]
@@ -136,7 +122,7 @@ mod tests {
         assert_eq!(length_after_deleting(), length, "it is mapped");
 
         drop(mapping);
-        let expected = if is_worthwhile(&file) && has_exact_leases(&file) { step_bytes() } else { length };
+        let expected = if is_worthwhile(&file) && os::can_count_users(&file) { step_bytes() } else { length };
         assert_eq!(length_after_deleting(), expected);
     }
 }

@@ -15,14 +15,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use memmap2::{Advice, MmapOptions, MmapRaw};
-use rustix::io::Errno;
+use memmap2::{MmapOptions, MmapRaw};
 
 use super::Root;
 use super::mapped_files::MappedRange;
 use super::writeback::OpenFile;
 use crate::disk::blocking::assert_may_block;
 use crate::disk::{Mapping, sigbus};
+use crate::os;
 
 /// Number of pages about which the kernel is asked at a time.
 const PAGES_AT_ONCE: usize = 512;
@@ -86,8 +86,9 @@ impl Mapping for RealMapping {
             let bytes = (range.end - at).min(PAGES_AT_ONCE * page_bytes);
             // SAFETY: `indexes` checked that the mapped memory contains these bytes, and `pages` has room for one result
             // for each page. The call does not access the memory itself.
-            let asked =
-                unsafe { libc::mincore(self.memory.as_mut_ptr().add(at).cast(), bytes, pages.as_mut_ptr()) };
+            let asked = unsafe {
+                libc::mincore(self.memory.as_mut_ptr().add(at).cast(), bytes, pages.as_mut_ptr().cast())
+            };
             if asked != 0 || pages[..bytes.div_ceil(page_bytes)].iter().any(|page| page & 1 == 0) {
                 return false;
             }
@@ -102,15 +103,7 @@ impl Mapping for RealMapping {
         if range.is_empty() {
             return Ok(());
         }
-        match self.memory.advise_range(Advice::PopulateRead, range.start, range.len()) {
-            // Linux before 5.14 does not support `PopulateRead`.
-            Err(error) if error.raw_os_error() == Some(Errno::INVAL.raw_os_error()) => {
-                self.memory.advise_range(Advice::WillNeed, range.start, range.len())
-            }
-            // The page is unreadable. A load from it would raise SIGBUS.
-            Err(error) if error.raw_os_error() == Some(Errno::FAULT.raw_os_error()) => Err(Errno::IO.into()),
-            result => result,
-        }
+        os::populate(&self.memory, range)
     }
 }
 

@@ -14,15 +14,18 @@ use crate::disk::is_out_of_descriptors;
 
 /// Number of spare descriptors. Enough for a commit and a checkpoint that run concurrently.
 const KEPT: usize = 16;
+/// Used if there is no hard limit, as on macOS, which starts a process with 256 and may refuse more than this (`OPEN_MAX`).
+const FILES_WITHOUT_HARD_LIMIT: u64 = 10_240;
 
 /// Raises the process's open file limit to its hard limit. If a sandbox forbids this, logs a warning and
 /// leaves the limit unchanged.
 pub fn raise_open_files_max() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    if current == maximum {
+    let wanted = maximum.unwrap_or(FILES_WITHOUT_HARD_LIMIT);
+    if current.is_none_or(|current| current >= wanted) {
         return;
     }
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum }) {
         tracing::warn!(%error, current, maximum, "the limit of open files cannot be raised");
     }
 }

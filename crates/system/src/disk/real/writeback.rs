@@ -8,18 +8,18 @@
 //! page and reports the error only to the caller that started the write. A later `fdatasync` might succeed
 //! even though the page is missing. This module therefore remembers the error and returns it from all later
 //! syncs of the file.
-#![expect(unsafe_code, reason = "no library that we use wraps this system call")]
 
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 
 use parking_lot::Mutex;
 use rustix::io::Errno;
+
+use crate::os;
 
 /// Maximum number of queued ranges. Ranges that do not fit into the queue are written by the next sync.
 const WAITING_MAX: usize = 256;
@@ -46,10 +46,10 @@ impl OpenFile {
         failed.map_or(Ok(()), |error| Err(error.into()))
     }
 
-    fn writeback(&self, range: &Range<u64>) {
+    fn writeback(&self, start: impl FnOnce(&File) -> Result<(), Errno>) {
         // If the lock is held, there is nothing to do: a sync is running, and it writes all pages anyway.
         let Some(mut failed) = self.failed.try_lock() else { return };
-        match start_writing(&self.file, range) {
+        match start(&self.file) {
             // Ignore unsupported calls and temporary failures, because the pages stay dirty until the next
             // sync.
             Ok(()) | Err(Errno::NOSYS | Errno::PERM | Errno::NOMEM) => {}
@@ -81,18 +81,7 @@ impl Writeback {
 
 fn run(waiting: &Receiver<(Arc<OpenFile>, Range<u64>)>) {
     for (file, range) in waiting {
-        file.writeback(&range);
-    }
-}
-
-fn start_writing(file: &File, range: &Range<u64>) -> Result<(), Errno> {
-    let length = i64::try_from(range.end.saturating_sub(range.start));
-    // A length of 0 would write everything up to the end of the file.
-    let (Ok(start), Ok(length @ 1..)) = (i64::try_from(range.start), length) else { return Ok(()) };
-    // SAFETY: the descriptor stays open while `file` is borrowed, and the call takes no pointers.
-    match unsafe { libc::sync_file_range(file.as_raw_fd(), start, length, libc::SYNC_FILE_RANGE_WRITE) } {
-        0 => Ok(()),
-        _ => Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO)),
+        file.writeback(|file| os::start_writeback(file, &range));
     }
 }
 
@@ -103,12 +92,10 @@ mod tests {
     #[test]
     fn a_failed_writeback_fails_every_later_sync() {
         let file = OpenFile::new(tempfile::tempfile().expect("a file"));
-        file.writeback(&(0..PAGE_BYTES));
+        file.writeback(|file| os::start_writeback(file, &(0..PAGE_BYTES)));
         file.sync_data().expect("nothing went wrong");
 
-        // The kernel rejects a range beyond the maximum file size.
-        let last = i64::MAX as u64;
-        file.writeback(&(last..last + PAGE_BYTES));
+        file.writeback(|_| Err(Errno::INVAL));
         for _ in 0..2 {
             assert_eq!(file.sync_data().unwrap_err().raw_os_error(), Some(Errno::INVAL.raw_os_error()));
         }

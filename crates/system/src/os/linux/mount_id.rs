@@ -28,7 +28,7 @@ const UNIQUE_MOUNT_ID: u32 = 0x4000;
 
 /// Returns the id of the mounted file system that contains `root`, or `None` if the system has no reliable
 /// id.
-pub(super) fn mount_id(root: &Path) -> io::Result<Option<String>> {
+pub fn mount_id(root: &Path) -> io::Result<Option<String>> {
     if u64::try_from(rustix::fs::statfs(root)?.f_type) == Ok(TMPFS) {
         // A tmpfs exists only in the page cache, so unmounting it destroys its files. Since they still exist,
         // the mount is unchanged.
