@@ -44,6 +44,31 @@ fn unsafe_code_is_only_in_the_system_crate() {
     assert!(found.is_empty(), "unsafe code outside {UNSAFE_DIRECTORY}:\n  {}", found.join("\n  "));
 }
 
+/// The list cannot be complete. But only crates/system may depend on libc and rustix, and a build for macOS finds the rest.
+#[test]
+fn what_only_linux_has_is_in_one_place() {
+    const LINUX: &str = "crates/system/src/os/linux";
+    const SELECTS_IT: &str = "crates/system/src/os.rs";
+    const PATHS: [&str; 3] = ["\"/proc", "\"/sys", "\"/dev/shm"];
+    const NAMES: &str = "linux target_os target_vendor fadvise fallocate fstatfs statfs statx sendfile \
+        sync_file_range O_DIRECT F_SETLEASE PopulateRead pidfd_open prctl disable_transparent_huge_pages Boottime \
+        TCP_INFO set_tcp_cork set_tcp_user_timeout set_quickack";
+    let mut found = Vec::new();
+    for (path, text) in sources() {
+        let is_product = path.starts_with("crates") && path.iter().nth(2).is_some_and(|part| part == "src");
+        if !is_product || path.with_extension("").starts_with(LINUX) || path == Path::new(SELECTS_IT) {
+            continue;
+        }
+        for (number, (line, code)) in text.lines().zip(code_only(&text).lines()).enumerate() {
+            let has_path = !line.trim_start().starts_with("//") && PATHS.iter().any(|path| line.contains(path));
+            if has_path || NAMES.split(' ').any(|name| code.contains(name) && has_word(code, name)) {
+                found.push(format!("{}:{}", path.display(), number + 1));
+            }
+        }
+    }
+    assert!(found.is_empty(), "move this to {LINUX}.rs, and give it a twin:\n  {}", found.join("\n  "));
+}
+
 #[test]
 fn every_source_file_starts_with_its_purpose() {
     let has_purpose = |path: &Path, text: &str| {
