@@ -27,6 +27,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
     # For HTTPS requests to an identity provider.
     && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt
 
+# deploy/release builds this stage alone, from a packaged binary.
 FROM scratch
 COPY --from=build --chown=65532:65532 /image /
 USER 65532:65532
