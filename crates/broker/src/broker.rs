@@ -1,6 +1,7 @@
 //! Assembles, starts and stops the components of the broker.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join};
@@ -21,7 +22,7 @@ use crate::options::BrokerOptions;
 use crate::partitions::{Partitions, RequestMetrics};
 use crate::queues::Queues;
 use crate::remote::Remote;
-use crate::replicas::{GroupShardParts, LocalReplicas};
+use crate::replicas::{Decided, GroupShardParts, LocalReplicas};
 use crate::topics::{TopicDefaults, Topics};
 use crate::transactions::Transactions;
 use crate::upkeep::{DiskFailure, Upkeep};
@@ -71,7 +72,6 @@ impl Broker {
                 let (host, remote, clock) = (Arc::clone(&host), Arc::clone(&remote), Arc::clone(&clock));
                 Cluster::start(&options, known, host, remote, clock, stopping.clone()).await?
             };
-            let leaders = Arc::new(Leaders::new());
             let (decided, unsent) = mpsc::unbounded_channel();
             let shard_parts = GroupShardParts {
                 decided,
@@ -79,120 +79,123 @@ impl Broker {
                 config: options.groups.clone(),
                 stopping: stopping.clone(),
             };
-            let disk = Arc::clone(host.store().disk());
-            let archive = options.bucket.clone().map(|bucket| {
-                Archive::with_restore_bucket(
-                    bucket,
-                    options.restore_bucket.clone(),
-                    options.cluster,
-                    disk,
-                    Arc::clone(&random),
-                    options.bucket_cache_bytes_max,
-                )
-            });
-            let replicas =
-                Arc::new(LocalReplicas::new(options.node, host, Arc::clone(&clock), shard_parts, archive));
-            let transactions = Arc::new(Transactions::new(
-                Arc::clone(&cluster),
-                Arc::clone(&leaders),
-                Arc::clone(&replicas),
-                Arc::clone(&remote),
-            ));
-            let partitions = Arc::new(Partitions::new(
-                Arc::clone(&cluster),
-                Arc::clone(&leaders),
-                Arc::clone(&replicas),
-                Arc::clone(&transactions),
-                &options,
-                stopping.clone(),
-            ));
-            let topics = Arc::new(Topics::new(
-                Arc::clone(&cluster),
-                Arc::clone(&replicas),
-                Arc::clone(&partitions),
-                TopicDefaults::of(&options),
-                Arc::clone(&clock),
-                Arc::clone(&random),
-                stopping.clone(),
-            ));
-            let groups = ConsumerGroups::new(
-                Arc::clone(&cluster),
-                Arc::clone(&leaders),
-                Arc::clone(&replicas),
-                Arc::clone(&topics),
-                Arc::clone(&transactions),
-                &options,
-                stopping.clone(),
-            );
-            let queues = Queues::new(
-                Arc::clone(&cluster),
-                Arc::clone(&topics),
-                Arc::clone(&clock),
-                Arc::clone(&random),
-                stopping.clone(),
-            );
-            let admin = Arc::new(Admin::new(
-                Arc::clone(&cluster),
-                Arc::clone(&leaders),
-                Arc::clone(&replicas),
-                Arc::clone(&remote),
-                Arc::clone(&clock),
-                Arc::clone(&random),
-                stopping.clone(),
-            ));
-            let disk_failure = Arc::new(DiskFailure::new());
+            let archive = open_archive(&options, &host, &random);
+            let replicas = LocalReplicas::new(options.node, host, Arc::clone(&clock), shard_parts, archive);
             let upkeep = Upkeep {
                 cleaner_bytes_max: options.outbound_bytes_max / 2,
-                cluster: Arc::clone(&cluster),
-                leaders,
-                replicas: Arc::clone(&replicas),
-                remote,
-                clock: Arc::clone(&clock),
-                random: Arc::clone(&random),
-                disk_failure: Arc::clone(&disk_failure),
-                stopping: stopping.clone(),
-            };
-            let backups = Arc::new(Backups::new(&upkeep, Arc::clone(&transactions)));
-            let mut tasks = upkeep
-                .start(
-                    options.maintenance_interval,
-                    options.scrub_bytes_per_second,
-                    options.catch_up_bytes_per_second,
-                )
-                .await?;
-            let (balancer, stopped) = (Arc::clone(&admin), stopping.clone());
-            tasks.push(tokio::spawn(async move {
-                stopped.run_until_cancelled(balancer.balance()).await;
-            }));
-            let (ending, stopped) = (Arc::clone(&transactions), stopping.clone());
-            tasks.push(tokio::spawn(async move {
-                stopped
-                    .run_until_cancelled(join(
-                        ending.send_markers(unsent),
-                        ending.abort_orphans(options.maintenance_interval),
-                    ))
-                    .await;
-            }));
-            tasks.extend(backups.start(options.maintenance_interval));
-            Ok(Arc::new(Self {
-                producer_ids: ProducerIds::new(Arc::clone(&cluster)),
                 cluster,
-                partitions,
-                topics,
-                groups,
-                transactions,
-                queues,
-                admin,
-                backups,
-                replicas,
+                leaders: Arc::new(Leaders::new()),
+                replicas: Arc::new(replicas),
+                remote,
                 clock,
                 random,
-                disk_failure,
+                disk_failure: Arc::new(DiskFailure::new()),
                 stopping,
-                tasks: Mutex::new(tasks),
-            }))
+            };
+            let mut broker = Self::assemble(&options, &upkeep);
+            let interval = options.maintenance_interval;
+            let mut tasks = upkeep
+                .start(interval, options.scrub_bytes_per_second, options.catch_up_bytes_per_second)
+                .await?;
+            tasks.push(broker.start_balancer());
+            tasks.push(broker.start_ending_transactions(unsent, interval));
+            tasks.extend(broker.backups.start(interval));
+            broker.tasks = Mutex::new(tasks);
+            Ok(Arc::new(broker))
         }
         .boxed()
+    }
+
+    /// Builds the components that serve requests, on the parts that they share with the background tasks. Starts
+    /// no task.
+    fn assemble(options: &BrokerOptions, upkeep: &Upkeep) -> Self {
+        let Upkeep { cluster, leaders, replicas, remote, clock, random, disk_failure, stopping, .. } =
+            upkeep.clone();
+        let transactions = Arc::new(Transactions::new(
+            Arc::clone(&cluster),
+            Arc::clone(&leaders),
+            Arc::clone(&replicas),
+            Arc::clone(&remote),
+        ));
+        let partitions = Arc::new(Partitions::new(
+            Arc::clone(&cluster),
+            Arc::clone(&leaders),
+            Arc::clone(&replicas),
+            Arc::clone(&transactions),
+            options,
+            stopping.clone(),
+        ));
+        let topics = Arc::new(Topics::new(
+            Arc::clone(&cluster),
+            Arc::clone(&replicas),
+            Arc::clone(&partitions),
+            TopicDefaults::of(options),
+            Arc::clone(&clock),
+            Arc::clone(&random),
+            stopping.clone(),
+        ));
+        let groups = ConsumerGroups::new(
+            Arc::clone(&cluster),
+            Arc::clone(&leaders),
+            Arc::clone(&replicas),
+            Arc::clone(&topics),
+            Arc::clone(&transactions),
+            options,
+            stopping.clone(),
+        );
+        let queues = Queues::new(
+            Arc::clone(&cluster),
+            Arc::clone(&topics),
+            Arc::clone(&clock),
+            Arc::clone(&random),
+            stopping.clone(),
+        );
+        let admin = Arc::new(Admin::new(
+            Arc::clone(&cluster),
+            leaders,
+            Arc::clone(&replicas),
+            remote,
+            Arc::clone(&clock),
+            Arc::clone(&random),
+            stopping.clone(),
+        ));
+        Self {
+            backups: Arc::new(Backups::new(upkeep, Arc::clone(&transactions))),
+            producer_ids: ProducerIds::new(Arc::clone(&cluster)),
+            cluster,
+            partitions,
+            topics,
+            groups,
+            transactions,
+            queues,
+            admin,
+            replicas,
+            clock,
+            random,
+            disk_failure,
+            stopping,
+            tasks: Mutex::default(),
+        }
+    }
+
+    fn start_balancer(&self) -> JoinHandle<()> {
+        let (admin, stopping) = (Arc::clone(&self.admin), self.stopping.clone());
+        tokio::spawn(async move {
+            stopping.run_until_cancelled(admin.balance()).await;
+        })
+    }
+
+    /// Sends the markers of decided transactions, and looks for orphaned transactions at each `interval`.
+    fn start_ending_transactions(
+        &self,
+        unsent: mpsc::UnboundedReceiver<Decided>,
+        interval: Duration,
+    ) -> JoinHandle<()> {
+        let (transactions, stopping) = (Arc::clone(&self.transactions), self.stopping.clone());
+        tokio::spawn(async move {
+            let ending = join(transactions.send_markers(unsent), transactions.abort_orphans(interval));
+            stopping.run_until_cancelled(ending).await;
+        })
     }
 
     /// Returns the component that manages the metadata and the nodes of the cluster.
@@ -297,4 +300,16 @@ impl Broker {
             BrokerError::new(code, format!("the last checkpoint failed: {error}"))
         })
     }
+}
+
+/// Returns `None` if the node has no bucket.
+fn open_archive(options: &BrokerOptions, host: &RaftHost, random: &Arc<dyn Random>) -> Option<Arc<Archive>> {
+    Some(Archive::with_restore_bucket(
+        options.bucket.clone()?,
+        options.restore_bucket.clone(),
+        options.cluster,
+        Arc::clone(host.store().disk()),
+        Arc::clone(random),
+        options.bucket_cache_bytes_max,
+    ))
 }
