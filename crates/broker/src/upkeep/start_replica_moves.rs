@@ -41,7 +41,7 @@ impl Progress {
 /// A partition that this node leads and can serve: its id, Raft group and term.
 pub(super) type Led = (PartitionId, RaftGroup, Term);
 /// Result of a step: the partition, what the step was based on, and the progress.
-type Stepped = (PartitionId, Basis, Progress);
+pub(super) type Stepped = (PartitionId, Basis, Progress);
 
 /// Everything that decides the next step for a partition. While none of it changes, a settled partition needs no step, however
 /// much the rest of the metadata changes.

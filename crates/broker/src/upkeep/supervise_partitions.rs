@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::SETTLE;
-use super::start_replica_moves::{Basis, LOOK_AGAIN, Led, Progress};
+use super::start_replica_moves::{Basis, LOOK_AGAIN, Led, Progress, Stepped};
 use crate::cluster::Cluster;
 use crate::leaders::Leaders;
 use crate::remote::Leadership;
@@ -24,7 +24,8 @@ use crate::replicas::LocalReplicas;
 
 /// Maximum number of topics that are marked as ready concurrently. Their commands share the syncs of the metadata log.
 const READY_AT_ONCE: usize = 32;
-/// Check interval while a reachable replica is not in sync. No event signals that it has caught up, and rolling restarts wait for that.
+/// Check interval while a reachable replica is not in sync. No event signals that it has caught up, and rolling
+/// restarts wait for that.
 const CATCH_UP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Supervises the partitions led by this node.
@@ -47,8 +48,7 @@ impl PartitionSupervisor {
     pub(super) async fn run(self: Arc<Self>) {
         let mut images = self.cluster.watch();
         let mut changes = self.replicas.host().changes();
-        // What each settled partition was like when it was last checked.
-        let mut settled: BTreeMap<PartitionId, Basis> = BTreeMap::new();
+        let mut settled = SettledPartitions::default();
         // Contains at most one task, which is aborted when this future is dropped.
         let mut steps = JoinSet::new();
         loop {
@@ -58,57 +58,31 @@ impl PartitionSupervisor {
             let (led, mut progress) = self.led();
             let image = self.cluster.image();
             let leaderships = leaderships(&image, &led);
-            let is_catching_up = leaderships
-                .values()
-                .flat_map(|led| &led.out_of_sync)
-                .any(|node| self.cluster.is_reachable(*node));
-            settled.retain(|id, _| leaderships.contains_key(id));
+            let pause_max = self.pause_max(&leaderships);
+            settled.keep_only(&leaderships);
             self.leaders.set_own(leaderships);
             // The lag of the metadata's replicas has to be sampled regularly too.
             self.cluster.metadata_group().member_statuses();
-            let pause = |progress: Progress| match is_catching_up {
-                true => progress.pause().min(CATCH_UP_INTERVAL),
-                false => progress.pause(),
-            };
             self.mark_new_partitions_ready(&image, &led).await;
             let was_stepping = !steps.is_empty();
             if !was_stepping {
-                let is_open = |(id, group, term): &Led| {
-                    let is_settled = settled.get(id).is_some_and(|basis| basis.holds(&image, *id, *term));
-                    !is_settled || group.has_rejoin_requests()
-                };
-                let open = led.into_iter().filter(is_open).collect();
-                let supervisor = Arc::clone(&self);
-                steps.spawn(async move {
-                    let stepped = supervisor.take_steps(&image, open).await;
-                    // Pause for as long as the steps took, up to a limit. With many partitions, the steps take
-                    // a long time, and the rest of the node needs resources too.
-                    sleep(began.elapsed().min(LOOK_AGAIN)).await;
-                    stepped
-                });
+                let open = settled.needing_steps(&image, led);
+                steps.spawn(Arc::clone(&self).take_steps_and_rest(image, open, began));
             }
             let took = began.elapsed();
-            let mut look_at = Instant::now() + pause(progress);
+            let mut look_at = Instant::now() + progress.pause().min(pause_max);
             loop {
                 tokio::select! {
                     changed = images.changed() => if changed.is_err() { return } else { break },
                     changed = changes.changed() => if changed.is_err() { return } else { break },
                     Some(stepped) = steps.join_next() => {
-                        for (id, at, step) in stepped.expect("a step does not panic, and is not aborted alone") {
-                            match step {
-                                Progress::Settled => drop(settled.insert(id, at)),
-                                // When a replica asks to rejoin, its partition becomes unsettled. Keep checking
-                                // the partition after the replica has been added, until all further steps are
-                                // done.
-                                Progress::Unsettled => {
-                                    settled.remove(&id);
-                                    progress = Progress::Unsettled;
-                                }
-                            }
+                        let stepped = stepped.expect("a step does not panic, and is not aborted alone");
+                        if settled.note(stepped) == Progress::Unsettled {
+                            progress = Progress::Unsettled;
                         }
                         // Steps that were already running when this check began might be based on older
                         // metadata. Check again immediately.
-                        let pause = if was_stepping { Duration::ZERO } else { pause(progress) };
+                        let pause = if was_stepping { Duration::ZERO } else { progress.pause().min(pause_max) };
                         look_at = Instant::now() + pause;
                     }
                     () = sleep_until(look_at) => break,
@@ -117,6 +91,26 @@ impl PartitionSupervisor {
             // After a slow check, wait longer, so that the next one covers more changes.
             sleep(took.clamp(SETTLE, LOOK_AGAIN)).await;
         }
+    }
+
+    /// Limits the time until the next check while a replica catches up.
+    fn pause_max(&self, leaderships: &BTreeMap<PartitionId, Leadership>) -> Duration {
+        let mut out_of_sync = leaderships.values().flat_map(|led| &led.out_of_sync);
+        let is_catching_up = out_of_sync.any(|node| self.cluster.is_reachable(*node));
+        if is_catching_up { CATCH_UP_INTERVAL } else { Duration::MAX }
+    }
+
+    /// Rests for as long as the check has taken since it `began`, up to a limit. With many partitions, the steps
+    /// take a long time, and the rest of the node needs resources too.
+    async fn take_steps_and_rest(
+        self: Arc<Self>,
+        image: Arc<MetadataImage>,
+        open: Vec<Led>,
+        began: Instant,
+    ) -> Vec<Stepped> {
+        let stepped = self.take_steps(&image, open).await;
+        sleep(began.elapsed().min(LOOK_AGAIN)).await;
+        stepped
     }
 
     /// Returns the Raft groups that this node leads and can serve. Also returns `Unsettled` if this node leads
@@ -159,6 +153,41 @@ impl PartitionSupervisor {
             // The next check tries again, unless the topic has been deleted in the meantime.
             tracing::warn!(topic = %topic.name, %error, "a new topic's partitions could not be marked ready");
         }
+    }
+}
+
+/// The partitions that need no step, and what each was like when it was last checked.
+#[derive(Default)]
+struct SettledPartitions(BTreeMap<PartitionId, Basis>);
+
+impl SettledPartitions {
+    fn keep_only(&mut self, leaderships: &BTreeMap<PartitionId, Leadership>) {
+        self.0.retain(|id, _| leaderships.contains_key(id));
+    }
+
+    fn needing_steps(&self, image: &MetadataImage, mut led: Vec<Led>) -> Vec<Led> {
+        led.retain(|(id, group, term)| {
+            let is_settled = self.0.get(id).is_some_and(|basis| basis.holds(image, *id, *term));
+            !is_settled || group.has_rejoin_requests()
+        });
+        led
+    }
+
+    /// Returns `Unsettled` if any of the partitions needs another step.
+    fn note(&mut self, stepped: Vec<Stepped>) -> Progress {
+        let mut progress = Progress::Settled;
+        for (id, basis, step) in stepped {
+            match step {
+                Progress::Settled => drop(self.0.insert(id, basis)),
+                // When a replica asks to rejoin, its partition becomes unsettled. Keep checking the partition
+                // after the replica has been added, until all further steps are done.
+                Progress::Unsettled => {
+                    self.0.remove(&id);
+                    progress = Progress::Unsettled;
+                }
+            }
+        }
+        progress
     }
 }
 
