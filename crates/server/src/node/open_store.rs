@@ -45,58 +45,45 @@ pub(super) async fn open(
     clock: &Arc<dyn Clock>,
     random: &Arc<dyn Random>,
 ) -> Result<Opened, StartError> {
-    let (clock, random) = (Arc::clone(clock), Arc::clone(random));
-    let mut store_options = store_options(config, report);
-    let root = config.data.clone();
+    let root = &config.data;
     let disk: Arc<dyn Disk> = match &data {
         NodeData::Directory => Arc::new(RealDisk::new(root.clone())),
         NodeData::Disk(disk) => Arc::clone(disk),
     };
-    let is_born = blocking_in_place(|| DataDirectory::exists(&*disk, &config.data))?;
-    // Check the journal first, so that a node that cannot start does not ask to join a cluster.
-    let journal = blocking_in_place(|| {
-        let journal = JournalPlace::of_setting(&root, journal_dir.as_deref())?;
-        journal.check(&*disk, &root).map(|()| journal)
-    })?;
+    let is_born = blocking_in_place(|| DataDirectory::exists(&*disk, root))?;
+    let journal = blocking_in_place(|| JournalPlace::of_setting(root, journal_dir.as_deref()))?;
     let NewDirectory { options, confirm } = if is_born || config.founds_by_itself() {
         NewDirectory { options: DirectoryOptions::new(config.node, None), confirm: None }
     } else {
+        // Opening the directory checks this too, but a node that cannot start must not ask to join a cluster.
+        blocking_in_place(|| journal.check(&*disk, root))?;
         join.wait(config, channels).await
     };
-    let bootstrap = join.bootstrap();
-    let (clock_again, random_again) = (Arc::clone(&clock), Arc::clone(&random));
-    let reserved = Arc::clone(&disk);
-    let (directory, opened, store_options) = blocking(&*disk, move || {
-        // If this fails, opening the directory reports the cause.
-        if is_born && reserve::release_if_short(&*reserved, &store_options.journal).unwrap_or(false) {
+    let mut recovery = Recovery {
+        root: root.clone(),
+        data,
+        journal,
+        store_options: store_options(config, report),
+        clock: Arc::clone(clock),
+        random: Arc::clone(random),
+    };
+    let (bootstrap, reserved) = (join.bootstrap(), Arc::clone(&disk));
+    let (recovery, directory, store) = blocking(&*disk, move || {
+        if is_born && recovery.release_reserve(&*reserved) {
             tracing::warn!("the disk is full or nearly so; the start uses the space that was reserved for it");
         }
-        let directory = match data {
-            NodeData::Directory => DataDirectory::open_with(&root, &journal, &options, &*clock, &*random)?,
-            NodeData::Disk(disk) => {
-                DataDirectory::open_on_with(disk, &root, &journal, &options, &*clock, &*random)?
-            }
-        };
-        if let Some(disk) = directory.disk().journal_disk()
-            && reserve::release_if_short(&**disk, &store_options.journal).unwrap_or(false)
-        {
-            tracing::warn!("the journal's disk is full or nearly so; the start uses the space reserved for it");
-        }
-        let Identity { cluster, founder, .. } = directory.identity();
-        warn_of_recovery(&directory);
+        let directory = recovery.open_directory(&options)?;
         if let Some(confirm) = confirm {
+            let Identity { cluster, founder, .. } = directory.identity();
             bootstrap.set_stage(Stage::InCluster { cluster, founder, is_member: false });
             // Ignore the error: the sender of the assignment might have stopped waiting.
             let _ = confirm.send(());
         }
-        store_options.unreadable =
-            directory.unreadable_files().map_err(disk_failed("reading the quarantine markers"))?;
-        store_options.power_lost = directory.shutdown() == Shutdown::PowerLost;
-        let opened = Store::open(Arc::clone(directory.disk()), &store_options, &*random);
-        Ok::<_, StartError>((directory, opened, store_options))
+        let store = recovery.open_store(&directory);
+        Ok::<_, StartError>((recovery, directory, store))
     })
     .await?;
-    let is_discarded = match find_damage(&opened) {
+    let is_discarded = match find_damage(&store) {
         Some(damage) => {
             tracing::error!(damage, "the data of this node is damaged");
             DiscardCheck::new(config, &directory).is_discardable_at_start(channels).await
@@ -105,20 +92,74 @@ pub(super) async fn open(
     };
     let opened = blocking(&*disk, move || {
         if !is_discarded {
-            return finish_recovery(directory, opened?);
+            return finish_recovery(directory, store?);
         }
-        drop(opened);
-        let directory = discard_damaged_data::set_aside(directory, &*clock_again, &*random_again)?;
-        let store_options = StoreOptions { unreadable: Vec::new(), power_lost: false, ..store_options };
-        let store = Store::open(Arc::clone(directory.disk()), &store_options, &*random_again)?;
-        finish_recovery(directory, store)
+        drop(store);
+        recovery.start_empty(directory)
     })
     .await?;
-    let Identity { cluster, founder, .. } = opened.directory.identity();
-    let metadata = opened.store.group(RaftGroupId::Metadata);
-    let is_member = metadata.is_some_and(|log| log.bounds() != (None, None));
-    join.set_stage(Stage::InCluster { cluster, founder, is_member });
+    join.set_stage(opened.stage());
     Ok(opened)
+}
+
+impl Opened {
+    /// A node whose metadata log is empty has not become a member yet.
+    fn stage(&self) -> Stage {
+        let Identity { cluster, founder, .. } = self.directory.identity();
+        let metadata = self.store.group(RaftGroupId::Metadata);
+        let is_member = metadata.is_some_and(|log| log.bounds() != (None, None));
+        Stage::InCluster { cluster, founder, is_member }
+    }
+}
+
+/// The steps that wait for the disk, and therefore run on a blocking thread.
+struct Recovery {
+    root: PathBuf,
+    data: NodeData,
+    journal: JournalPlace,
+    store_options: StoreOptions,
+    clock: Arc<dyn Clock>,
+    random: Arc<dyn Random>,
+}
+
+impl Recovery {
+    /// Returns whether the disk was so full that its reserve was released. If that fails, the next step reports
+    /// the cause.
+    fn release_reserve(&self, disk: &dyn Disk) -> bool {
+        reserve::release_if_short(disk, &self.store_options.journal).unwrap_or(false)
+    }
+
+    fn open_directory(&self, options: &DirectoryOptions) -> Result<DataDirectory, StartError> {
+        let Self { root, journal, clock, random, .. } = self;
+        let directory = match &self.data {
+            NodeData::Directory => DataDirectory::open_with(root, journal, options, &**clock, &**random)?,
+            NodeData::Disk(disk) => {
+                DataDirectory::open_on_with(Arc::clone(disk), root, journal, options, &**clock, &**random)?
+            }
+        };
+        if let Some(disk) = directory.disk().journal_disk()
+            && self.release_reserve(&**disk)
+        {
+            tracing::warn!("the journal's disk is full or nearly so; the start uses the space reserved for it");
+        }
+        warn_of_recovery(&directory);
+        Ok(directory)
+    }
+
+    fn open_store(&mut self, directory: &DataDirectory) -> Result<Arc<Store>, OpenError> {
+        self.store_options.unreadable =
+            directory.unreadable_files().map_err(disk_failed("reading the quarantine markers"))?;
+        self.store_options.power_lost = directory.shutdown() == Shutdown::PowerLost;
+        Store::open(Arc::clone(directory.disk()), &self.store_options, &*self.random)
+    }
+
+    /// Sets the damaged data aside, and opens an empty store in its place.
+    fn start_empty(self, directory: DataDirectory) -> Result<Opened, StartError> {
+        let directory = discard_damaged_data::set_aside(directory, &*self.clock, &*self.random)?;
+        let store_options = StoreOptions { unreadable: Vec::new(), power_lost: false, ..self.store_options };
+        let store = Store::open(Arc::clone(directory.disk()), &store_options, &*self.random)?;
+        finish_recovery(directory, store)
+    }
 }
 
 /// Returns the store options. The caller must still set `unreadable` and `power_lost`, which depend on how the
