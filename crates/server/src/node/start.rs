@@ -17,16 +17,18 @@ use tokio::sync::watch;
 
 use super::bootstrap_or_join::ClusterJoin;
 use super::discard_damaged_data::DiscardCheck;
+use super::environment::NodeEnvironment;
 use super::open_store::{Location, Opened, open};
 use super::peer_admission::PeerAdmission;
 use super::peer_server::PeerServer;
 use crate::cluster_client::{Channels, ClusterClient};
 use crate::config::NodeConfig;
 use crate::error::{NodeFailure, StartError};
+use crate::listener::Listener;
 use crate::listener::peer_port::NodeStream;
 use crate::memory_plan::MemoryPlan;
 
-/// Everything needed to start the node, mostly from [`super::NodeEnvironment`].
+/// Everything needed to start the node, mostly from [`NodeEnvironment`].
 pub(super) struct NodeStart<'a> {
     pub(super) config: &'a NodeConfig,
     pub(super) addresses: Addresses,
@@ -51,9 +53,25 @@ pub(super) struct NodeStart<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct Addresses {
     pub(super) grpc: SocketAddr,
+    pub(super) http: SocketAddr,
     pub(super) peer: SocketAddr,
     pub(super) kafka: Option<SocketAddr>,
     pub(super) kafka_external: Option<SocketAddr>,
+    pub(super) amqp: Option<SocketAddr>,
+}
+
+impl Addresses {
+    pub(super) fn of(environment: &NodeEnvironment) -> Self {
+        let kafka = environment.kafka.as_ref();
+        Self {
+            grpc: environment.grpc.address(),
+            http: environment.http.address(),
+            peer: environment.peer.address(),
+            kafka: kafka.map(Listener::address),
+            kafka_external: kafka.and_then(|usual| usual.external.as_deref()).map(Listener::address),
+            amqp: environment.amqp.as_ref().map(Listener::address),
+        }
+    }
 }
 
 /// Result of a successful startup.
@@ -159,7 +177,7 @@ fn broker_options(
     bucket: Option<Arc<dyn Bucket>>,
     restore_bucket: Option<Arc<dyn Bucket>>,
 ) -> BrokerOptions {
-    let Addresses { grpc, peer, kafka, kafka_external } = addresses;
+    let Addresses { grpc, peer, kafka, kafka_external, .. } = addresses;
     let advertised_kafka =
         |listening: SocketAddr| config.advertised_kafka.clone().unwrap_or_else(|| listening.to_string());
     let identity = directory.identity();
