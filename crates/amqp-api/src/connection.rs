@@ -18,7 +18,7 @@ use highwater_amqp_wire::{
 use highwater_gateway::BytesPermit;
 use highwater_gateway::forward::Origin;
 use highwater_gateway::quotas::{Counted, Meter};
-use highwater_listener::connection::{ClientStream, Connection};
+use highwater_listener::connection::{ClientStream, Connection, ConnectionInfo};
 use highwater_queues::QueueSession;
 use highwater_queues::blocking::Blocking;
 use highwater_queues::message::content_bytes;
@@ -99,39 +99,7 @@ pub(crate) async fn serve<IO: ClientStream>(
         async move { outbox.write_to(writer).await }
     };
     let mut written = tokio::spawn(written);
-    let ended = async {
-        let handshake = shake_hands(&mut frames, &outbox, &services, &info);
-        let Some(agreed) = stopping.run_until_cancelled(handshake).await else { return Ok(()) };
-        let agreement = match agreed {
-            Ok(agreement) => agreement,
-            Err(HandshakeError::Exception(exception)) => {
-                close_connection(&mut frames, &outbox, &exception).await;
-                return Err(exception.into());
-            }
-            Err(error) => return Err(error.into()),
-        };
-        if let Some(interval) = agreement.heartbeat {
-            outbox.set_heartbeat(interval / 2);
-        }
-        let (exceptions, thrown) = mpsc::channel(1);
-        let client = services.gateway.session(agreement.rights.clone(), Origin::Client);
-        let (meter, queues) = (client.meter(Transfer::Produce), services.engine.connect(client));
-        let mut session = Session {
-            frames,
-            outbox: outbox.clone(),
-            blocking: blocking(agreement.knows_blocking.then(|| outbox.clone())),
-            services,
-            agreement,
-            queues,
-            peer: info.peer,
-            channels: BTreeMap::new(),
-            tasks: TaskTracker::new(),
-            exceptions,
-            meter,
-        };
-        session.run(thrown, &mut written, stopping).await
-    }
-    .await;
+    let ended = open_and_run(frames, &outbox, services, &info, &mut written, stopping).await;
     outbox.close();
     match &ended {
         Ok(()) => {}
@@ -146,6 +114,47 @@ pub(crate) async fn serve<IO: ClientStream>(
     }
     // If the client has disconnected, the remaining frames are dropped.
     let _ = timeout(CLOSE_TIMEOUT, written).await;
+}
+
+/// Performs the handshake, and then serves the open connection. `written` is the task that writes the frames.
+async fn open_and_run<R: AsyncRead + Unpin>(
+    mut frames: FrameReader<R>,
+    outbox: &Outbox,
+    services: Arc<Services>,
+    info: &ConnectionInfo,
+    written: &mut JoinHandle<io::Result<()>>,
+    stopping: CancellationToken,
+) -> Result<(), ConnectionError> {
+    let handshake = shake_hands(&mut frames, outbox, &services, info);
+    let Some(agreed) = stopping.run_until_cancelled(handshake).await else { return Ok(()) };
+    let agreement = match agreed {
+        Ok(agreement) => agreement,
+        Err(HandshakeError::Exception(exception)) => {
+            close_connection(&mut frames, outbox, &exception).await;
+            return Err(exception.into());
+        }
+        Err(error) => return Err(error.into()),
+    };
+    if let Some(interval) = agreement.heartbeat {
+        outbox.set_heartbeat(interval / 2);
+    }
+    let (exceptions, thrown) = mpsc::channel(1);
+    let client = services.gateway.session(agreement.rights.clone(), Origin::Client);
+    let (meter, queues) = (client.meter(Transfer::Produce), services.engine.connect(client));
+    let mut session = Session {
+        frames,
+        outbox: outbox.clone(),
+        blocking: blocking(agreement.knows_blocking.then(|| outbox.clone())),
+        services,
+        agreement,
+        queues,
+        peer: info.peer,
+        channels: BTreeMap::new(),
+        tasks: TaskTracker::new(),
+        exceptions,
+        meter,
+    };
+    session.run(thrown, written, stopping).await
 }
 
 /// An open connection.

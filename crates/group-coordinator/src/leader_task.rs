@@ -64,6 +64,12 @@ impl<P: Future<Output = Result<(), CoordinatorError>> + Unpin> Leadership<P> {
     fn decides(&self) -> bool {
         !self.is_over && self.in_flight.has_room() && self.unconfirmed.len() < QUEUE_MAX
     }
+
+    /// Returns when the next timeout of a group or a transaction is due, as time since [`LeaderTask::origin`].
+    fn next_deadline(&self) -> Duration {
+        let transactions = self.transactions.next_deadline();
+        self.coordinator.next_deadline().map_or(transactions, |Uptime(groups)| transactions.min(groups))
+    }
 }
 
 /// Next event for the leader to handle.
@@ -176,17 +182,9 @@ impl<R: Replica> LeaderTask<R> {
             topics.refresh().await
         };
         let mut refreshing = Box::pin(refresh(Duration::ZERO));
-        // These decisions are durable already, so they need not wait for a quorum.
-        let decided = leadership.transactions.take_output(time(self.now())).markers;
-        decided.into_iter().for_each(|markers| (self.parts.markers)(leadership.term, markers));
-        // Topics may have changed while the shard had no coordinator. Apply those changes before the first
-        // request.
-        let first = self.apply_topic_changes(&mut leadership);
-        self.log(&mut leadership, vec![first]).await;
+        self.resume(&mut leadership).await;
         while !leadership.is_over || !leadership.in_flight.is_empty() {
-            let due = leadership.transactions.next_deadline();
-            let due =
-                self.origin + leadership.coordinator.next_deadline().map_or(due, |groups| due.min(groups.0));
+            let due = self.origin + leadership.next_deadline();
             let decides = leadership.decides();
             let event = tokio::select! {
                 // Apply topic changes before handling requests. The sender of a request may already know of the
@@ -208,13 +206,8 @@ impl<R: Replica> LeaderTask<R> {
                 },
             };
             let decisions = match event {
-                Event::EntryOutcome(EntryOutcome { outcome, decisions, reads }) => {
-                    leadership.is_over |= outcome.is_err();
-                    self.deliver_all(decisions, &outcome);
-                    match outcome {
-                        Ok(()) => self.confirm(&mut leadership, reads),
-                        lost => self.deliver_all(reads, &lost),
-                    }
+                Event::EntryOutcome(entry) => {
+                    self.finish_entry(&mut leadership, entry);
                     continue;
                 }
                 Event::Settled => {
@@ -223,12 +216,7 @@ impl<R: Replica> LeaderTask<R> {
                     continue;
                 }
                 Event::Asked(job) => self.decide(&mut leadership, job),
-                Event::Due => {
-                    leadership.transactions.tick(time(self.now()));
-                    vec![PendingDecision::internal(
-                        leadership.coordinator.tick(self.now(), &*leadership.catalog),
-                    )]
-                }
+                Event::Due => vec![self.tick(&mut leadership)],
                 Event::TopicsChanged => vec![self.apply_topic_changes(&mut leadership)],
                 Event::Refreshed(Ok(())) => {
                     leadership.is_catalog_current = true;
@@ -248,6 +236,32 @@ impl<R: Replica> LeaderTask<R> {
             self.log(&mut leadership, decisions).await;
         }
         self.deliver_all(leadership.unconfirmed, &self.check_leadership(leadership.term));
+    }
+
+    /// Does what was left undone while the shard had no coordinator. Must precede the first request.
+    async fn resume(&self, leadership: &mut Leadership<R::Proposed>) {
+        // These decisions are durable already, so they need not wait for a quorum.
+        let decided = leadership.transactions.take_output(time(self.now())).markers;
+        decided.into_iter().for_each(|markers| (self.parts.markers)(leadership.term, markers));
+        let topic_changes = self.apply_topic_changes(leadership);
+        self.log(leadership, vec![topic_changes]).await;
+    }
+
+    /// Responds to the requests that have waited for an entry. An entry that failed ends the leadership.
+    fn finish_entry(&self, leadership: &mut Leadership<R::Proposed>, entry: EntryOutcome) {
+        let EntryOutcome { outcome, decisions, reads } = entry;
+        leadership.is_over |= outcome.is_err();
+        self.deliver_all(decisions, &outcome);
+        match outcome {
+            Ok(()) => self.confirm(leadership, reads),
+            lost => self.deliver_all(reads, &lost),
+        }
+    }
+
+    /// Acts on the timeouts that are due.
+    fn tick(&self, leadership: &mut Leadership<R::Proposed>) -> PendingDecision {
+        leadership.transactions.tick(time(self.now()));
+        PendingDecision::internal(leadership.coordinator.tick(self.now(), &*leadership.catalog))
     }
 
     /// Decides the outcome of `first` and of the requests queued behind it, until the decisions fill an
