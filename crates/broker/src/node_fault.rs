@@ -8,6 +8,7 @@ use highwater_types::wording::span;
 
 const DISK_HUNG: &str = "disk_hung";
 const DISK_SLOW: &str = "disk_slow";
+const DISK_FULL: &str = "disk_full";
 const CLOCK_WRONG: &str = "clock_wrong";
 const LINK_BROKEN: &str = "link_broken";
 const LINK_SLOW: &str = "link_slow";
@@ -17,7 +18,7 @@ const MEMORY_SHORT: &str = "memory_short";
 /// A fault of a node that still runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeFault {
-    /// One of [`NodeFault::KINDS`], unless it comes from a later version.
+    /// One of [`NodeFault::KINDS`] or `disk_full`, unless it comes from a later version.
     pub kind: String,
     /// The cause, with the node.
     pub message: String,
@@ -26,7 +27,7 @@ pub struct NodeFault {
 }
 
 impl NodeFault {
-    /// The kinds that this version reports.
+    /// The kinds that the metrics count.
     pub const KINDS: [&str; 7] =
         [DISK_HUNG, DISK_SLOW, CLOCK_WRONG, LINK_BROKEN, LINK_SLOW, PORT_BLOCKED, MEMORY_SHORT];
 
@@ -110,6 +111,16 @@ impl NodeFault {
             PORT_BLOCKED,
             format!("the other nodes cannot connect to port {port} of node {node}, where it serves clients"),
             "other nodes take over its partitions; check its firewall and its advertised address",
+        )
+    }
+
+    /// The other figures of a node's report describe only the disk of its data directory.
+    pub(crate) fn full_journal_disk(node: NodeId) -> Self {
+        Self::new(
+            DISK_FULL,
+            format!("the journal's disk of node {node} is full"),
+            "other nodes lead its partitions where they can; free some space on the disk of data.journal_dir, \
+             and it continues by itself",
         )
     }
 

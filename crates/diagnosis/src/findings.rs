@@ -335,6 +335,10 @@ fn read_only(node: &NodeView) -> Option<Finding> {
 }
 
 fn full_disk(node: &NodeView) -> Option<Finding> {
+    // A node reports a full journal disk itself, with other advice.
+    if node.faults.iter().any(|fault| fault.kind == FindingKind::DiskFull) {
+        return None;
+    }
     // A total of 0 means that the node could not determine its disk size.
     node.disk_total_bytes.filter(|total| *total > 0)?;
     node.disk_free_bytes.filter(|free| *free <= DISK_RESERVE_BYTES)?;
@@ -439,5 +443,39 @@ fn named_nodes(nodes: &[u64]) -> String {
             let first: Vec<String> = first.iter().map(u64::to_string).collect();
             format!("nodes {} and {last}", first.join(", "))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_proto::v1;
+
+    use super::*;
+
+    #[test]
+    fn a_full_journal_disk_gets_no_advice_for_the_data_disk() {
+        let advice = |faults| {
+            let report = v1::NodeReport {
+                disk_total_bytes: 1 << 40,
+                disk_free_bytes: DISK_RESERVE_BYTES,
+                faults,
+                ..Default::default()
+            };
+            let node = v1::NodeStatus { node_id: 1, report: Some(report), ..Default::default() };
+            let status = v1::GetClusterStatusResponse {
+                controller_node_id: Some(1),
+                nodes: vec![node],
+                ..Default::default()
+            };
+            let problems = ClusterStatus::from(status).problems;
+            let [problem] = &problems[..] else { panic!("not one problem: {problems:?}") };
+            assert_eq!(problem.kind, FindingKind::DiskFull);
+            problem.next.clone()
+        };
+        assert!(advice(Vec::new()).contains("retention"));
+
+        let next = "free some space on the disk of data.journal_dir";
+        let fault = NodeFault { kind: "disk_full".to_owned(), message: String::new(), next: next.to_owned() };
+        assert_eq!(advice(vec![fault]), next);
     }
 }

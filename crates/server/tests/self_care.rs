@@ -9,7 +9,7 @@ use highwater_client::{Admin, Client, ClientConfig};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_server::{Node, NodeConfig, NodeData, NodeEnvironment};
-use highwater_storage::disk::SimDisk;
+use highwater_storage::disk::{SimDisk, SplitDisk};
 use highwater_types::{ErrorCode, NodeId};
 use tempfile::TempDir;
 use tokio::time::sleep;
@@ -179,6 +179,26 @@ async fn a_node_with_a_full_disk_hands_over_all_leadership_and_gets_its_partitio
     append(&mut nodes[1].log().await, "orders", partition as u32, &[7; 100_000]).await;
     disk.set_capacity(None);
     assert_eq!(leader(&nodes, "orders", partition).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_report_of_a_node_names_its_journal_disk_while_only_that_is_full() {
+    let (main, journal) = (SimDisk::new(3), SimDisk::new(4));
+    let disks = SplitDisk::new(Arc::new(main.for_process()), Arc::new(journal.for_process()), "journal");
+    let data = NodeData::Disk(Arc::new(disks));
+    let node = TestNode::start_on(|config| config, async |parts| NodeEnvironment { data, ..parts }).await;
+    let full_disks = async || {
+        let mut faults = node.node.broker().admin().node_report().await.faults;
+        faults.retain(|fault| fault.kind == "disk_full");
+        faults
+    };
+
+    journal.set_capacity(Some(journal.owned_bytes()));
+    let faults = full_disks().await;
+    assert!(matches!(&faults[..], [fault] if fault.next.contains("data.journal_dir")), "{faults:?}");
+
+    journal.set_capacity(None);
+    assert!(full_disks().await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -40,7 +40,8 @@ impl Admin {
         let size = |group: &RaftGroup| group.log().size_bytes();
         let disk = self.replicas.disk_use().await;
         let free = disk.total_bytes - disk.used_bytes;
-        let is_full = disk.is_full || self.replicas.is_journal_disk_full().await;
+        let is_only_journal_full = !disk.is_full && self.replicas.is_journal_disk_full().await;
+        let is_full = disk.is_full || is_only_journal_full;
         let mut report = NodeReport {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime: self.started_at.elapsed(),
@@ -56,6 +57,9 @@ impl Admin {
             faults: self.faults(),
             ..NodeReport::default()
         };
+        if is_only_journal_full {
+            report.faults.push(NodeFault::full_journal_disk(self.cluster.node()));
+        }
         let image = self.cluster.image();
         for (id, group) in groups {
             let status = group.status();
