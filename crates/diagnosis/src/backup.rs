@@ -75,51 +75,54 @@ impl Backup {
     }
 
     pub(crate) fn notices(&self) -> Vec<Finding> {
-        let next = "producers are not affected, and records stay on the nodes until they are uploaded: watch the free disk space";
-        let mut found: Vec<_> = self
-            .problems
-            .iter()
-            .map(|problem| cluster_finding(FindingKind::BucketFails, problem, next))
-            .collect();
-        if found.is_empty() && self.backlog_bytes >= BACKLOG_NOTICE_BYTES {
-            let message = format!(
-                "the bucket is {} behind: it is slow, or gets old records for the first time",
-                bytes(self.backlog_bytes)
-            );
-            found.push(cluster_finding(FindingKind::BucketFails, &message, next));
-        }
-        let limit_ms = self.interval_ms.map(|interval_ms| OVERDUE_INTERVALS * interval_ms + OVERDUE_MARGIN_MS);
-        if limit_ms.is_some_and(|limit_ms| self.age_ms.is_none_or(|age_ms| age_ms > limit_ms)) {
-            found.push(cluster_finding(
-                FindingKind::BackupOverdue,
-                &self.summary(),
-                "`highwater backup create` shows what it waits for",
-            ));
-        }
-        if self.stale_partitions > 0 {
-            let message = format!(
-                "the newest restore point has an older state of {}",
-                counted(self.stale_partitions.into(), "partition")
-            );
-            found.push(cluster_finding(
-                FindingKind::BackupOverdue,
-                &message,
-                "only a partition with a leader and readable records is backed up",
-            ));
-        }
-        if self.needs_source {
-            let message = match self.borrowed_bytes {
-                0 => "a restore needs its source until the next restore point".to_owned(),
-                left => format!("a restore has yet to copy {} from its source", bytes(left)),
-            };
-            found.push(cluster_finding(
-                FindingKind::RestoreCopying,
-                &message,
-                "all records can be read already; keep the folder of the lost cluster",
-            ));
-        }
+        let mut found = self.bucket_notices();
+        found.extend(self.overdue_notice());
+        found.extend(self.stale_notice());
+        found.extend(self.source_notice());
         found.extend(self.return_notice());
         found
+    }
+
+    /// A backlog is only mentioned if no failure explains it.
+    fn bucket_notices(&self) -> Vec<Finding> {
+        let next = "producers are not affected, and records stay on the nodes until they are uploaded: watch \
+                    the free disk space";
+        if self.problems.is_empty() && self.backlog_bytes >= BACKLOG_NOTICE_BYTES {
+            let backlog = bytes(self.backlog_bytes);
+            let message =
+                format!("the bucket is {backlog} behind: it is slow, or gets old records for the first time");
+            return vec![cluster_finding(FindingKind::BucketFails, &message, next)];
+        }
+        self.problems.iter().map(|problem| cluster_finding(FindingKind::BucketFails, problem, next)).collect()
+    }
+
+    fn overdue_notice(&self) -> Option<Finding> {
+        let limit_ms = OVERDUE_INTERVALS * self.interval_ms? + OVERDUE_MARGIN_MS;
+        let is_overdue = self.age_ms.is_none_or(|age_ms| age_ms > limit_ms);
+        let next = "`highwater backup create` shows what it waits for";
+        is_overdue.then(|| cluster_finding(FindingKind::BackupOverdue, &self.summary(), next))
+    }
+
+    fn stale_notice(&self) -> Option<Finding> {
+        if self.stale_partitions == 0 {
+            return None;
+        }
+        let partitions = counted(self.stale_partitions.into(), "partition");
+        let message = format!("the newest restore point has an older state of {partitions}");
+        let next = "only a partition with a leader and readable records is backed up";
+        Some(cluster_finding(FindingKind::BackupOverdue, &message, next))
+    }
+
+    fn source_notice(&self) -> Option<Finding> {
+        if !self.needs_source {
+            return None;
+        }
+        let message = match self.borrowed_bytes {
+            0 => "a restore needs its source until the next restore point".to_owned(),
+            left => format!("a restore has yet to copy {} from its source", bytes(left)),
+        };
+        let next = "all records can be read already; keep the folder of the lost cluster";
+        Some(cluster_finding(FindingKind::RestoreCopying, &message, next))
     }
 
     fn return_notice(&self) -> Option<Finding> {

@@ -99,17 +99,17 @@ impl From<v1::GetClusterStatusResponse> for ClusterStatus {
             awaited_node_ids: status.awaited_node_ids,
             joining_node_ids: status.joining_node_ids,
             backup: status.backup.map(Backup::from),
-            balancing: status.balancing.map(
-                |v1::Balancing { is_enabled, is_balanced, activities, pinned_partitions }| Balancing {
-                    is_enabled,
-                    is_balanced,
-                    activities,
-                    pinned_partitions,
-                },
-            ),
+            balancing: status.balancing.map(Balancing::from),
             nodes: status.nodes.into_iter().map(NodeView::from).collect(),
         }
         .with_findings()
+    }
+}
+
+impl From<v1::Balancing> for Balancing {
+    fn from(balancing: v1::Balancing) -> Self {
+        let v1::Balancing { is_enabled, is_balanced, activities, pinned_partitions } = balancing;
+        Self { is_enabled, is_balanced, activities, pinned_partitions }
     }
 }
 

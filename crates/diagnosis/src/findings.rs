@@ -185,38 +185,30 @@ fn unavailable(status: &ClusterStatus) -> impl Iterator<Item = Finding> {
     let waiting =
         PartitionSet { count: status.unavailable.count.saturating_sub(lost_count), partitions: waiting };
     let kind = FindingKind::PartitionsUnavailable;
-    let lost = partition_finding(&lost, kind, ["is lost", "are lost"], |first| {
-        format!(
-            "{first}: {}. It will never have a leader again: delete its topic, and create it anew",
-            lost.partitions[0].reason
-        )
-    });
-    let waiting = partition_finding(
-        &waiting,
-        kind,
-        ["has no leader and is unavailable", "have no leader and are unavailable"],
-        |first| {
-            let has_only_replicas = |id: &u64| {
-                status
-                    .nodes
-                    .iter()
-                    .any(|node| node.node_id == *id && !node.is_reachable && node.only_replicas > 0)
-            };
-            let when = match waiting
-                .partitions
-                .iter()
-                .flat_map(|partition| &partition.node_ids)
-                .find(|id| has_only_replicas(id))
-            {
-                Some(id) => format!("those whose only replica is on node {id} return only with its data"),
-                None => {
-                    "a new leader is elected within seconds once a majority of its replicas is up".to_owned()
-                }
-            };
-            format!("{when}: `highwater partition describe {first}`")
-        },
-    );
-    lost.into_iter().chain(waiting)
+    let advice_if_lost = |first: &str| {
+        let reason = &lost.partitions[0].reason;
+        format!("{first}: {reason}. It will never have a leader again: delete its topic, and create it anew")
+    };
+    let advice_if_waiting =
+        |first: &str| format!("{}: `highwater partition describe {first}`", when_led_again(status, &waiting));
+    let no_leader = ["has no leader and is unavailable", "have no leader and are unavailable"];
+    let findings = [
+        partition_finding(&lost, kind, ["is lost", "are lost"], advice_if_lost),
+        partition_finding(&waiting, kind, no_leader, advice_if_waiting),
+    ];
+    findings.into_iter().flatten()
+}
+
+/// Says what the partitions without a leader wait for.
+fn when_led_again(status: &ClusterStatus, waiting: &PartitionSet) -> String {
+    let is_down_with_only_replicas = |id: u64| {
+        status.nodes.iter().any(|node| node.node_id == id && !node.is_reachable && node.only_replicas > 0)
+    };
+    let mut holders = waiting.partitions.iter().flat_map(|partition| &partition.node_ids).copied();
+    match holders.find(|id| is_down_with_only_replicas(*id)) {
+        Some(id) => format!("those whose only replica is on node {id} return only with its data"),
+        None => "a new leader is elected within seconds once a majority of its replicas is up".to_owned(),
+    }
 }
 
 /// Returns up to two problems. One is about initial voters that have not joined the cluster yet, the other
@@ -270,12 +262,12 @@ fn node_finding(kind: FindingKind, node: &NodeView, message: String, next: Strin
     Finding { kind, node_id: Some(node.node_id), message, next }
 }
 
-/// Returns a finding about a set of partitions, or `None` if the set is empty. `what` describes the problem in
-/// the singular and in the plural.
+/// Returns a finding about a set of partitions, or `None` if the set is empty. `next` gets the name of the first
+/// partition.
 fn partition_finding(
     set: &PartitionSet,
     kind: FindingKind,
-    what: [&str; 2],
+    [singular, plural]: [&str; 2],
     next: impl Fn(&str) -> String,
 ) -> Option<Finding> {
     if set.count == 0 {
@@ -289,7 +281,7 @@ fn partition_finding(
     // If a partition has no leader, name no nodes, because no single replica is to blame.
     let blames = kind != FindingKind::PartitionsUnavailable && !nodes.is_empty();
     let on = if blames { format!(" on {}", named_nodes(&nodes)) } else { String::new() };
-    let what = what[usize::from(set.count != 1)];
+    let what = if set.count == 1 { singular } else { plural };
     let message = format!("{} {what}{on}: {listed}", counted(set.count.into(), "partition"));
     let first = names.first().map_or("TOPIC-N", String::as_str);
     Some(Finding { kind, node_id: None, message, next: next(first) })
@@ -414,24 +406,25 @@ impl ClusterStatus {
     pub fn note_transactions(&mut self, mut unfinished: Vec<TransactionSummary>) {
         unfinished.retain(|transaction| transaction.age_ms() >= TRANSACTION_NOTICE_MS);
         unfinished.sort_by_key(|transaction| std::cmp::Reverse(transaction.age_ms));
-        let time = |ms| span(Duration::from_millis(ms));
-        self.notices.extend(unfinished.iter().take(NAMED_MAX).map(|transaction| Finding {
-            kind: FindingKind::LongTransaction,
-            node_id: None,
-            message: format!(
-                "transaction {} has held readers back for {}",
-                escaped(&transaction.transactional_id),
-                time(transaction.age_ms())
-            ),
-            next: match transaction.state() {
-                TransactionState::Open => format!(
-                    "it is aborted in {} at the latest; `highwater transaction describe` shows its partitions",
-                    time(u64::from(transaction.timeout_ms).saturating_sub(transaction.age_ms()))
-                ),
-                _ => "it ends when all its partitions have a leader with disk space".to_owned(),
-            },
-        }));
+        self.notices.extend(unfinished.iter().take(NAMED_MAX).map(long_transaction));
     }
+}
+
+fn long_transaction(transaction: &TransactionSummary) -> Finding {
+    let age = Duration::from_millis(transaction.age_ms());
+    let id = escaped(&transaction.transactional_id);
+    let message = format!("transaction {id} has held readers back for {}", span(age));
+    let next = match transaction.state() {
+        TransactionState::Open => {
+            let timeout = Duration::from_millis(u64::from(transaction.timeout_ms));
+            let left = span(timeout.saturating_sub(age));
+            format!(
+                "it is aborted in {left} at the latest; `highwater transaction describe` shows its partitions"
+            )
+        }
+        _ => "it ends when all its partitions have a leader with disk space".to_owned(),
+    };
+    cluster_finding(FindingKind::LongTransaction, &message, &next)
 }
 
 /// Formats node ids for sentences: `node 1` or `nodes 1, 2 and 3`.

@@ -85,29 +85,34 @@ impl From<v1::NodeMode> for NodeMode {
     }
 }
 
+impl From<v1::MetadataRole> for MetadataRole {
+    fn from(role: v1::MetadataRole) -> Self {
+        match role {
+            v1::MetadataRole::Voter => Self::Voter,
+            v1::MetadataRole::Learner => Self::Learner,
+            v1::MetadataRole::Missing => Self::Missing,
+            v1::MetadataRole::Unspecified => Self::Unknown,
+        }
+    }
+}
+
 impl From<v1::NodeStatus> for NodeView {
     fn from(node: v1::NodeStatus) -> Self {
-        let (mode, metadata_role) = (node.mode().into(), node.metadata_role());
         let report = node.report.as_ref();
-        let told = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+        let non_empty = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
         Self {
             node_id: node.node_id,
             is_reachable: report.is_some(),
-            mode,
+            mode: node.mode().into(),
             mode_since_ms: node.mode_since_ms,
-            metadata_role: match metadata_role {
-                v1::MetadataRole::Voter => MetadataRole::Voter,
-                v1::MetadataRole::Learner => MetadataRole::Learner,
-                v1::MetadataRole::Missing => MetadataRole::Missing,
-                v1::MetadataRole::Unspecified => MetadataRole::Unknown,
-            },
+            metadata_role: node.metadata_role().into(),
             leaders: report.map(|report| report.leaders),
             replicas: node.replicas,
             preferred_leaders: node.preferred_leaders,
             only_replicas: node.only_replicas,
             is_vacated: node.is_vacated,
             quarantined: report.map(|report| report.quarantined),
-            read_only_reason: report.and_then(|report| told(&report.read_only_reason)),
+            read_only_reason: report.and_then(|report| non_empty(&report.read_only_reason)),
             certificate_valid_for_ms: report.and_then(|report| report.certificate_valid_for_ms),
             plain_connections: report
                 .filter(|report| report.certificate_valid_for_ms.is_some())
@@ -115,15 +120,15 @@ impl From<v1::NodeStatus> for NodeView {
             disk_total_bytes: report.map(|report| report.disk_total_bytes),
             disk_free_bytes: report.map(|report| report.disk_free_bytes),
             data_bytes: report.map(|report| report.data_bytes),
-            server_version: report.and_then(|report| told(&report.server_version)),
+            server_version: report.and_then(|report| non_empty(&report.server_version)),
             uptime_ms: report.map(|report| report.uptime_ms),
             metadata_version: report.map(|report| report.metadata_version),
             last_seen_ms: node.last_seen_ms,
             error: node.error.as_ref().map(|error| error.message.clone()),
-            rack: told(&node.rack),
+            rack: non_empty(&node.rack),
             address: node.address.clone(),
             peer_address: node.peer_address.clone(),
-            kafka_address: told(&node.kafka_address),
+            kafka_address: non_empty(&node.kafka_address),
             incarnation: node.incarnation.clone(),
             feature_level_supported: node.feature_level_supported,
             faults: report
@@ -137,7 +142,8 @@ impl From<v1::NodeStatus> for NodeView {
 
 impl NodeView {
     pub fn disk_free_percent(&self) -> Option<u64> {
-        let (free, total) = (self.disk_free_bytes?, self.disk_total_bytes.filter(|total| *total > 0)?);
+        let free = self.disk_free_bytes?;
+        let total = self.disk_total_bytes.filter(|total| *total > 0)?;
         u64::try_from(u128::from(free) * 100 / u128::from(total)).ok()
     }
 }

@@ -42,7 +42,8 @@ pub(crate) fn check_host(headers: &HeaderMap, names: &[String]) -> Result<(), Fa
         return Ok(());
     }
     let message = format!(
-        "without a login, this node answers only to names that it knows: add {host} to its setting http.hosts, or use its IP address"
+        "without a login, this node answers only to names that it knows: add {host} to its setting \
+         http.hosts, or use its IP address"
     );
     Err(Failure::new(ErrorCode::AccessDenied, message))
 }

@@ -17,10 +17,8 @@ pub(crate) async fn health(caller: &Caller, _: v1::GetHealthRequest) -> Result<v
     let status = caller.admin().get_cluster_status(v1::GetClusterStatusRequest::default()).await?.into_inner();
     let mut judged = ClusterStatus::from(status.clone());
     let mut transactions = TransactionServiceClient::new(caller.clone());
-    if let Ok(Ok(listed)) =
-        timeout(TRANSACTIONS_TIMEOUT, transactions.list_transactions(v1::ListTransactionsRequest::default()))
-            .await
-    {
+    let listing = transactions.list_transactions(v1::ListTransactionsRequest::default());
+    if let Ok(Ok(listed)) = timeout(TRANSACTIONS_TIMEOUT, listing).await {
         judged.note_transactions(listed.into_inner().transactions);
     }
     let convert = |findings: Vec<Finding>| {

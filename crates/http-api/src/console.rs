@@ -9,12 +9,17 @@ use tonic::body::Body;
 use crate::response::{self, Response};
 
 /// With Trusted Types and no policy, the browser refuses every way of turning a string into markup or code.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-    base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+    require-trusted-types-for 'script'; trusted-types 'none'";
 
+/// Embeds the page and the named files of `console/`, each with the path under which it is served.
 macro_rules! files {
     ($($name:literal,)*) => {
-        &[("/", include_str!("../console/index.html")), $((concat!("/console/", $name), include_str!(concat!("../console/", $name)))),*]
+        &[
+            ("/", include_str!("../console/index.html")),
+            $((concat!("/console/", $name), include_str!(concat!("../console/", $name))),)*
+        ]
     };
 }
 
@@ -55,8 +60,8 @@ pub(crate) fn file(path: &str) -> Option<Response> {
         Some((_, "svg")) => "image/svg+xml",
         _ => "text/html; charset=utf-8",
     };
-    let mut response =
-        response::with_body(content_type, Body::new(Full::new(bytes::Bytes::from_static(text.as_bytes()))));
+    let body = Body::new(Full::new(bytes::Bytes::from_static(text.as_bytes())));
+    let mut response = response::with_body(content_type, body);
     response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
     Some(response)
 }

@@ -5,7 +5,7 @@ use highwater_gateway::access::{Login, Rights};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_types::ErrorCode;
 use http::header::{AUTHORIZATION, COOKIE, ORIGIN, SET_COOKIE};
-use http::{HeaderMap, Method, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use serde_json::json;
 
 use crate::HttpApi;
@@ -50,18 +50,10 @@ impl HttpApi {
         headers: &HeaderMap,
         connection: &ConnectionInfo,
     ) -> Result<Response, Failure> {
-        let (access, logins) = (self.gateway.access(), self.gateway.browser_logins());
-        let is_required = access.login() == Login::Required;
+        let logins = self.gateway.browser_logins();
+        let is_required = self.gateway.access().login() == Login::Required;
         let value = match (method, headers.get(AUTHORIZATION)) {
-            (&Method::GET, _) => {
-                let rights = match self.log_in(headers, connection).await {
-                    Err(failure) if failure.status == StatusCode::UNAUTHORIZED => None,
-                    rights => Some(rights?),
-                };
-                let user = rights.as_ref().and_then(Rights::user);
-                let login = json!({ "is_required": is_required, "accepts_tokens": access.accepts_tokens(), "user": user });
-                return Ok(response::with_json(login.to_string().into()));
-            }
+            (&Method::GET, _) => return self.describe_login(headers, connection).await,
             (&Method::POST, Some(header)) if is_required => {
                 match header.to_str().unwrap_or_default().strip_prefix("Link ") {
                     Some(secret) => logins.redeem(secret).await?,
@@ -74,22 +66,35 @@ impl HttpApi {
                 "; Max-Age=0".to_owned()
             }
             _ => {
-                return Err(Failure::invalid(
-                    "a login is a POST with an Authorization header, to a cluster with users",
-                ));
+                let message = "a login is a POST with an Authorization header, to a cluster with users";
+                return Err(Failure::invalid(message));
             }
         };
-        // A proxy may have ended the browser's TLS.
-        let has_tls = headers
-            .get(ORIGIN)
-            .map_or(connection.owner.is_encrypted(), |origin| origin.as_bytes().starts_with(b"https:"));
-        let secure = if has_tls { "; Secure" } else { "" };
+        let secure = if browser_has_tls(headers, connection) { "; Secure" } else { "" };
         let cookie = format!("{}{value}; HttpOnly; SameSite=Strict{secure}", self.cookie_prefix());
+        let cookie = HeaderValue::try_from(cookie).map_err(|_| Failure::incomplete_response())?;
         let mut response = response::with_json("{}".into());
-        response
-            .headers_mut()
-            .insert(SET_COOKIE, cookie.try_into().map_err(|_| Failure::incomplete_response())?);
+        response.headers_mut().insert(SET_COOKIE, cookie);
         Ok(response)
+    }
+
+    /// A browser without a login gets no error, because it needs the response to offer the right ways to log in.
+    async fn describe_login(
+        &self,
+        headers: &HeaderMap,
+        connection: &ConnectionInfo,
+    ) -> Result<Response, Failure> {
+        let rights = match self.log_in(headers, connection).await {
+            Err(failure) if failure.status == StatusCode::UNAUTHORIZED => None,
+            rights => Some(rights?),
+        };
+        let access = self.gateway.access();
+        let login = json!({
+            "is_required": access.login() == Login::Required,
+            "accepts_tokens": access.accepts_tokens(),
+            "user": rights.as_ref().and_then(Rights::user),
+        });
+        Ok(response::with_json(login.to_string().into()))
     }
 
     fn cookie<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
@@ -101,5 +106,13 @@ impl HttpApi {
     /// All ports of a host share its cookies, and tunnels to several clusters end at `localhost`.
     fn cookie_prefix(&self) -> String {
         format!("highwater-{}=", self.gateway.cluster().identity().0)
+    }
+}
+
+/// Prefers what the browser says, because a proxy may have ended its TLS.
+fn browser_has_tls(headers: &HeaderMap, connection: &ConnectionInfo) -> bool {
+    match headers.get(ORIGIN) {
+        Some(origin) => origin.as_bytes().starts_with(b"https:"),
+        None => connection.owner.is_encrypted(),
     }
 }

@@ -19,6 +19,29 @@ pub(crate) type SeriesId = (Metric, String);
 /// Has no entry for a value of 0.
 pub(crate) type Sample = HashMap<SeriesId, f32>;
 
+/// Which of the two rings to read.
+#[derive(Clone, Copy)]
+pub(crate) enum Period {
+    Recent,
+    Day,
+}
+
+impl Period {
+    pub(crate) fn ticks_per_step(self) -> usize {
+        match self {
+            Self::Recent => 1,
+            Self::Day => TICKS_PER_DAY_STEP,
+        }
+    }
+
+    fn steps(self) -> usize {
+        match self {
+            Self::Recent => RECENT_TICKS,
+            Self::Day => DAY_STEPS,
+        }
+    }
+}
+
 /// Invariant: each series has a value for each tick in `first..=last`, as far as its rings reach.
 #[derive(Default)]
 pub(crate) struct History {
@@ -47,39 +70,45 @@ impl History {
             }
         }
         self.series.retain(|id, series| {
-            let value = sample.get(id).copied().inspect(|_| series.last_nonzero = tick).unwrap_or_default();
-            for tick in self.last + 1..=tick {
-                series.recent[tick % RECENT_TICKS] = value;
-                let step = &mut series.day[tick / TICKS_PER_DAY_STEP % DAY_STEPS];
-                *step =
-                    if tick.is_multiple_of(TICKS_PER_DAY_STEP) { value } else { combine(id.0, *step, value) };
+            let (metric, _) = id;
+            let value = sample.get(id).copied();
+            if value.is_some() {
+                series.last_nonzero = tick;
+            }
+            for covered in self.last + 1..=tick {
+                series.store(*metric, covered, value.unwrap_or_default());
             }
             tick < series.last_nonzero + DAY_STEPS * TICKS_PER_DAY_STEP
         });
         self.last = self.last.max(tick);
     }
 
-    /// Returns the values up to the step of `now`, or none if the series has found no place. The last sample also stands
-    /// for the time since, or else a sum would dip at its end until every node has taken its next one.
-    pub(crate) fn read(&self, id: &SeriesId, whole_day: bool, now: usize) -> Vec<f32> {
+    /// Returns the values up to the step of `now`, or none if the series has found no place. The last sample also
+    /// stands for the time since, or else a sum would dip at its end until every node has taken its next one.
+    pub(crate) fn read(&self, id: &SeriesId, period: Period, now: usize) -> Vec<f32> {
         let series = self.series.get(id);
         if now.abs_diff(self.last) > GAP_TICKS_MAX || (series.is_none() && !self.has_room_for(id)) {
             return Vec::new();
         }
-        let (ticks, steps) = (ticks_per_step(whole_day), if whole_day { DAY_STEPS } else { RECENT_TICKS });
-        let value = |step: usize| match series {
-            None => 0.0,
-            Some(series) if !whole_day => series.recent[step % steps],
-            Some(series) if is_peak(id.0) => series.day[step % steps],
-            Some(series) => {
-                let sampled = ((step + 1) * ticks).min(self.last + 1) - (step * ticks).max(self.first);
-                series.day[step % steps] / sampled as f32
-            }
+        let (metric, _) = *id;
+        let ticks = period.ticks_per_step();
+        let value = |step: usize| match (series, period) {
+            (None, _) => 0.0,
+            (Some(series), Period::Recent) => series.recent[step % RECENT_TICKS],
+            (Some(series), Period::Day) if is_peak(metric) => series.day[step % DAY_STEPS],
+            (Some(series), Period::Day) => series.day[step % DAY_STEPS] / self.ticks_sampled_in(step) as f32,
         };
+        let last_sampled = self.last / ticks;
         let end = now.max(self.last) / ticks + 1;
-        (end.saturating_sub(steps).max(self.first / ticks)..end)
-            .map(|step| value(step.min(self.last / ticks)))
-            .collect()
+        let start = end.saturating_sub(period.steps()).max(self.first / ticks);
+        (start..end).map(|step| value(step.min(last_sampled))).collect()
+    }
+
+    /// The first and the last step of the day may be incomplete.
+    fn ticks_sampled_in(&self, day_step: usize) -> usize {
+        let start = (day_step * TICKS_PER_DAY_STEP).max(self.first);
+        let end = ((day_step + 1) * TICKS_PER_DAY_STEP).min(self.last + 1);
+        end - start
     }
 
     fn has_room_for(&self, (_, name): &SeriesId) -> bool {
@@ -87,8 +116,14 @@ impl History {
     }
 }
 
-pub(crate) fn ticks_per_step(whole_day: bool) -> usize {
-    if whole_day { TICKS_PER_DAY_STEP } else { 1 }
+impl Series {
+    fn store(&mut self, metric: Metric, tick: usize, value: f32) {
+        self.recent[tick % RECENT_TICKS] = value;
+        let step = &mut self.day[tick / TICKS_PER_DAY_STEP % DAY_STEPS];
+        // At the first tick of a step, the ring still holds the value of the day before.
+        let is_first_tick = tick.is_multiple_of(TICKS_PER_DAY_STEP);
+        *step = if is_first_tick { value } else { combine(metric, *step, value) };
+    }
 }
 
 /// Combines the values of two nodes, topics or ticks.
@@ -116,10 +151,10 @@ mod tests {
     #[test]
     fn a_sample_covers_the_gap_before_it_and_the_time_since() {
         let mut history = History::default();
-        assert!(history.read(&lag("a"), false, START).is_empty());
+        assert!(history.read(&lag("a"), Period::Recent, START).is_empty());
         history.record(START, &Sample::new());
         history.record(START + 2, &[(lag("a"), 7.0)].into());
-        assert_eq!(history.read(&lag("a"), false, START + 3), [0.0, 7.0, 7.0, 7.0]);
+        assert_eq!(history.read(&lag("a"), Period::Recent, START + 3), [0.0, 7.0, 7.0, 7.0]);
     }
 
     #[test]
@@ -131,8 +166,8 @@ mod tests {
             let value = [2.0, 4.0][tick % 2];
             history.record(tick, &[(lag("a"), value), (age.clone(), value)].into());
         }
-        assert_eq!(history.read(&lag("a"), true, end), [3.0; DAY_STEPS]);
-        assert_eq!(history.read(&age, true, end), [4.0; DAY_STEPS]);
+        assert_eq!(history.read(&lag("a"), Period::Day, end), [3.0; DAY_STEPS]);
+        assert_eq!(history.read(&age, Period::Day, end), [4.0; DAY_STEPS]);
         assert_eq!(history.series.len(), 2);
     }
 
@@ -141,7 +176,7 @@ mod tests {
         let mut history = History::default();
         for tick in [START, 2 * START, START] {
             history.record(tick, &[(lag("a"), 1.0)].into());
-            assert_eq!(history.read(&lag("a"), false, tick), [1.0]);
+            assert_eq!(history.read(&lag("a"), Period::Recent, tick), [1.0]);
         }
     }
 
@@ -150,7 +185,7 @@ mod tests {
         let mut history = History::default();
         history.record(START, &(0..SERIES_MAX).map(|number| (lag(number), 1.0)).collect());
         history.record(START + 1, &[(lag("late"), 5.0), (lag(""), 5.0)].into());
-        assert!(history.read(&lag("late"), false, START + 1).is_empty());
-        assert_eq!(history.read(&lag(""), false, START + 1), [0.0, 5.0]);
+        assert!(history.read(&lag("late"), Period::Recent, START + 1).is_empty());
+        assert_eq!(history.read(&lag(""), Period::Recent, START + 1), [0.0, 5.0]);
     }
 }

@@ -20,6 +20,7 @@ use highwater_gateway::forward::Forwarding;
 use highwater_listener::open_connections::OpenConnections;
 use highwater_proto::v1;
 use highwater_queues::QueueEngine;
+use highwater_types::NodeId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -60,5 +61,10 @@ impl Monitor {
     pub fn start_sampling(self: &Arc<Self>, session: Session, stopping: CancellationToken) {
         *self.samples.lock() = Some(Samples::default());
         tokio::spawn(stopping.run_until_cancelled_owned(sampler::run(Arc::clone(self), session)));
+    }
+
+    fn node(&self) -> NodeId {
+        let (_, node) = self.broker.cluster().identity();
+        node
     }
 }

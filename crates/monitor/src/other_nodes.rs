@@ -1,5 +1,5 @@
-//! Asks the other nodes for their parts of a response. A node that does not answer leaves an error in its place, because
-//! these responses matter most while a node is down.
+//! Asks the other nodes for their parts of a response. A node that does not answer leaves an error in its place,
+//! because these responses matter most while a node is down.
 
 use std::time::Duration;
 
@@ -29,17 +29,20 @@ impl Monitor {
         call: Call<Q, A>,
         errors: &mut Vec<ErrorDetail>,
     ) -> Vec<A> {
-        let cluster = self.broker.cluster();
-        let nodes = cluster.describe().map(|described| described.nodes).unwrap_or_default();
-        let others =
-            nodes.into_iter().filter(|(node, _)| origin != Origin::Node && *node != cluster.identity().1);
+        if origin == Origin::Node {
+            return Vec::new();
+        }
+        let nodes = self.broker.cluster().describe().map(|described| described.nodes).unwrap_or_default();
+        let others = nodes.into_iter().filter(|(node, _)| *node != self.node());
         let asked: Vec<_> = others.map(|(node, _)| self.ask(node, request.clone(), call)).collect();
-        let answers = join_all(asked).await.into_iter();
-        answers
-            .filter_map(|answer| {
-                answer.map_err(|why| errors.push(ErrorDetail::new(ErrorCode::Unavailable, why))).ok()
-            })
-            .collect()
+        let mut parts = Vec::new();
+        for answer in join_all(asked).await {
+            match answer {
+                Ok(part) => parts.push(part),
+                Err(why) => errors.push(ErrorDetail::new(ErrorCode::Unavailable, why)),
+            }
+        }
+        parts
     }
 
     async fn ask<Q, A>(&self, node: NodeId, request: Q, call: Call<Q, A>) -> Result<A, String> {

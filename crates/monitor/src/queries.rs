@@ -10,7 +10,7 @@ use highwater_proto::v1::{self, ErrorDetail, Metric};
 use highwater_types::ErrorCode;
 use tokio::time::Instant;
 
-use crate::history::{TICK_MS, combine, ticks_per_step};
+use crate::history::{Period, TICK_MS, combine};
 use crate::{Monitor, Samples};
 
 /// Series, lags or connections in one response. Keeps it at about a megabyte.
@@ -39,16 +39,8 @@ impl Monitor {
                 &mut sum.errors,
             );
             for part in parts.await {
+                add_series(&mut sum.series, &part.series);
                 sum.errors.extend(part.errors);
-                let by_id: HashMap<_, _> = part
-                    .series
-                    .iter()
-                    .map(|series| ((series.metric, series.name.as_str()), &series.values[..]))
-                    .collect();
-                for series in &mut sum.series {
-                    let values = by_id.get(&(series.metric, series.name.as_str())).copied();
-                    add_values(series.metric(), &mut series.values, values.unwrap_or_default());
-                }
             }
             Ok(sum)
         })
@@ -59,7 +51,8 @@ impl Monitor {
         session: &Session,
         request: &v1::GetMetricHistoryRequest,
     ) -> v1::GetMetricHistoryResponse {
-        let (rights, queues) = (session.rights(), self.engine.session(session.clone()));
+        let rights = session.rights();
+        let queues = self.engine.session(session.clone());
         let is_visible = |(metric, name): &(Metric, &String)| match metric {
             _ if name.is_empty() => rights.may(to::DescribeCluster, ""),
             Metric::Lag => rights.lists_group(name),
@@ -76,20 +69,17 @@ impl Monitor {
             values: Vec::new(),
         };
         let mut series: Vec<_> = selected.filter(is_visible).map(empty).collect();
-        let (now, ticks) = (self.tick(), ticks_per_step(request.whole_day));
+        let period = if request.whole_day { Period::Day } else { Period::Recent };
+        let now = self.tick();
         let errors = self.read_samples(|samples| {
             for series in &mut series {
-                series.values =
-                    samples.history.read(&(series.metric(), series.name.clone()), request.whole_day, now);
+                series.values = samples.history.read(&(series.metric(), series.name.clone()), period, now);
             }
         });
+        let ticks = period.ticks_per_step();
         let step_ms = ticks as u32 * TICK_MS;
-        v1::GetMetricHistoryResponse {
-            series,
-            end_ms: (now / ticks) as i64 * i64::from(step_ms),
-            step_ms,
-            errors,
-        }
+        let end_ms = (now / ticks) as i64 * i64::from(step_ms);
+        v1::GetMetricHistoryResponse { series, end_ms, step_ms, errors }
     }
 
     /// Returns the lags of the last sample.
@@ -100,7 +90,8 @@ impl Monitor {
         request: v1::ListLagsRequest,
     ) -> BoxFuture<'_, v1::ListLagsResponse> {
         Box::pin(async move {
-            let (topics, mut lags) = (request.topics.iter().collect::<HashSet<_>>(), Vec::new());
+            let topics: HashSet<_> = request.topics.iter().collect();
+            let mut lags = Vec::new();
             let is_selected = |lag: &&v1::TopicLag| topics.is_empty() || topics.contains(&lag.topic);
             let mut errors =
                 self.read_samples(|samples| lags.extend(samples.lags.iter().filter(is_selected).cloned()));
@@ -114,13 +105,11 @@ impl Monitor {
                 lags.extend(part.lags);
                 errors.extend(part.errors);
             }
+            let rights = session.rights();
+            lags.retain(|lag| rights.lists_group(&lag.group) && rights.lists_topic(&lag.topic));
             // A group that has moved is also in the last sample of its old coordinator.
-            let (rights, mut seen) = (session.rights(), HashSet::new());
-            lags.retain(|lag| {
-                rights.lists_group(&lag.group)
-                    && rights.lists_topic(&lag.topic)
-                    && seen.insert((lag.group.clone(), lag.topic.clone()))
-            });
+            let mut seen = HashSet::new();
+            lags.retain(|lag| seen.insert((lag.group.clone(), lag.topic.clone())));
             let total = lags.len().try_into().unwrap_or(u32::MAX);
             // Another node needs all of them, because its client may not see the highest.
             if origin != Origin::Node {
@@ -140,22 +129,9 @@ impl Monitor {
     ) -> BoxFuture<'_, Result<v1::ListConnectionsResponse, BrokerError>> {
         Box::pin(async move {
             session.rights().require(to::DescribeCluster, "ListConnections")?;
-            let own = self.connections.all().into_iter().map(|open| v1::OpenConnection {
-                node_id: self.broker.cluster().identity().1.0,
-                protocol: open.protocol.to_owned(),
-                address: open.info.peer.map(|peer| peer.to_string()).unwrap_or_default(),
-                user: open.info.user().unwrap_or_default(),
-                client: open.info.client_name().to_owned(),
-                is_encrypted: open.info.owner.is_encrypted(),
-                age_ms: open.opened_at.elapsed().as_millis().try_into().unwrap_or(u64::MAX),
-            });
-            let mut connections: Vec<_> = own.collect();
-            connections.retain(|open| {
-                [&open.protocol, &open.address, &open.user, &open.client]
-                    .iter()
-                    .any(|text| text.contains(&request.contains))
-            });
-            let (mut total, mut errors) = (connections.len() as u32, Vec::new());
+            let mut connections = self.own_connections(&request.contains);
+            let mut total = connections.len() as u32;
+            let mut errors = Vec::new();
             let parts = self.ask_others(
                 origin,
                 &request,
@@ -172,10 +148,27 @@ impl Monitor {
         })
     }
 
-    /// Returns the errors for the response.
+    /// Returns the connections to this node that have `wanted` in one of their texts.
+    fn own_connections(&self, wanted: &str) -> Vec<v1::OpenConnection> {
+        let own = self.connections.all().into_iter().map(|open| v1::OpenConnection {
+            node_id: self.node().0,
+            protocol: open.protocol.to_owned(),
+            address: open.info.peer.map(|peer| peer.to_string()).unwrap_or_default(),
+            user: open.info.user().unwrap_or_default(),
+            client: open.info.client_name().to_owned(),
+            is_encrypted: open.info.owner.is_encrypted(),
+            age_ms: open.opened_at.elapsed().as_millis().try_into().unwrap_or(u64::MAX),
+        });
+        let is_wanted = |open: &v1::OpenConnection| {
+            [&open.protocol, &open.address, &open.user, &open.client].iter().any(|text| text.contains(wanted))
+        };
+        own.filter(is_wanted).collect()
+    }
+
+    /// Passes this node's samples to `read`, if it takes any. Returns an error for each part that they lack.
     fn read_samples(&self, read: impl FnOnce(&Samples)) -> Vec<ErrorDetail> {
         let Some(samples) = &mut *self.samples.lock() else {
-            let node = self.broker.cluster().identity().1;
+            let node = self.node();
             let message =
                 format!("the part of node {node} is missing, because it lacks the setting http.api = true");
             return vec![ErrorDetail::new(ErrorCode::InvalidRequest, message)];
@@ -184,6 +177,16 @@ impl Monitor {
         read(samples);
         let message = "lags leave out partitions whose leader does not answer";
         Vec::from_iter(samples.misses_lags.then(|| ErrorDetail::new(ErrorCode::LeaderNotAvailable, message)))
+    }
+}
+
+/// Adds the series of another node to those with the same metric and name.
+fn add_series(sums: &mut [v1::MetricSeries], part: &[v1::MetricSeries]) {
+    let by_id: HashMap<_, _> =
+        part.iter().map(|series| ((series.metric, series.name.as_str()), &series.values[..])).collect();
+    for sum in sums {
+        let values = by_id.get(&(sum.metric, sum.name.as_str())).copied();
+        add_values(sum.metric(), &mut sum.values, values.unwrap_or_default());
     }
 }
 

@@ -45,16 +45,12 @@ pub(crate) async fn run(monitor: Arc<Monitor>, session: Session) {
         Counters { read_at: Instant::now(), traffic: HashMap::new(), produce_us: Distribution::default() };
     let mut items = 0;
     loop {
-        // In the middle of a tick, a timer that is a little early or late hits the same one.
-        let (now, tick) = (monitor.broker.clock().now().0.unsigned_abs(), u64::from(TICK_MS));
-        sleep(Duration::from_millis(tick - now % tick + tick / 2)).await;
-        let read_at = monitor.samples.lock().as_ref().and_then(|samples| samples.read_at);
-        let is_read = read_at.is_some_and(|at| at.elapsed() < COUNTS_AS_READ_FOR);
-        let per_item = if is_read { PAUSE_PER_ITEM_IF_READ } else { PAUSE_PER_ITEM };
-        if counters.read_at.elapsed() < (per_item * items).min(PAUSE_MAX) {
+        sleep(monitor.until_middle_of_next_tick()).await;
+        if counters.read_at.elapsed() < monitor.pause_for(items) {
             continue;
         }
-        let (mut draft, tick) = (Draft::default(), monitor.tick());
+        let tick = monitor.tick();
+        let mut draft = Draft::default();
         counters.advance(&monitor, &mut draft);
         draft.add(Metric::DiskUsedPercent, "", monitor.broker.admin().disk_used_percent().await as f32);
         draft.add_queues(&monitor).await;
@@ -62,7 +58,8 @@ pub(crate) async fn run(monitor: Arc<Monitor>, session: Session) {
         items = draft.items.try_into().unwrap_or(u32::MAX);
         if let Some(samples) = &mut *monitor.samples.lock() {
             samples.history.record(tick, &draft.sample);
-            (samples.lags, samples.misses_lags) = (lags, draft.misses_lags);
+            samples.lags = lags;
+            samples.misses_lags = draft.misses_lags;
         }
     }
 }
@@ -70,6 +67,21 @@ pub(crate) async fn run(monitor: Arc<Monitor>, session: Session) {
 impl Monitor {
     pub(crate) fn tick(&self) -> usize {
         (self.broker.clock().now().0 / i64::from(TICK_MS)).try_into().unwrap_or_default()
+    }
+
+    /// In the middle of a tick, a timer that is a little early or late hits the same one.
+    fn until_middle_of_next_tick(&self) -> Duration {
+        let now_ms = self.broker.clock().now().0.unsigned_abs();
+        let tick_ms = u64::from(TICK_MS);
+        Duration::from_millis(tick_ms - now_ms % tick_ms + tick_ms / 2)
+    }
+
+    /// Returns the shortest time between two samples of this many items.
+    fn pause_for(&self, items: u32) -> Duration {
+        let read_at = self.samples.lock().as_ref().and_then(|samples| samples.read_at);
+        let is_read = read_at.is_some_and(|at| at.elapsed() < COUNTS_AS_READ_FOR);
+        let per_item = if is_read { PAUSE_PER_ITEM_IF_READ } else { PAUSE_PER_ITEM };
+        (per_item * items).min(PAUSE_MAX)
     }
 }
 
@@ -86,7 +98,8 @@ impl Counters {
             let earlier = before.traffic.get(&topic.topic).copied().unwrap_or_default();
             for ((metric, count), earlier) in TRAFFIC.into_iter().zip(counts).zip(earlier) {
                 // A topic that was created again counts from 0.
-                draft.add(metric, &topic.topic, count.checked_sub(earlier).unwrap_or(count) as f32 / seconds);
+                let added = count.checked_sub(earlier).unwrap_or(count);
+                draft.add(metric, &topic.topic, added as f32 / seconds);
             }
             draft.add(Metric::StoredBytes, "", topic.log_bytes as f32);
             self.traffic.insert(topic.topic, counts);
@@ -111,7 +124,8 @@ impl Draft {
     }
 
     async fn add_queues(&mut self, monitor: &Monitor) {
-        let (oldest, now) = (monitor.engine.oldest_messages().all(), monitor.broker.clock().now());
+        let oldest = monitor.engine.oldest_messages().all();
+        let now = monitor.broker.clock().now();
         for queue in monitor.broker.groups().queue_metrics().await {
             self.items += 1;
             self.add(Metric::WaitingMessages, &queue.queue, queue.length.waiting as f32);
@@ -132,19 +146,25 @@ impl Draft {
             topic: partitions[0].topic.clone(),
             lag: partitions.iter().map(|partition| partition.lag).sum(),
         });
-        lags.inspect(|lag| self.add(Metric::Lag, &lag.group, lag.lag as f32)).collect()
+        let lags: Vec<_> = lags.collect();
+        for lag in &lags {
+            self.add(Metric::Lag, &lag.group, lag.lag as f32);
+        }
+        lags
     }
 }
 
 /// Estimates a quantile of the values between two snapshots, by interpolation as in Prometheus. 0 if there are none.
 fn quantile_between(earlier: &Distribution, later: &Distribution, share: f32) -> f32 {
-    let (mut rank, mut lower) = ((later.count() - earlier.count()) as f32 * share, 0.0);
+    let mut rank = (later.count() - earlier.count()) as f32 * share;
+    let mut lower = 0.0;
     for (number, (upper, total)) in later.buckets.iter().enumerate() {
         let count = (total - earlier.buckets.get(number).map_or(0, |(_, total)| *total)) as f32;
         if rank <= count {
             return lower + (*upper as f32 - lower) * rank / count.max(1.0);
         }
-        (rank, lower) = (rank - count, *upper as f32);
+        rank -= count;
+        lower = *upper as f32;
     }
     lower
 }
