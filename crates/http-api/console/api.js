@@ -6,6 +6,7 @@ import { here, url } from "./location.js";
 
 /** A frozen node would otherwise leave an outdated page without a warning. */
 const READ_TIMEOUT_MS = 15_000;
+/** A change that times out has an unknown outcome, so it gets much longer. */
 const CHANGE_TIMEOUT_MS = 90_000;
 /** The names of one page must fit into the head of a request. */
 const PAGE_SIZE = 40;
@@ -28,7 +29,8 @@ export function asFailure(error) {
 /** @param {string} target @param {RequestInit} options @returns {Promise<any>} */
 async function request(target, options = {}, timeout = READ_TIMEOUT_MS) {
   const headers = { "X-Requested-With": "console", ...options.headers };
-  const signal = AbortSignal.any([AbortSignal.timeout(timeout), ...(options.signal ? [options.signal] : [])]);
+  const deadline = AbortSignal.timeout(timeout);
+  const signal = options.signal ? AbortSignal.any([deadline, options.signal]) : deadline;
   const response = await fetch(target, { ...options, headers, signal }).catch(() => undefined);
   const body = await response?.json().catch(() => undefined);
   if (response?.ok && body) return body;
@@ -95,8 +97,9 @@ export const group = (name) => get(["groups", name], { include_lag: true });
 
 /** @type {() => Promise<Api.ListQueuesResponse>} */
 export const queues = () => page("queues");
-/** @type {(name: string, include_messages: boolean) => Promise<Api.DescribeQueueResponse & {queue: Api.Queue}>} */
-export const queue = (name, include_messages) => get(["queues", name], { include_messages });
+/** @typedef {Api.DescribeQueueResponse & {queue: Api.Queue}} DescribedQueue */
+/** @type {(name: string, options: {include_messages: boolean}) => Promise<DescribedQueue>} */
+export const queue = (name, options) => get(["queues", name], options);
 /** @type {(name: string, from_offset?: string) => Promise<Api.BrowseQueueResponse>} */
 export const messages = (name, from_offset) => get(["queues", name, "messages"], { from_offset });
 /** @type {(name: string) => Promise<Api.ListBindingsResponse>} */

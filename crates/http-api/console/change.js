@@ -6,6 +6,7 @@ import { go } from "./location.js";
 import { button, callout, form, shell, toast } from "./widgets.js";
 
 /** @typedef {Record<string, string>} Values */
+/** @typedef {"preview" | "run"} Step - What the main button of the dialog does next. */
 /**
  * @typedef {object} Change
  * @property {string} title - Also the text of the button that confirms it.
@@ -18,27 +19,38 @@ import { button, callout, form, shell, toast } from "./widgets.js";
  * @property {(values: Values) => string} [next] - The page to open afterwards.
  */
 
-/** Returns a button that opens the dialog. @param {string} text @param {() => Change} change @param {string} [style] */
+/**
+ * Returns a button that opens the dialog.
+ * @param {string} text @param {() => Change} change @param {string} [style]
+ */
 export const action = (text, change, style) => button(text, () => ask(change()), style);
 
 /** @param {Change} change */
 function ask(change) {
-  const [command, outcome] = [div(""), h("div", { role: "alert" })];
+  /** @type {Step} */
+  const firstStep = change.preview ? "preview" : "run";
+  let step = firstStep;
+  const command = div("");
+  const outcome = h("div", { role: "alert" });
   const confirm = h("button");
   // A stray Enter must not delete anything.
   const cancel = h("button", { type: "button", autofocus: !change.fields, onclick: () => dialog.close() }, "Cancel");
-  const fields = h("fieldset", { oninput: () => showStep(Boolean(change.preview)) }, change.fields);
-  const body = form("", submit, h("h2", {}, change.title), h("p", {}, change.effect), fields, outcome,
-    div("", span("muted", "The same on the command line"), command), div("actions", cancel, confirm));
+  const fields = h("fieldset", { oninput: () => showStep(firstStep) }, change.fields);
+  const body = form("", submit,
+    h("h2", {}, change.title),
+    h("p", {}, change.effect),
+    fields,
+    outcome,
+    div("", span("muted", "The same on the command line"), command),
+    div("actions", cancel, confirm));
   /** @type {HTMLDialogElement} */
   const dialog = h("dialog", { "aria-label": change.title, onclose: () => dialog.remove() }, body);
-  let needsPreview = false;
 
-  /** @param {boolean} isPreview @param {Node} [shown] */
-  function showStep(isPreview, shown) {
-    needsPreview = isPreview;
-    update(confirm, isPreview ? "Preview" : change.title);
-    confirm.className = change.isDestructive && !isPreview ? "primary danger" : "primary";
+  /** @param {Step} next @param {Node} [shown] - A preview or a failure. */
+  function showStep(next, shown) {
+    step = next;
+    update(confirm, step === "preview" ? "Preview" : change.title);
+    confirm.className = change.isDestructive && step === "run" ? "primary danger" : "primary";
     outcome.replaceChildren(shown ?? "");
     if (!shown) update(command, shell(change.command(valuesOf(body))));
   }
@@ -48,15 +60,15 @@ function ask(change) {
     // A request cannot be called back.
     fields.disabled = confirm.disabled = cancel.disabled = true;
     try {
-      if (needsPreview) return showStep(false, await change.preview?.(values));
+      if (step === "preview") return showStep("run", await change.preview?.(values));
       toast(await change.run(values));
       if (dialog.open) go(change.next?.(values));
       dialog.close();
     } catch (error) {
       const { status, message } = asFailure(error);
-      const isUnknown = !needsPreview && (status === 0 || status === 504);
+      const isUnknown = step === "run" && (status === 0 || status === 504);
       const advice = isUnknown && "The change may have been made. Check that before you repeat it.";
-      showStep(Boolean(change.preview), callout("bad", message, advice));
+      showStep(firstStep, callout("bad", message, advice));
       if (!dialog.open) toast(message);
     } finally {
       fields.disabled = confirm.disabled = cancel.disabled = false;
@@ -64,7 +76,7 @@ function ask(change) {
     }
   }
 
-  showStep(Boolean(change.preview));
+  showStep(firstStep);
   document.body.append(dialog);
   dialog.showModal();
 }

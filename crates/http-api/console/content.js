@@ -17,13 +17,14 @@ const INDENT_MAX = 20;
 const LINE_CHARACTERS_MAX = 200;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"(?:\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\],]+/g;
 
-/** @param {string | undefined} text @param {string | undefined} base64 @returns {Content | undefined} */
-export function content(text, base64) {
+/** @param {{text?: string, base64?: string}} sent - The API sends one of them. @returns {Content | undefined} */
+export function content({ text, base64 }) {
   if (text === undefined && base64 === undefined) return undefined;
   const data = base64 ? Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0)) : new TextEncoder().encode(text);
   const decoded = text ?? new TextDecoder().decode(data);
-  const isBinary = /(?![\t\n\r])\p{Cc}/u.test(decoded) || (text === undefined && decoded.includes("\ufffd"));
-  return { data, text: isBinary ? undefined : decoded };
+  const hasControls = /(?![\t\n\r])\p{Cc}/u.test(decoded);
+  const isInvalidUtf8 = text === undefined && decoded.includes("\ufffd");
+  return { data, text: hasControls || isInvalidUtf8 ? undefined : decoded };
 }
 
 /** One line. @param {Content | undefined} shown */
@@ -41,7 +42,10 @@ export const entryTitles = (...titles) => div("entry-titles", titles.map((title)
  * @param {string} position @param {string | undefined} timestamp @param {Node[]} cells @param {() => Child} details
  */
 export function entry(position, timestamp, cells, details) {
-  const ontoggle = () => void (element.children.length === 1 && element.append(div("details", details())));
+  // Formatting a large value takes time, so the details are only built when the entry is first opened.
+  const ontoggle = () => {
+    if (element.children.length === 1) element.append(div("details", details()));
+  };
   /** @type {HTMLDetailsElement} */
   const element = h("details", { class: "entry", ontoggle },
     h("summary", {}, span("", position), span("muted", time(timestamp)), cells));
@@ -62,13 +66,16 @@ export function whole(title, shown) {
   const { data, text } = shown;
   const isCut = text === undefined ? data.length > SHOWN_BYTES_MAX : text.length > SHOWN_CHARACTERS_MAX;
   const json = text && !isCut && isJson(text) && formatted(text);
-  const kind = text === undefined ? "binary" : json ? "JSON" : "text";
+  const textKind = json ? "JSON" : "text";
+  const kind = text === undefined ? "binary" : textKind;
+  const about = ` ${kind}, ${bytes(data.length)}${isCut ? ", of which this is the start" : ""}`;
+  const plain = () => text?.slice(0, SHOWN_CHARACTERS_MAX) ?? dump(data);
   return div("",
     div("bar",
-      h("h3", {}, title, span("muted", ` ${kind}, ${bytes(data.length)}${isCut ? ", of which this is the start" : ""}`)),
+      h("h3", {}, title, span("muted", about)),
       text && button("Copy", () => copy(text), "small"),
       button("Download", () => download(`${title.toLowerCase()}.bin`, [data]), "small")),
-    h("pre", { class: kind, tabindex: 0 }, json || (text?.slice(0, SHOWN_CHARACTERS_MAX) ?? dump(data))));
+    h("pre", { class: kind, tabindex: 0 }, json || plain()));
 }
 
 /** @param {string} text */
@@ -84,7 +91,10 @@ function isJson(text) {
 function formatted(json) {
   let depth = 0;
   /** @param {number} change */
-  const newLine = (change) => `\n${"  ".repeat(Math.min((depth += change), INDENT_MAX))}`;
+  const newLine = (change) => {
+    depth += change;
+    return `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
+  };
   return [...json.matchAll(JSON_TOKEN)].map(([token]) => {
     if (token === "{" || token === "[") return token + newLine(1);
     if (token === "}" || token === "]") return newLine(-1) + token;

@@ -4,7 +4,10 @@
 /** @typedef {Leaf | (Leaf | Leaf[])[]} Child */
 /** @typedef {Record<string, string | number | boolean | undefined | ((event: any) => unknown)>} Attributes */
 
-const HANDLERS = ["onclick", "onsubmit", "oninput", "onclose", "ontoggle", "onkeydown", "onpointermove", "onpointerleave"];
+/** These are set as properties, and `update` copies them, because they cannot be read from the attributes. */
+const HANDLERS = [
+  "onclick", "onsubmit", "oninput", "onclose", "ontoggle", "onkeydown", "onpointermove", "onpointerleave",
+];
 /** These are invisible, or reverse the text after them, so one name could pose as another. */
 const DECEPTIVE = /(?![\t\n\r])[\p{Cc}\p{Bidi_Control}]/gu;
 
@@ -46,7 +49,8 @@ export function valuesOf(form) {
  * @param {Element} parent @param {Child[]} children
  */
 export function update(parent, ...children) {
-  const [olds, news] = [[...parent.childNodes], nodes(children)];
+  const olds = [...parent.childNodes];
+  const news = nodes(children);
   olds.slice(news.length).forEach((old) => old.remove());
   news.forEach((fresh, index) => {
     const old = olds[index];
@@ -59,8 +63,12 @@ export function update(parent, ...children) {
 
 /** @param {Element} old @param {Element} fresh */
 function updateElement(old, fresh) {
-  for (const name of old.getAttributeNames()) if (!fresh.hasAttribute(name)) old.removeAttribute(name);
-  for (const { name, value } of fresh.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  for (const name of old.getAttributeNames()) {
+    if (!fresh.hasAttribute(name)) old.removeAttribute(name);
+  }
+  for (const { name, value } of fresh.attributes) {
+    if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  }
   for (const name of HANDLERS) Reflect.set(old, name, Reflect.get(fresh, name));
   update(old, [...fresh.childNodes]);
 }
@@ -69,13 +77,17 @@ function updateElement(old, fresh) {
 function fill(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (HANDLERS.includes(name)) Reflect.set(element, name, value);
-    else if (value !== undefined && value !== false) element.setAttribute(name, value === true ? "" : String(value));
+    else if (value === true) element.setAttribute(name, "");
+    else if (value !== undefined && value !== false) element.setAttribute(name, String(value));
   }
   nodes(children).forEach((node) => element.append(node));
   return element;
 }
 
-/** An absent child leaves an empty node, so that `update` finds its siblings in their places. @param {Child[]} children */
+/**
+ * An absent child leaves an empty node, so that `update` finds its siblings in their places.
+ * @param {Child[]} children
+ */
 function nodes(children) {
   return children.flat(2).map((child) => {
     if (child instanceof Node) return child;

@@ -1,4 +1,5 @@
-// Numbers, times and commands as text. Units are those of the command line, and times are in UTC, like the nodes' logs.
+// Numbers, times and commands as text. Units are those of the command line.
+// Times are in UTC, like those in the nodes' logs.
 
 /** @typedef {string | number | bigint | undefined} Amount - The API sends integers of 64 bits as strings. */
 
@@ -34,12 +35,13 @@ export function bytes(amount) {
 /** @param {Amount} amount - Milliseconds. */
 export function duration(amount) {
   if (amount === undefined) return UNKNOWN;
-  const [ms, units] = [Math.max(Number(amount), 0), Object.entries(UNITS_MS)];
+  const ms = Math.max(Number(amount), 0);
   if (ms < 999.5) return `${compact(ms)} ms`;
   if (ms < UNITS_MS.m) return `${Number((ms / 1000).toFixed(1))} s`;
-  const [[large, largeMs], [small, smallMs]] = units.filter(([, unit]) => ms >= unit);
+  const [[large, largeMs], [small, smallMs]] = Object.entries(UNITS_MS).filter(([, unit]) => ms >= unit);
   const rest = Math.floor((ms % largeMs) / smallMs);
-  return `${Math.floor(ms / largeMs)}${large}${rest ? ` ${rest}${small}` : ""}`;
+  const whole = `${Math.floor(ms / largeMs)}${large}`;
+  return rest ? `${whole} ${rest}${small}` : whole;
 }
 
 /** @param {Amount} timestamp */
@@ -58,17 +60,29 @@ export const clock = (timestamp) => time(timestamp).slice(11, 19);
 export function parseTime(text) {
   if (/^\d{13,14}$/.test(text)) return new Date(Number(text)).toJSON();
   const age = /^-(\d+)([dhms])$/.exec(text);
+  if (age) {
+    const [, amount, unit] = age;
+    return new Date(Date.now() - Number(amount) * UNITS_MS[unit]).toJSON();
+  }
   const date = /^(\d{4}-\d\d-\d\d)(?:[T ]([\d:.]+)(Z|[+-]\d\d:\d\d)?)?$/.exec(text);
-  if (age) return new Date(Date.now() - Number(age[1]) * UNITS_MS[age[2]]).toJSON();
-  return date ? new Date(`${date[1]}T${date[2] ?? "00:00"}${date[3] ?? "Z"}`).toJSON() : null;
+  if (!date) return null;
+  const [, day, timeOfDay = "00:00", zone = "Z"] = date;
+  return new Date(`${day}T${timeOfDay}${zone}`).toJSON();
 }
 
 /** Turns `7d` or `64MiB` into the number that the cluster expects. @param {string} setting @param {string} value */
 export function withoutUnit(setting, value) {
   const time = setting.endsWith(".ms") && /^(\d+) ?([dhms])$/.exec(value);
+  if (time) {
+    const [, amount, unit] = time;
+    return String(BigInt(amount) * BigInt(UNITS_MS[unit]));
+  }
   const size = setting.endsWith(".bytes") && /^(\d+) ?([kmgt])(i?b)?$/.exec(value.toLowerCase());
-  if (time) return String(BigInt(time[1]) * BigInt(UNITS_MS[time[2]]));
-  return size ? String(BigInt(size[1]) * (size[3] === "b" ? 1000n : 1024n) ** BigInt(" kmgt".indexOf(size[2]))) : value;
+  if (!size) return value;
+  const [, amount, prefix, suffix] = size;
+  const base = suffix === "b" ? 1000n : 1024n;
+  const power = BigInt("kmgt".indexOf(prefix) + 1);
+  return String(BigInt(amount) * base ** power);
 }
 
 /** Turns `GROUP_STATE_STABLE` into `stable`. The names of these enums have two words. @param {string} constant */
@@ -88,10 +102,19 @@ export function quoted(text) {
  * @param {string} verb @param {string[]} names @param {Record<string, string | string[] | boolean>} options
  */
 export function command(verb, names, options = {}) {
-  const flags = Object.entries(options).flatMap(([name, values]) =>
-    [values].flat().filter(Boolean).map((value) =>
-      typeof value === "string" ? `--${name}${value.startsWith("-") ? "=" : " "}${quoted(value)}` : `--${name}`));
+  const flags = Object.entries(options).flatMap(([name, values]) => {
+    const given = [values].flat().filter(Boolean);
+    return given.map((value) => flag(name, value));
+  });
   const words = names.map(quoted);
   const rest = names.some((name) => name.startsWith("-")) ? [...flags, "--", ...words] : [...words, ...flags];
   return ["highwater", verb, ...rest].join(" ");
+}
+
+/** @param {string} name @param {string | boolean} value */
+function flag(name, value) {
+  if (typeof value !== "string") return `--${name}`;
+  // After a space, a value that begins with a dash would count as the next option.
+  const separator = value.startsWith("-") ? "=" : " ";
+  return `--${name}${separator}${quoted(value)}`;
 }

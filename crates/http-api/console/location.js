@@ -1,4 +1,5 @@
-// The address of a page. It holds all filters, so that a link shows others the same. Opening one never changes anything.
+// The address of a page. It holds all filters, so that a link shows others the same.
+// Opening one never changes anything.
 
 /**
  * @typedef {object} Place

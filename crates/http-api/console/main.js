@@ -1,4 +1,5 @@
-// Shows the page for the address, and keeps it current. If the node stops answering, the last state stays, with a warning.
+// Shows the page for the address, and keeps it current.
+// If the node stops answering, the last state stays, with a warning.
 
 import * as api from "./api.js";
 import { byId, div, h, span, svg, update } from "./dom.js";
@@ -15,20 +16,31 @@ import { topicsPage } from "./pages/topics.js";
 import { transactionPage, transactionsPage } from "./pages/transactions.js";
 import { button, callout, heading, toast } from "./widgets.js";
 
+/** @import { Child } from "./dom.js" */
+/** @import { Place } from "./location.js" */
 /**
  * @typedef {object} Context
  * @property {api.Login} login
  * @property {Set<string>} may - The actions that some rule allows.
  * @property {AbortSignal} left - Aborted when the user leaves the page.
  */
-/** @typedef {(visit: import("./location.js").Place & Context) => Promise<import("./dom.js").Child>} Page */
+/** @typedef {(visit: Place & Context) => Promise<Child>} Page */
+/**
+ * @typedef {object} Section
+ * @property {string} path
+ * @property {string} title
+ * @property {Page} list
+ * @property {Page} [one] - The page of one item of the list.
+ * @property {string} [needs] - The sidebar leaves the section out unless this action is allowed.
+ * @property {string} icon - A path in a square of 16 units.
+ */
 
 /** The nodes take their samples this often. */
 const REFRESH_MS = 5000;
 /** Their content must not move while the user reads it. */
 const STILL_TABS = ["records", "messages"];
 
-/** @type {{path: string, title: string, list: Page, one?: Page, needs?: string, icon: string}[]} */
+/** @type {Section[]} */
 const SECTIONS = [
   { path: "", title: "Overview", list: overviewPage, icon: "M1 8h3l2-5l4 10l2-5h3" },
   { path: "topics", title: "Topics", list: topicsPage, one: topicPage, icon: "M2 4h12M2 8h8M2 12h10" },
@@ -53,13 +65,16 @@ let visit = new AbortController();
 /** Shows the current address until the user leaves it. */
 async function open() {
   visit.abort();
-  const left = (visit = new AbortController()).signal;
+  visit = new AbortController();
+  const left = visit.signal;
   const place = here();
   const section = SECTIONS.find(({ path }) => path === place.section);
   const page = (place.name ? section?.one : section?.list) ?? (async () => heading("There is no such page"));
   document.title = [section && place.name, section?.title, "Highwater"].filter(Boolean).join(" · ");
   byId("page").ariaBusy = "true";
-  for (let shownAt = 0; !left.aborted; await nextRefresh()) {
+  /** When the page last got its data. 0 while it shows none. */
+  let shownAt = 0;
+  for (; !left.aborted; await nextRefresh()) {
     try {
       const login = await api.login();
       if (left.aborted) return;
@@ -68,7 +83,8 @@ async function open() {
       const may = await api.rights();
       if (left.aborted) return;
       update(byId("sidebar"), sidebar(login, may));
-      const content = !(shownAt && STILL_TABS.includes(place.tab)) && (await page({ ...place, login, may, left }));
+      const staysStill = shownAt > 0 && STILL_TABS.includes(place.tab);
+      const content = !staysStill && (await page({ ...place, login, may, left }));
       if (left.aborted) return;
       if (!shownAt) replacePage(content);
       else if (content) update(byId("page"), content);
@@ -78,8 +94,7 @@ async function open() {
       const { status, message, isTransient } = api.asFailure(error);
       if (left.aborted) return;
       if (isTransient && shownAt) {
-        const advice = `This page shows the state of ${clock(shownAt)} UTC, and keeps trying. Each node serves this console.`;
-        update(byId("outage"), callout("bad", message, advice));
+        showOutage(message, shownAt);
         continue;
       }
       shownAt = 0;
@@ -94,17 +109,28 @@ async function open() {
 /** A tab in the background asks the node for nothing. */
 async function nextRefresh() {
   await new Promise((resolve) => setTimeout(resolve, REFRESH_MS));
-  if (document.hidden) await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
+  if (!document.hidden) return;
+  await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
 }
 
-/** @param {import("./dom.js").Child} content */
+/** @param {string} message @param {number} shownAt */
+function showOutage(message, shownAt) {
+  const advice = `This page shows the state of ${clock(shownAt)} UTC, and keeps trying. Each node serves this console.`;
+  update(byId("outage"), callout("bad", message, advice));
+}
+
+/** If only the query has changed, the focus and the scroll position stay. @param {Child} content */
 function replacePage(content) {
-  const [page, path] = [byId("page"), location.hash.split("?")[0]];
-  const [focused, top] = page.dataset.path === path ? [document.activeElement?.getAttribute("name"), scrollY] : [null, 0];
+  const page = byId("page");
+  const [path] = location.hash.split("?");
+  const isSamePath = page.dataset.path === path;
+  const focused = isSamePath ? document.activeElement?.getAttribute("name") : null;
+  const top = isSamePath ? scrollY : 0;
   page.replaceChildren();
   update(page, content);
   update(byId("outage"));
-  [page.ariaBusy, page.dataset.path] = ["false", path];
+  page.ariaBusy = "false";
+  page.dataset.path = path;
   const field = [...page.querySelectorAll("input")].find(({ name, autofocus }) => autofocus || name === focused);
   (field ?? page).focus({ preventScroll: true });
   field?.select();
@@ -130,9 +156,7 @@ function redeem(secret, login) {
 
 /** @param {api.Login} login @param {Set<string>} may */
 function sidebar({ user }, may) {
-  const links = SECTIONS.filter(({ needs }) => !needs || may.has(needs)).map(({ path, title, icon }) =>
-    h("a", { href: href([path]), "aria-current": path === here().section && "page" },
-      svg("svg", { viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: icon })), title));
+  const links = SECTIONS.filter(({ needs }) => !needs || may.has(needs)).map(sectionLink);
   const logOut = () => api.logOut().then(() => go(), (error) => toast(api.asFailure(error).message));
   return [
     h("a", { class: "brand", href: href([]) }, h("img", { src: "console/icon.svg", alt: "" }), "Highwater"),
@@ -143,12 +167,20 @@ function sidebar({ user }, may) {
   ];
 }
 
+/** @param {Section} section */
+function sectionLink({ path, title, icon }) {
+  const picture = svg("svg", { viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: icon }));
+  return h("a", { href: href([path]), "aria-current": path === here().section && "page" }, picture, title);
+}
+
 /** Switches between the scheme of the system and the other one. */
 function switchScheme() {
   const { style } = document.documentElement;
   const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
   const other = (style.colorScheme || system) === "dark" ? "light" : "dark";
-  localStorage.setItem("scheme", (style.colorScheme = other === system ? "" : other));
+  const chosen = other === system ? "" : other;
+  style.colorScheme = chosen;
+  localStorage.setItem("scheme", chosen);
 }
 
 document.documentElement.style.colorScheme = localStorage.getItem("scheme") ?? "";

@@ -7,9 +7,12 @@ import { go, here, href, withQuery } from "./location.js";
 /** @import { Child, Leaf } from "./dom.js" */
 /** @typedef {"good" | "warn" | "bad" | "plain"} Tone */
 /** @template T @typedef {[title: string, cell: (row: T) => Child, style?: "number"]} Column */
+/** @typedef {{first: number, go: (first: number) => void}} Paging - The first row shown, and how to change it. */
 
 /** A browser lays out this many rows without a noticeable delay. */
 const ROWS_PER_PAGE = 100;
+/** A large cluster could otherwise fill the page with one message for each node. */
+const GAPS_SHOWN = 5;
 const TOAST_MS = 6000;
 let toastTimer = 0;
 
@@ -20,17 +23,19 @@ export function heading(title, ...actions) {
   return h("header", {}, div("title", back, h("h1", {}, title)), div("actions", actions));
 }
 
-/** @param {string} label @param {[title: string, href: string, isCurrent: boolean][]} choices @param {string} style */
-export function switcher(label, choices, style) {
-  return h("nav", { class: style, "aria-label": label },
-    choices.map(([title, href, isCurrent]) => h("a", { href, "aria-current": isCurrent && "true" }, title)));
+/** @param {string} label @param {string} style @param {{title: string, href: string, isCurrent: boolean}[]} choices */
+export function switcher(label, style, choices) {
+  const links = choices.map(({ title, href, isCurrent }) =>
+    h("a", { href, "aria-current": isCurrent && "true" }, title));
+  return h("nav", { class: style, "aria-label": label }, links);
 }
 
 /** @param {Record<string, string | false>} titles - By their part of the address. */
 export function tabs(titles) {
   const { section, name, tab } = here();
-  const shown = Object.entries(titles).filter(([, title]) => title);
-  return switcher("Views", shown.map(([part, title]) => [String(title), href([section, name, part]), part === tab]), "tabs");
+  const choices = Object.entries(titles).flatMap(([part, title]) =>
+    title ? { title, href: href([section, name, part]), isCurrent: part === tab } : []);
+  return switcher("Views", "tabs", choices);
 }
 
 /** @param {string} title @param {Child[]} children */
@@ -47,23 +52,28 @@ export function figures(values, style = "figures") {
 /**
  * @template T
  * @param {T[]} rows @param {Column<T>[]} columns @param {Leaf} ifEmpty
- * @param {{first: number, go: (first: number) => void}} [paging] - By default, the address holds the first row.
+ * @param {Paging} [paging] - By default, the address holds the first row.
  */
 export function table(rows, columns, ifEmpty = "None.", paging) {
   if (!rows.length) return div("empty", ifEmpty);
-  const key = `${columns[0][0]}-${columns[1][0]}`.toLowerCase();
-  paging ??= { first: Number(here().query[key]), go: (first) => go(withQuery({ [key]: first })) };
+  paging ??= pagingByAddress(columns.map(([title]) => title));
   const first = paging.first > 0 && paging.first < rows.length ? paging.first : 0;
   const end = Math.min(first + ROWS_PER_PAGE, rows.length);
   const head = h("tr", {}, columns.map(([title, , style]) => h(title ? "th" : "td", { class: style }, title)));
   const body = rows.slice(first, end).map((row) =>
     h("tr", {}, columns.map(([, cell, style]) => h("td", { class: style }, cell(row)))));
-  return div("",
-    h("div", { class: "scroll", tabindex: 0 }, h("table", {}, h("thead", {}, head), h("tbody", {}, body))),
-    rows.length > ROWS_PER_PAGE && h("footer", {},
-      span("muted", `${count(first + 1)} to ${count(end)} of ${count(rows.length)}`),
-      first > 0 && button("Previous rows", () => paging.go(first - ROWS_PER_PAGE)),
-      end < rows.length && button("Next rows", () => paging.go(end))));
+  const footer = rows.length > ROWS_PER_PAGE && h("footer", {},
+    span("muted", `${count(first + 1)} to ${count(end)} of ${count(rows.length)}`),
+    first > 0 && button("Previous rows", () => paging.go(first - ROWS_PER_PAGE)),
+    end < rows.length && button("Next rows", () => paging.go(end)));
+  const element = h("table", {}, h("thead", {}, head), h("tbody", {}, body));
+  return div("", h("div", { class: "scroll", tabindex: 0 }, element), footer);
+}
+
+/** The first two titles tell the tables of a page apart. @param {string[]} titles @returns {Paging} */
+function pagingByAddress(titles) {
+  const key = titles.slice(0, 2).join("-").toLowerCase();
+  return { first: Number(here().query[key]), go: (first) => go(withQuery({ [key]: first })) };
 }
 
 /** For a list that the node returns page by page. @param {string | undefined} next */
@@ -76,11 +86,13 @@ export function pager(next, key = "after") {
 
 /** For a list of which the node returns only the start. @param {unknown[]} listed @param {number} total */
 export function omitted(listed, total) {
-  return total > listed.length && h("footer", { class: "muted" }, `${count(total - listed.length)} more are not listed.`);
+  const more = total - listed.length;
+  return more > 0 && h("footer", { class: "muted" }, `${count(more)} more are not listed.`);
 }
 
 export function filter(name = "prefix", label = "Name starts with") {
-  const input = h("input", { type: "search", name, value: here().query[name], placeholder: `${label}…`, "aria-label": label });
+  const value = here().query[name];
+  const input = h("input", { type: "search", name, value, placeholder: `${label}…`, "aria-label": label });
   return form("filter", (values) => go(withQuery({ ...values, after: undefined })), input);
 }
 
@@ -103,8 +115,8 @@ export function field(label, name, { value, ...attributes } = {}) {
 
 /** @param {string} label @param {string} name @param {[value: string, text: string][]} options */
 export function choice(label, name, options, current = "") {
-  return h("label", {}, span("", label), h("select", { name, "aria-label": label },
-    options.map(([value, text]) => h("option", { value, selected: value === current }, text))));
+  const items = options.map(([value, text]) => h("option", { value, selected: value === current }, text));
+  return h("label", {}, span("", label), h("select", { name, "aria-label": label }, items));
 }
 
 /** @param {string} text @param {() => unknown} onclick */
@@ -123,7 +135,8 @@ export function callout(tone, message, advice) {
 /** Says which parts of a response are missing. @param {{errors: Api.ErrorDetail[]}[]} responses */
 export function gaps(...responses) {
   const messages = new Set(responses.flatMap(({ errors }) => errors.map(({ message }) => message)));
-  return messages.size > 0 && callout("warn", "These figures are incomplete", [...messages].slice(0, 5).join("; "));
+  const shown = [...messages].slice(0, GAPS_SHOWN);
+  return shown.length > 0 && callout("warn", "These figures are incomplete", shown.join("; "));
 }
 
 /** Says how to fill an empty page. @param {string} title @param {string} text @param {string[]} commands */

@@ -38,6 +38,7 @@ static FILES: &[(&str, &str)] = files![
     "pages/access.js",
     "pages/connections.js",
     "pages/group_changes.js",
+    "pages/group_diagnosis.js",
     "pages/groups.js",
     "pages/login.js",
     "pages/overview.js",

@@ -8,42 +8,69 @@ import { badge, callout, card, choice, field, filter, heading, table } from "../
 
 /** @import { Change, Values } from "../change.js" */
 
-const OPERATIONS = ["read", "write", "create", "delete", "alter", "describe", "describe-configs", "alter-configs", "all"];
+const OPERATIONS = [
+  "read", "write", "create", "delete", "alter", "describe", "describe-configs", "alter-configs", "all",
+];
 const RESOURCES = ["topic", "group", "transactional-id", "cluster"];
 
 /** @type {import("../main.js").Page} */
 export async function accessPage({ may, login, query: { prefix = "" } }) {
   const [{ names }, { rules }, { quotas }] = await Promise.all([api.users(), api.rules(), api.quotas()]);
   const mayChange = may.has("AlterCluster");
-  /** @param {string | undefined} limit */
-  const perSecond = (limit) => (limit ? `${bytes(limit)}/s` : "no limit");
+  const shownRules = rules.filter(({ user }) => user === "*" || user.startsWith(prefix));
+  const shownUsers = names.filter((name) => name.startsWith(prefix));
   return [
-    heading("Users and rules", filter("prefix", "User starts with"),
-      mayChange && action("Set a password", setPassword), mayChange && action("Add a rule", addRule, "primary")),
-    !login.is_required && callout("plain", "This cluster has no logins",
-      ["Every client may do all that no rule denies. To try logins, run ", h("code", {}, "highwater dev --secure"), "."]),
-    card("Rules", table(rules.filter(({ user }) => user === "*" || user.startsWith(prefix)), [
-      ["User", ({ user }) => (user === "*" ? h("i", {}, "everyone") : user)],
-      ["Operation", ({ deny, operation }) => badge(deny ? "bad" : "good", `${deny ? "deny" : "allow"} ${word(operation)}`)],
-      ["On", (rule) => [`${word(rule.resource)} `, h("code", {}, pattern(rule))]],
-      ["From", (rule) => hostOf(rule) || "anywhere"],
-      ["", (rule) => mayChange && action("Remove", () => removeRule(rule), "small danger"), "number"],
-    ])),
-    div("pair",
-      card("Users with a password", table(names.filter((name) => name.startsWith(prefix)), [
-        ["User", (name) => name],
-        ["", (name) => mayChange && action("Delete", () => deleteUser(name), "small danger"), "number"],
-      ])),
-      card("Quotas", table(quotas, [
-        ["For", ({ user, client_id }) => (user === undefined ? `client ${client_id}` : `user ${user}`)],
-        ["Write", (quota) => perSecond(quota.produce_bytes_per_second), "number"],
-        ["Read", (quota) => perSecond(quota.consume_bytes_per_second), "number"],
-      ]))),
+    heading("Users and rules",
+      filter("prefix", "User starts with"),
+      mayChange && action("Set a password", setPassword),
+      mayChange && action("Add a rule", addRule, "primary")),
+    !login.is_required && noLogins(),
+    ruleCard(shownRules, may),
+    div("pair", userCard(shownUsers, may), quotaCard(quotas)),
   ];
 }
 
+const noLogins = () => callout("plain", "This cluster has no logins",
+  ["Every client may do all that no rule denies. To try logins, run ", h("code", {}, "highwater dev --secure"), "."]);
+
+/** @param {Api.AccessRule[]} rules @param {Set<string>} may */
+function ruleCard(rules, may) {
+  return card("Rules", table(rules, [
+    ["User", ({ user }) => (user === "*" ? h("i", {}, "everyone") : user)],
+    ["Operation", (rule) => badge(rule.deny ? "bad" : "good", `${effectOf(rule)} ${word(rule.operation)}`)],
+    ["On", (rule) => [`${word(rule.resource)} `, h("code", {}, pattern(rule))]],
+    ["From", (rule) => hostOf(rule) || "anywhere"],
+    ["", (rule) => may.has("AlterCluster") && action("Remove", () => removeRule(rule), "small danger"), "number"],
+  ]));
+}
+
+/** @param {string[]} names @param {Set<string>} may */
+function userCard(names, may) {
+  return card("Users with a password", table(names, [
+    ["User", (name) => name],
+    ["", (name) => may.has("AlterCluster") && action("Delete", () => deleteUser(name), "small danger"), "number"],
+  ]));
+}
+
+/** @param {Api.ListQuotasResponse["quotas"]} quotas */
+function quotaCard(quotas) {
+  /** @param {string | undefined} limit */
+  const perSecond = (limit) => (limit ? `${bytes(limit)}/s` : "no limit");
+  return card("Quotas", table(quotas, [
+    ["For", ({ user, client_id }) => (user === undefined ? `client ${client_id}` : `user ${user}`)],
+    ["Write", (quota) => perSecond(quota.produce_bytes_per_second), "number"],
+    ["Read", (quota) => perSecond(quota.consume_bytes_per_second), "number"],
+  ]));
+}
+
+/** Returns the names that a rule covers, as the command line writes them. @param {Api.AccessRule} rule */
+function pattern({ resource, name, prefix }) {
+  if (resource === "RESOURCE_KIND_CLUSTER") return "";
+  return prefix ? `${name}*` : name;
+}
+
 /** @param {Api.AccessRule} rule */
-const pattern = ({ resource, name, prefix }) => (resource === "RESOURCE_KIND_CLUSTER" ? "" : name + (prefix ? "*" : ""));
+const effectOf = ({ deny }) => (deny ? "deny" : "allow");
 /** @param {Api.AccessRule} rule */
 const hostOf = ({ host }) => (host === "*" ? "" : host);
 
@@ -57,10 +84,17 @@ function ruleCommand(verb, rule) {
 function ruleOf({ user, effect, operation, resource, name }) {
   /** @param {string} text */
   const constant = (text) => text.toUpperCase().replaceAll("-", "_");
-  const prefix = resource !== "cluster" && name.length > 1 && name.endsWith("*");
+  const names = resource === "cluster" ? "" : name;
+  // A star alone is the name that matches everything, and no prefix.
+  const prefix = names.length > 1 && names.endsWith("*");
   return /** @type {Api.AccessRule} */ ({
-    user, host: "", deny: effect === "deny", prefix, name: resource === "cluster" ? "" : prefix ? name.slice(0, -1) : name,
-    operation: `ACCESS_OPERATION_${constant(operation)}`, resource: `RESOURCE_KIND_${constant(resource)}`,
+    user,
+    host: "",
+    deny: effect === "deny",
+    prefix,
+    name: prefix ? names.slice(0, -1) : names,
+    operation: `ACCESS_OPERATION_${constant(operation)}`,
+    resource: `RESOURCE_KIND_${constant(resource)}`,
   });
 }
 
@@ -82,7 +116,7 @@ const addRule = () => ({
 /** @param {Api.AccessRule} rule @returns {Change} */
 const removeRule = (rule) => ({
   title: "Remove rule",
-  effect: `This rule will no longer ${rule.deny ? "deny" : "allow"} "${word(rule.operation)}" on ` +
+  effect: `This rule will no longer ${effectOf(rule)} "${word(rule.operation)}" on ` +
     `${word(rule.resource)} ${pattern(rule)} for ${rule.user}. That applies at once, also to open connections.`,
   isDestructive: true,
   command: () => ruleCommand("remove", rule),
@@ -98,17 +132,22 @@ const setPassword = () => ({
     field("Password", "password", { required: true, type: "password", autocomplete: "new-password" }),
   ],
   command: ({ name }) => command("user create", [name || "NAME"], { "password-file": "password.txt" }),
-  run: ({ name, password }) => api.send("PUT", ["users", name], { password }).then(() => `Set the password of ${name}.`),
+  async run({ name, password }) {
+    await api.send("PUT", ["users", name], { password });
+    return `Set the password of ${name}.`;
+  },
 });
 
 /** @param {string} name @returns {Change} */
 const deleteUser = (name) => ({
   title: "Delete user",
-  effect: `This deletes the password, the rules and the quota of ${name}. That applies at once, also to open connections.`,
+  effect: `This deletes the password, the rules and the quota of ${name}. ` +
+    "That applies at once, also to open connections.",
   isDestructive: true,
   command: () => command("user delete", [name]),
   async run() {
-    await api.send("PATCH", ["access-rules"], { remove: (await api.rules()).rules.filter(({ user }) => user === name) });
+    const { rules } = await api.rules();
+    await api.send("PATCH", ["access-rules"], { remove: rules.filter(({ user }) => user === name) });
     await api.send("POST", ["quotas"], { user: name, produce_bytes_per_second: 0, consume_bytes_per_second: 0 });
     await api.send("DELETE", ["users", name]);
     return `Deleted ${name}.`;

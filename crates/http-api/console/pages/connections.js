@@ -8,16 +8,22 @@ import { badge, card, filter, gaps, heading, omitted, table } from "../widgets.j
 /** @type {import("../main.js").Page} */
 export async function connectionsPage({ query }) {
   const listed = await api.connections(query.contains);
+  const connections = table(listed.connections, [
+    ["Client", clientName],
+    ["User", ({ user }) => user || span("muted", "none")],
+    ["Protocol", ({ protocol, is_encrypted }) => [badge("plain", protocol), " ", is_encrypted && badge("good", "TLS")]],
+    ["Address", ({ address }) => address],
+    ["Node", ({ node_id }) => node_id, "number"],
+    ["Open for", ({ age_ms }) => duration(age_ms), "number"],
+  ], "No connection matches.");
   return [
     heading("Connections", filter("contains", "Client, user or address")),
     gaps(listed),
-    card("", table(listed.connections, [
-      ["Client", ({ client }) => (client ? h("span", { class: "clipped", title: client }, client) : span("muted", "unnamed"))],
-      ["User", ({ user }) => user || span("muted", "none")],
-      ["Protocol", ({ protocol, is_encrypted }) => [badge("plain", protocol), " ", is_encrypted && badge("good", "TLS")]],
-      ["Address", ({ address }) => address],
-      ["Node", ({ node_id }) => node_id, "number"],
-      ["Open for", ({ age_ms }) => duration(age_ms), "number"],
-    ], "No connection matches."), omitted(listed.connections, listed.total)),
+    card("", connections, omitted(listed.connections, listed.total)),
   ];
+}
+
+/** A client chooses its own name, which can be of any length. @param {Api.OpenConnection} connection */
+function clientName({ client }) {
+  return client ? h("span", { class: "clipped", title: client }, client) : span("muted", "unnamed");
 }

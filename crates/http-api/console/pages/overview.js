@@ -9,45 +9,59 @@ import { noTopics } from "./topics.js";
 import { TRAFFIC, trafficCharts } from "./topic.js";
 
 const LAGS_SHOWN = 5;
+/** @type {Api.Metric[]} */
+const METRICS = [
+  ...TRAFFIC, "METRIC_PRODUCE_P50_MS", "METRIC_PRODUCE_P99_MS", "METRIC_LAG",
+  "METRIC_WAITING_MESSAGES", "METRIC_HELD_MESSAGES", "METRIC_DISK_USED_PERCENT", "METRIC_STORED_BYTES",
+];
+/** The name of the series that cover the whole cluster. */
+const CLUSTER = "";
 
 /** @type {import("../main.js").Page} */
 export async function overviewPage({ may }) {
-  if (!may.has("DescribeCluster")) {
-    const advice = "The health of the cluster and its nodes need the right to describe the cluster.";
-    return [heading("Overview"), callout("plain", "You see your own topics, groups and queues", advice), lagCard(await api.lags([]))];
-  }
-  const [health, history, lags] = await Promise.all([
-    api.health(),
-    api.history([
-      ...TRAFFIC, "METRIC_PRODUCE_P50_MS", "METRIC_PRODUCE_P99_MS", "METRIC_LAG",
-      "METRIC_WAITING_MESSAGES", "METRIC_HELD_MESSAGES", "METRIC_DISK_USED_PERCENT", "METRIC_STORED_BYTES",
-    ], [""]),
-    api.lags([]),
-  ]);
+  if (!may.has("DescribeCluster")) return limitedOverview();
+  const [health, history, lags] = await Promise.all([api.health(), api.history(METRICS, [CLUSTER]), api.lags([])]);
   const status = /** @type {Api.GetClusterStatusResponse} */ (health.status);
   const moves = status.reassignments ? (await api.moves()).reassignments : [];
-  const fullest = valuesIn(history, "METRIC_DISK_USED_PERCENT").at(-1);
-  const size = `${counted(status.partitions, "partition")} on ${counted(status.nodes.length, "node")}.`;
   return [
     heading(status.cluster_name ? `Overview of ${status.cluster_name}` : "Overview"),
     div("stack",
-      !health.problems.length && callout("good", "The cluster is healthy", status.partitions > 0 && `${size} All replicas are in sync.`),
+      !health.problems.length && allIsWell(status),
       health.problems.map(({ message, next }) => callout("bad", message, withCommands(next))),
       health.notices.map(({ message, next }) => callout("warn", message, withCommands(next))),
       status.balancing?.activities.map((activity) => callout("plain", "Balancer", withCommands(activity))),
       gaps(history)),
     !status.topics && card("", div("empty", noTopics())),
-    charts(
-      ...trafficCharts(history),
-      chart("Write latency", history, duration, { median: "METRIC_PRODUCE_P50_MS", p99: "METRIC_PRODUCE_P99_MS" }),
-      chart("Lag of all groups", history, compact, { records: "METRIC_LAG" }),
-      chart("Messages in queues", history, compact, { waiting: "METRIC_WAITING_MESSAGES", held: "METRIC_HELD_MESSAGES" }),
-      chart(`Disk${fullest ? `, the fullest at ${count(fullest)}%` : ""}`, history, bytes, { "in all replicas": "METRIC_STORED_BYTES" })),
+    clusterCharts(history),
     nodeCard(status),
     status.backup && backupCard(status.backup),
     moves.length > 0 && moveCard(moves),
     lagCard(lags),
   ];
+}
+
+async function limitedOverview() {
+  const lags = await api.lags([]);
+  const advice = "The health of the cluster and its nodes need the right to describe the cluster.";
+  return [heading("Overview"), callout("plain", "You see your own topics, groups and queues", advice), lagCard(lags)];
+}
+
+/** @param {Api.GetClusterStatusResponse} status */
+function allIsWell({ partitions, nodes }) {
+  const size = `${counted(partitions, "partition")} on ${counted(nodes.length, "node")}.`;
+  return callout("good", "The cluster is healthy", partitions > 0 && `${size} All replicas are in sync.`);
+}
+
+/** @param {Api.GetMetricHistoryResponse} history */
+function clusterCharts(history) {
+  const fullest = valuesIn(history, "METRIC_DISK_USED_PERCENT").at(-1);
+  const diskTitle = fullest ? `Disk, the fullest at ${count(fullest)}%` : "Disk";
+  return charts(
+    ...trafficCharts(history),
+    chart("Write latency", history, duration, { median: "METRIC_PRODUCE_P50_MS", p99: "METRIC_PRODUCE_P99_MS" }),
+    chart("Lag of all groups", history, compact, { records: "METRIC_LAG" }),
+    chart("Messages in queues", history, compact, { waiting: "METRIC_WAITING_MESSAGES", held: "METRIC_HELD_MESSAGES" }),
+    chart(diskTitle, history, bytes, { "in all replicas": "METRIC_STORED_BYTES" }));
 }
 
 /** @param {string} advice - From the node, with commands in backticks. */
@@ -70,7 +84,8 @@ function nodeCard({ nodes, controller_node_id }) {
 
 /** @param {Api.NodeStatus} node */
 function nodeState({ report, mode }) {
-  if (!report || report.read_only_reason) return badge("bad", report ? "read only" : "unreachable");
+  if (!report) return badge("bad", "unreachable");
+  if (report.read_only_reason) return badge("bad", "read only");
   return mode === "NODE_MODE_ACTIVE" ? badge("good", "up") : badge("warn", word(mode));
 }
 

@@ -17,10 +17,12 @@ export const createQueue = () => ({
     field("Dead-letter queue", "dead", { placeholder: "created if it does not exist" }),
     field("Delivery limit", "limit", { type: "number", min: 0 }),
   ],
-  command: ({ name, dead, limit }) => command("queue create", [name || "NAME"], { "dead-letter-queue": dead, "delivery-limit": limit }),
+  command: ({ name, dead, limit }) =>
+    command("queue create", [name || "NAME"], { "dead-letter-queue": dead, "delivery-limit": limit }),
   async run({ name, dead, limit }) {
+    const queue = { name, dead_letter_queue: dead, delivery_limit: limit || undefined };
     /** @type {Api.CreateQueueResponse} */
-    const { is_new } = await api.send("POST", ["queues"], { name, dead_letter_queue: dead, delivery_limit: limit || undefined });
+    const { is_new } = await api.send("POST", ["queues"], queue);
     return is_new ? `Created ${name}.` : `${name} exists already.`;
   },
   next: ({ name }) => href(["queues", name]),
@@ -30,7 +32,10 @@ export const createQueue = () => ({
 export const putMessage = (name) => ({
   title: "Put message",
   effect: `One consumer of ${name} will get it.`,
-  fields: [field("Body", "body", { rows: 5 }), field("Headers, one on each line", "headers", { rows: 2, placeholder: "name=value" })],
+  fields: [
+    field("Body", "body", { rows: 5 }),
+    field("Headers, one on each line", "headers", { rows: 2, placeholder: "name=value" }),
+  ],
   command: ({ body, headers }) => command("queue put", [name, body], { header: lines(headers) }),
   async run({ body, headers }) {
     await api.send("POST", ["queues", name, "messages"], { messages: [{ body, headers: pairs(headers) }] });
@@ -45,14 +50,16 @@ export const redrive = ({ name, waiting }) => ({
     "and are delivered again.",
   command: () => command("queue redrive", [name]),
   async run() {
-    let [moved, isDone] = [0, false];
+    let moved = 0;
+    let isDone = false;
     do {
       /** @type {Api.RedriveQueueResponse} */
       const round = await api.send("POST", ["queues", name, "redrive"]).catch((error) => {
         error.message += "; some messages may have moved already";
         throw error;
       });
-      [moved, isDone] = [moved + Number(round.moved), round.is_done];
+      moved += Number(round.moved);
+      isDone = round.is_done;
       // Messages that fail again at once would keep this going forever.
     } while (!isDone && moved < Number(waiting));
     return `Moved ${count(moved)} of ${counted(waiting, "message")} back.`;
@@ -60,22 +67,31 @@ export const redrive = ({ name, waiting }) => ({
 });
 
 /** @param {Api.Queue} queue @returns {Change} */
-export const purgeQueue = ({ name, waiting, error }) => ({
-  title: "Purge queue",
-  effect: `This deletes all that waits in ${name} for good${error ? "" : `, now ${counted(waiting, "message")}`}. Held messages stay.`,
-  isDestructive: true,
-  command: () => command("queue purge", [name], { yes: true }),
-  run: () => api.send("POST", ["queues", name, "purge"]).then(({ purged }) => `Deleted ${counted(purged, "message")}.`),
-});
+export function purgeQueue({ name, waiting, error }) {
+  const amount = error ? "" : `, now ${counted(waiting, "message")}`;
+  return {
+    title: "Purge queue",
+    effect: `This deletes all that waits in ${name} for good${amount}. Held messages stay.`,
+    isDestructive: true,
+    command: () => command("queue purge", [name], { yes: true }),
+    async run() {
+      /** @type {Api.PurgeQueueResponse} */
+      const { purged } = await api.send("POST", ["queues", name, "purge"]);
+      return `Deleted ${counted(purged, "message")}.`;
+    },
+  };
+}
 
 /** @param {Api.Queue} queue @returns {Change} */
-export const deleteQueue = ({ name, waiting, held, blocked, error }) => ({
-  title: "Delete queue",
-  effect: `This deletes ${name} with its bindings and ` +
-    `${error || Number(blocked) > 0 ? "all messages" : counted(sum([waiting, held]), "message")}, ` +
-    "and cancels its consumers.",
-  isDestructive: true,
-  command: () => command("queue delete", [name]),
-  run: () => api.send("DELETE", ["queues", name]).then(() => `Deleted ${name}.`),
-  next: () => href(["queues"]),
-});
+export function deleteQueue({ name, waiting, held, blocked, error }) {
+  const isCountUnknown = error || Number(blocked) > 0;
+  const messages = isCountUnknown ? "all messages" : counted(sum([waiting, held]), "message");
+  return {
+    title: "Delete queue",
+    effect: `This deletes ${name} with its bindings and ${messages}, and cancels its consumers.`,
+    isDestructive: true,
+    command: () => command("queue delete", [name]),
+    run: () => api.send("DELETE", ["queues", name]).then(() => `Deleted ${name}.`),
+    next: () => href(["queues"]),
+  };
+}

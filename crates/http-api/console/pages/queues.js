@@ -7,7 +7,9 @@ import { content, entry, entryTitles, headerList, summary, whole } from "../cont
 import { div, h, span } from "../dom.js";
 import { ago, bytes, command, compact, count, duration, word } from "../format.js";
 import { href } from "../location.js";
-import { badge, callout, card, figures, filter, firstSteps, gaps, heading, link, omitted, pager, table, tabs } from "../widgets.js";
+import {
+  badge, callout, card, figures, filter, firstSteps, gaps, heading, link, omitted, pager, table, tabs,
+} from "../widgets.js";
 import { createQueue, deleteQueue, purgeQueue, putMessage, redrive } from "./queue_changes.js";
 
 /** @type {import("../main.js").Page} */
@@ -17,43 +19,65 @@ export async function queuesPage({ may }) {
     api.history(["METRIC_WAITING_MESSAGES"], queues.map(({ name }) => name)),
     may.has("DescribeCluster") && api.policies(),
   ]);
-  const none = firstSteps("No queues yet", "Declare one with any RabbitMQ client, or here:",
-    "highwater queue create jobs", "highwater queue put jobs 'first job'");
   return [
     heading("Queues", filter(), may.has("CreateTopic") && action("Create queue", createQueue, "primary")),
     gaps(history),
-    card("", table(queues, [
-      ["Queue", ({ name, is_exclusive, blocked }) =>
-        [link("queues", name), " ", is_exclusive && badge("plain", "exclusive"), Number(blocked) > 0 && badge("warn", "blocked")]],
-      ["Waiting", ({ name, waiting, error }) =>
-        error ? badge("bad", "unavailable") : trend(valuesIn(history, "METRIC_WAITING_MESSAGES", name), count, Number(waiting)), "number"],
-      ["Held", ({ held, error }) => !error && count(held), "number"],
-      ["Consumers", ({ consumers, error }) => !error && count(consumers), "number"],
-      ["Oldest", ({ oldest_ms }) => ago(oldest_ms), "number"],
-      ["Dead letters go to", deadLetterTargets],
-      ["Policy", ({ policy }) => policy],
-    ], none), pager(next_page_token)),
-    listed && listed.policies.length > 0 && card("Policies", table(listed.policies, [
-      ["Policy", ({ name }) => name],
-      ["Queues", (policy) => h("code", {}, policy.queues)],
-      ["Priority", ({ priority }) => priority],
-      ["Sets", (policy) => figures({ ...limits(policy), "Dead letters go to": policy.dead_letter_queue }, "facts")],
-    ])),
+    card("", queueTable(queues, history), pager(next_page_token)),
+    listed && listed.policies.length > 0 && policyCard(listed.policies),
   ];
+}
+
+/** @param {Api.Queue[]} queues @param {Api.GetMetricHistoryResponse} history */
+function queueTable(queues, history) {
+  /** @param {Api.Queue} queue */
+  const length = ({ name, waiting, error }) => {
+    if (error) return badge("bad", "unavailable");
+    return trend(valuesIn(history, "METRIC_WAITING_MESSAGES", name), count, Number(waiting));
+  };
+  const none = firstSteps("No queues yet", "Declare one with any RabbitMQ client, or here:",
+    "highwater queue create jobs", "highwater queue put jobs 'first job'");
+  return table(queues, [
+    ["Queue", nameWithBadges],
+    ["Waiting", length, "number"],
+    ["Held", ({ held, error }) => !error && count(held), "number"],
+    ["Consumers", ({ consumers, error }) => !error && count(consumers), "number"],
+    ["Oldest", ({ oldest_ms }) => ago(oldest_ms), "number"],
+    ["Dead letters go to", deadLetterTargets],
+    ["Policy", ({ policy }) => policy],
+  ], none);
+}
+
+/** @param {Api.Queue} queue */
+const nameWithBadges = ({ name, is_exclusive, blocked }) => [
+  link("queues", name),
+  " ",
+  is_exclusive && badge("plain", "exclusive"),
+  Number(blocked) > 0 && badge("warn", "blocked"),
+];
+
+/** @param {Api.QueuePolicy[]} policies */
+function policyCard(policies) {
+  return card("Policies", table(policies, [
+    ["Policy", ({ name }) => name],
+    ["Queues", ({ queues }) => h("code", {}, queues)],
+    ["Priority", ({ priority }) => priority],
+    ["Sets", (policy) => figures({ ...limits(policy), "Dead letters go to": policy.dead_letter_queue }, "facts")],
+  ]));
 }
 
 /** @type {import("../main.js").Page} */
 export async function queuePage({ name, tab, query }) {
   let missing = "";
   // The details also need the dead-letter queues, which can be unavailable on their own.
-  const described = await api.queue(name, true).catch((error) => {
+  const described = await api.queue(name, { include_messages: true }).catch((error) => {
     missing = api.asFailure(error).message;
-    return api.queue(name, false);
+    return api.queue(name, { include_messages: false });
   });
   const { queue } = described;
   const may = await api.rights({ topic: queue.topic });
   const mayRead = may.has("Consume") && !queue.is_exclusive;
   const hasLetters = described.dead_letters.some((letter) => letter.queue === name);
+  const isBlocked = Number(queue.blocked) > 0;
   return [
     heading(name,
       may.has("Produce") && action("Put a message", () => putMessage(name), "primary"),
@@ -62,56 +86,85 @@ export async function queuePage({ name, tab, query }) {
       may.has("DeleteTopic") && action("Delete", () => deleteQueue(queue), "danger")),
     tabs({ "": "Summary", messages: mayRead && "Messages" }),
     queue.error && callout("bad", queue.error.message),
-    Number(queue.blocked) > 0 && callout("warn", `Up to ${count(queue.blocked)} more messages wait behind an open transaction`),
+    isBlocked && callout("warn", `Up to ${count(queue.blocked)} more messages wait behind an open transaction`),
     missing && callout("warn", "Consumers, held messages and dead letters cannot be listed now", missing),
-    tab === "messages" ? await messages(name, query.from) : await state(described),
+    tab === "messages" ? await messagesTab(name, query.from) : await summaryTab(described),
   ];
 }
 
-/** @param {Api.DescribeQueueResponse & {queue: Api.Queue}} described */
-async function state({ queue, consumers, held, returned, dead_letters }) {
-  const { name } = queue;
+/** @param {api.DescribedQueue} described */
+async function summaryTab(described) {
+  const { queue, returned, dead_letters } = described;
   const [history, bindings] = await Promise.all([
-    api.history(["METRIC_WAITING_MESSAGES", "METRIC_HELD_MESSAGES", "METRIC_OLDEST_MESSAGE_MS"], [name]),
-    api.bindings(name),
+    api.history(["METRIC_WAITING_MESSAGES", "METRIC_HELD_MESSAGES", "METRIC_OLDEST_MESSAGE_MS"], [queue.name]),
+    api.bindings(queue.name),
   ]);
   return [
-    !queue.error && figures({ Waiting: count(queue.waiting), Held: count(queue.held), Consumers: queue.consumers, Oldest: ago(queue.oldest_ms) }),
+    !queue.error && figures({
+      Waiting: count(queue.waiting),
+      Held: count(queue.held),
+      Consumers: queue.consumers,
+      Oldest: ago(queue.oldest_ms),
+    }),
     gaps(history),
     charts(
       chart("Length", history, compact, { waiting: "METRIC_WAITING_MESSAGES", held: "METRIC_HELD_MESSAGES" }),
       chart("Age", history, duration, { "oldest waiting message": "METRIC_OLDEST_MESSAGE_MS" })),
-    dead_letters.length > 0 && card("Newest dead letters", table(dead_letters, [
-      ["Message", (letter) => messageLink(letter.queue, letter.offset)],
-      ["Failed in", ({ from_queue }) => link("queues", from_queue)],
-      ["Kept in", (letter) => link("queues", letter.queue)],
-      ["Why", ({ reason, error }) => span("list", badge("bad", reason), error)],
-      ["When", ({ removed_ms }) => ago(removed_ms), "number"],
-    ])),
-    div("pair",
-      card("Consumers", table(consumers, [
-        ["Client", ({ client }) => client],
-        ["Holds", (consumer) => `${count(consumer.held)} of ${count(consumer.capacity)}`, "number"],
-      ], queue.consumers || queue.error ? "Unknown." : "Nobody consumes this queue.")),
-      card("Held messages", table(held, [
-        ["Message", ({ offset }) => messageLink(name, offset)],
-        ["Held by", ({ client }) => client],
-        ["Taken", ({ since_ms }) => ago(since_ms), "number"],
-      ]))),
-    returned.length > 0 && card("Returned messages", table(returned, [
-      ["Message", ({ offset }) => messageLink(name, offset)],
-      ["Returns", ({ returns }) => returns, "number"],
-      ["Ready in", ({ ready_ms }) => duration(Number(ready_ms) - Date.now()), "number"],
-    ])),
-    div("pair", bindingCard(bindings), card("Settings", figures({
-      "Dead letters go to": deadLetterTargets(queue) || "nowhere, they are deleted",
-      ...limits(queue),
-      "Highest priority": queue.max_priority,
-      "Deleted if unused for": queue.expires_ms && duration(queue.expires_ms),
-      Policy: queue.policy,
-      "Stored in topic": link("topics", queue.topic),
-    }, "facts"))),
+    dead_letters.length > 0 && deadLetterCard(described),
+    div("pair", consumerCard(described), heldCard(described)),
+    returned.length > 0 && returnedCard(described),
+    div("pair", bindingCard(bindings), settingsCard(queue)),
   ];
+}
+
+/** @param {api.DescribedQueue} described */
+function deadLetterCard({ dead_letters }) {
+  return card("Newest dead letters", table(dead_letters, [
+    ["Message", ({ queue, offset }) => messageLink(queue, offset)],
+    ["Failed in", ({ from_queue }) => link("queues", from_queue)],
+    ["Kept in", ({ queue }) => link("queues", queue)],
+    ["Why", ({ reason, error }) => span("list", badge("bad", reason), error)],
+    ["When", ({ removed_ms }) => ago(removed_ms), "number"],
+  ]));
+}
+
+/** @param {api.DescribedQueue} described */
+function consumerCard({ queue, consumers }) {
+  const mayHaveUnlisted = queue.consumers || queue.error;
+  return card("Consumers", table(consumers, [
+    ["Client", ({ client }) => client],
+    ["Holds", ({ held, capacity }) => `${count(held)} of ${count(capacity)}`, "number"],
+  ], mayHaveUnlisted ? "Unknown." : "Nobody consumes this queue."));
+}
+
+/** @param {api.DescribedQueue} described */
+function heldCard({ queue, held }) {
+  return card("Held messages", table(held, [
+    ["Message", ({ offset }) => messageLink(queue.name, offset)],
+    ["Held by", ({ client }) => client],
+    ["Taken", ({ since_ms }) => ago(since_ms), "number"],
+  ]));
+}
+
+/** @param {api.DescribedQueue} described */
+function returnedCard({ queue, returned }) {
+  return card("Returned messages", table(returned, [
+    ["Message", ({ offset }) => messageLink(queue.name, offset)],
+    ["Returns", ({ returns }) => returns, "number"],
+    ["Ready in", ({ ready_ms }) => duration(Number(ready_ms) - Date.now()), "number"],
+  ]));
+}
+
+/** @param {Api.Queue} queue */
+function settingsCard(queue) {
+  return card("Settings", figures({
+    "Dead letters go to": deadLetterTargets(queue) || "nowhere, they are deleted",
+    ...limits(queue),
+    "Highest priority": queue.max_priority,
+    "Deleted if unused for": queue.expires_ms && duration(queue.expires_ms),
+    Policy: queue.policy,
+    "Stored in topic": link("topics", queue.topic),
+  }, "facts"));
 }
 
 /** @param {Api.ListBindingsResponse} listed */
@@ -124,23 +177,30 @@ function bindingCard({ bindings, total }) {
 }
 
 /** @param {string} name @param {string | undefined} from */
-async function messages(name, from) {
+async function messagesTab(name, from) {
   const page = await api.messages(name, from);
   if (!page.messages.length && !from) {
-    return card("", div("empty", firstSteps("The queue is empty", "Put a message into it:", command("queue put", [name, "first job"]))));
+    const put = command("queue put", [name, "first job"]);
+    return card("", div("empty", firstSteps("The queue is empty", "Put a message into it:", put)));
   }
-  const rows = page.messages.map(({ offset, timestamp_ms, body, headers, dead_letter: letter }) => {
-    const shown = content(undefined, body);
-    return entry(offset, timestamp_ms, [span("", letter && badge("bad", letter.reason)), summary(shown)], () => [
-      letter && callout("bad", `Failed in ${letter.from_queue} ${ago(letter.removed_ms)}: ${letter.reason}`, letter.error),
-      whole("Body", shown),
-      headerList(headers.map(({ key, value }) => ({ key, value: content(undefined, value) }))),
-    ]);
-  });
   const isGone = from && page.messages[0]?.offset !== from;
+  const order = "The oldest come first. Looking at them does not take them.";
   return card("",
-    div("bar status", isGone ? `Message ${from} has left the queue.` : "The oldest come first. Looking at them does not take them."),
-    entryTitles("Message", "Time (UTC)", "Failure", "Body"), rows, pager(page.next_offset, "from"));
+    div("bar status", isGone ? `Message ${from} has left the queue.` : order),
+    entryTitles("Message", "Time (UTC)", "Failure", "Body"),
+    page.messages.map(messageEntry),
+    pager(page.next_offset, "from"));
+}
+
+/** @param {Api.BrowseQueueResponse["messages"][number]} message */
+function messageEntry({ offset, timestamp_ms, body, headers, dead_letter: letter }) {
+  const shown = content({ base64: body });
+  const failure = letter && `Failed in ${letter.from_queue} ${ago(letter.removed_ms)}: ${letter.reason}`;
+  return entry(offset, timestamp_ms, [span("", letter && badge("bad", letter.reason)), summary(shown)], () => [
+    failure && callout("bad", failure, letter.error),
+    whole("Body", shown),
+    headerList(headers.map(({ key, value }) => ({ key, value: content({ base64: value }) }))),
+  ]);
 }
 
 /** @param {string} queue @param {string} from */

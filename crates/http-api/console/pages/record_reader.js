@@ -30,16 +30,20 @@ export class RecordReader {
   #cursor = "";
   #characters = 0;
 
-  /** @param {string} topic @param {import("../location.js").Query} query @param {Mode} mode @param {() => void} changed */
+  /**
+   * @param {string} topic @param {import("../location.js").Query} query @param {Mode} mode
+   * @param {(reader: RecordReader) => void} changed - Draws the new state.
+   */
   constructor(topic, query, mode, changed) {
     this.topic = topic;
     this.query = query;
     this.mode = mode;
-    this.changed = changed;
+    this.changed = () => changed(this);
   }
 
   async start() {
-    const { signal } = (this.running = new AbortController());
+    this.running = new AbortController();
+    const { signal } = this.running;
     const isLive = this.mode === "live";
     let wanted = { newest: KEPT_RECORDS_MAX, forward: PAGE_RECORDS, live: Infinity }[this.mode];
     while (!signal.aborted) {
@@ -52,8 +56,9 @@ export class RecordReader {
         if (signal.aborted) return;
         this.#add(page);
         wanted -= page.records.length;
-        if (!isLive && (wanted <= 0 || page.is_at_end || this.#characters > KEPT_CHARACTERS_MAX)) return this.stop();
+        const hasEnough = wanted <= 0 || this.#characters > KEPT_CHARACTERS_MAX;
         if (isLive) await this.#pause(LIVE_PAUSE_MS);
+        else if (hasEnough || page.is_at_end) return this.stop();
       } catch (error) {
         const { message, isTransient } = api.asFailure(error);
         if (signal.aborted) return;
@@ -81,8 +86,11 @@ export class RecordReader {
       this.records.push(record);
       this.#characters += JSON.stringify(record).length;
     }
-    [this.#cursor, this.isAtEnd, this.problem] = [page.cursor, page.is_at_end, page.errors[0]?.message ?? ""];
-    [this.scanned, this.remaining] = [this.scanned + Number(page.scanned), Number(page.remaining)];
+    this.#cursor = page.cursor;
+    this.isAtEnd = page.is_at_end;
+    this.problem = page.errors[0]?.message ?? "";
+    this.scanned += Number(page.scanned);
+    this.remaining = Number(page.remaining);
     this.heldBack = Number(page.held_back);
   }
 

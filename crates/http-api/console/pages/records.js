@@ -9,6 +9,7 @@ import { badge, button, callout, card, choice, copy, field, firstSteps, form } f
 import { PAGE_RECORDS, RecordReader } from "./record_reader.js";
 
 /** @import { Place } from "../location.js" */
+/** @import { Mode } from "./record_reader.js" */
 
 /** The limit of the API for one reader. */
 const PARTITIONS_MAX = 1000;
@@ -19,31 +20,24 @@ const SEARCHES = [["contains", "Text"], ["regex", "Regular expression"], ["field
 export const noRecords = (topic) => div("empty",
   firstSteps("No records yet", "Write the first one:", `echo 'hello, log' | ${command("produce", [topic])}`));
 
+/** @param {Api.PartitionDescription[]} partitions */
+export const isUnwritten = (partitions) => partitions.every(({ offsets }) => offsets?.high_watermark === "0");
+
 /** @param {Api.TopicDescription} topic @param {Place["query"]} query @param {AbortSignal} left */
 export function recordsTab({ name, partitions: all }, query, left) {
-  const { search, live, from = "" } = query;
-  const readable = all.filter(({ offsets }) => offsets).slice(0, PARTITIONS_MAX).map(({ partition }) => partition);
-  const leftOut = query.partitions || !readable.length ? 0 : all.length - readable.length;
-  const partitions = leftOut ? readable.join() : query.partitions?.replaceAll(" ", "");
-  const isNew = all.every(({ offsets }) => offsets?.high_watermark === "0");
-  const mode = live ? "live" : from || search ? "forward" : "newest";
-  const newest = Math.ceil(PAGE_RECORDS / (partitions?.split(",") ?? all).length);
-  const start = parseTime(from.trim()) ?? (from.trim() || { live: "latest", forward: "earliest", newest: `-${newest}` }[mode]);
+  const { partitions, leftOut } = selectPartitions(all, query.partitions);
+  const mode = modeOf(query);
+  const from = startOf(query.from?.trim() ?? "", mode, (partitions?.split(",") ?? all).length);
   const [by] = SEARCHES.find(([parameter]) => parameter === query.by) ?? SEARCHES[0];
-  const [status, list, end] = [div(""), div(""), div("")];
-  /** @type {Map<Api.HttpRecord, HTMLElement>} */
-  let rows = new Map();
-
-  const reader = new RecordReader(name, { partitions, from: start, [by]: search }, mode, () => {
-    const shown = [...reader.records];
-    if (mode !== "forward") shown.sort((a, b) => Number(a.timestamp_ms) - Number(b.timestamp_ms)).reverse();
-    const earlier = rows;
-    rows = new Map(shown.map((record) => [record, earlier.get(record) ?? row(name, record)]));
-    // Rows that stay are not moved, so they keep the focus and a selection.
-    earlier.forEach((element, record) => rows.has(record) || element.remove());
-    [...rows.values()].forEach((element, index) => element.parentNode || list.insertBefore(element, list.children[index]));
-    update(status, statusBar(reader, Boolean(search)), reader.problem && callout("bad", reader.problem), heldBackNotice(reader));
-    update(end, isNew && mode === "newest" && !shown.length ? noRecords(name) : ending(reader));
+  const expectsNone = mode === "newest" && isUnwritten(all);
+  const status = div("");
+  const list = recordList(name);
+  const end = div("");
+  const reader = new RecordReader(name, { partitions, from, [by]: query.search }, mode, (reader) => {
+    const { records, problem } = reader;
+    list.show(mode === "forward" ? records : newestFirst(records));
+    update(status, statusBar(reader, query), problem && callout("bad", problem), heldBackNotice(reader));
+    update(end, expectsNone && !records.length ? noRecords(name) : ending(reader));
   });
   left.addEventListener("abort", () => reader.stop());
   if (!left.aborted) reader.start();
@@ -51,8 +45,53 @@ export function recordsTab({ name, partitions: all }, query, left) {
     searchForm(name, query),
     leftOut > 0 && callout("warn", `This leaves out ${counted(leftOut, "partition")}`,
       `It reads the first ${count(PARTITIONS_MAX)} that have a leader, unless you name others.`),
-    card("", status, entryTitles("Partition : offset", "Time (UTC)", "Key", "Value"), list, end),
+    card("", status, entryTitles("Partition : offset", "Time (UTC)", "Key", "Value"), list.element, end),
   ];
+}
+
+/**
+ * Unless the user names partitions, leaves out those without a leader and those beyond the limit.
+ * @param {Api.PartitionDescription[]} all @param {string | undefined} named
+ */
+function selectPartitions(all, named) {
+  const readable = all.filter(({ offsets }) => offsets).slice(0, PARTITIONS_MAX).map(({ partition }) => partition);
+  const leftOut = named || !readable.length ? 0 : all.length - readable.length;
+  return { partitions: leftOut ? readable.join() : named?.replaceAll(" ", ""), leftOut };
+}
+
+/** @param {Place["query"]} query @returns {Mode} */
+function modeOf({ live, from, search }) {
+  if (live) return "live";
+  return from || search ? "forward" : "newest";
+}
+
+/** Returns the API's parameter `from`. @param {string} typed @param {Mode} mode @param {number} partitionCount */
+function startOf(typed, mode, partitionCount) {
+  if (typed) return parseTime(typed) ?? typed;
+  const perPartition = Math.ceil(PAGE_RECORDS / partitionCount);
+  return { live: "latest", forward: "earliest", newest: `-${perPartition}` }[mode];
+}
+
+/** Of records with the same time, the one that was read last comes first. @param {Api.HttpRecord[]} records */
+const newestFirst = (records) => records.toSorted((a, b) => Number(a.timestamp_ms) - Number(b.timestamp_ms)).reverse();
+
+/** Never moves a row that stays, so that it keeps the focus and a selection. @param {string} topic */
+function recordList(topic) {
+  const element = div("");
+  /** @type {Map<Api.HttpRecord, HTMLElement>} */
+  let rows = new Map();
+  /** @param {Api.HttpRecord[]} records */
+  function show(records) {
+    const earlier = rows;
+    rows = new Map(records.map((record) => [record, earlier.get(record) ?? row(topic, record)]));
+    for (const [record, old] of earlier) {
+      if (!rows.has(record)) old.remove();
+    }
+    for (const [index, shown] of [...rows.values()].entries()) {
+      if (!shown.parentNode) element.insertBefore(shown, element.children[index]);
+    }
+  }
+  return { element, show };
 }
 
 /** @param {string} topic @param {Place["query"]} query */
@@ -64,28 +103,33 @@ function searchForm(topic, { search, by, from, partitions }) {
     field("Search keys, values and headers", "search", { type: "search", value: search }),
     choice("As", "by", SEARCHES, by),
     field("From an offset or a time", "from", { value: from, placeholder: "0, -1h, 2026-05-01 12:00" }),
-    field("Partitions", "partitions", { value: partitions, placeholder: "all", pattern: " *\\d+( *, *\\d+)* *", title: "Such as 0,2" }),
+    field("Partitions", "partitions", {
+      value: partitions,
+      placeholder: "all",
+      pattern: " *\\d+( *, *\\d+)* *",
+      title: "Such as 0,2",
+    }),
     h("button", { class: "primary" }, "Show"),
     button("Follow live", () => open({ ...valuesOf(element), from: "", live: "1" })));
   return element;
 }
 
-/** @param {RecordReader} reader @param {boolean} isSearch */
-function statusBar(reader, isSearch) {
-  const { topic, records, scanned, remaining, dropped, running, mode, isAtEnd } = reader;
+/** @param {RecordReader} reader @param {Place["query"]} query */
+function statusBar(reader, { search }) {
+  const { topic, records, scanned, remaining, dropped, mode } = reader;
   const facts = [
     counted(records.length, "record") + (mode === "newest" ? ", the newest of each partition" : ""),
     dropped > 0 && `${count(dropped)} earlier ones no longer shown`,
-    isSearch && `${count(scanned)} searched`,
+    search && `${count(scanned)} searched`,
     remaining > 0 && `up to ${count(remaining)} to go`,
   ];
-  const canGoOn = mode === "live" || !isAtEnd;
+  const progress = { value: scanned, max: scanned + remaining || 1, "aria-label": "Searched" };
   return div("bar status",
     span("list",
-      mode === "live" && badge(running && isAtEnd && !reader.problem ? "good" : "warn", running ? "live" : "paused"),
-      isSearch && mode !== "live" && h("progress", { value: scanned, max: scanned + remaining || 1, "aria-label": "Searched" }),
+      mode === "live" && liveBadge(reader),
+      mode !== "live" && search && h("progress", progress),
       facts.filter(Boolean).join(" · ")),
-    running ? button("Stop", () => reader.stop(), "small") : canGoOn && button("Continue", () => reader.start(), "small"),
+    stopOrContinue(reader),
     button("Copy link", () => copy(location.href), "small"),
     records.length > 0 && [
       button("Export JSON", () => download(`${topic}.jsonl`, jsonLines(records)), "small"),
@@ -94,29 +138,55 @@ function statusBar(reader, isSearch) {
 }
 
 /** @param {RecordReader} reader */
-function heldBackNotice({ heldBack }) {
-  return heldBack > 0 && callout("warn", `An open transaction holds back ${counted(heldBack, "offset")}`,
-    ["Their records cannot be shown or searched until it ends. ", h("a", { href: href(["transactions"]) }, "See what is open")]);
+function liveBadge({ running, isAtEnd, problem }) {
+  if (!running) return badge("warn", "paused");
+  return badge(isAtEnd && !problem ? "good" : "warn", "live");
 }
 
 /** @param {RecordReader} reader */
+function stopOrContinue(reader) {
+  if (reader.running) return button("Stop", () => reader.stop(), "small");
+  const canGoOn = reader.mode === "live" || !reader.isAtEnd;
+  return canGoOn && button("Continue", () => reader.start(), "small");
+}
+
+/** @param {RecordReader} reader */
+function heldBackNotice({ heldBack }) {
+  return heldBack > 0 && callout("warn", `An open transaction holds back ${counted(heldBack, "offset")}`, [
+    "Their records cannot be shown or searched until it ends. ",
+    h("a", { href: href(["transactions"]) }, "See what is open"),
+  ]);
+}
+
+/** Returns what stands below the records, or in their place. @param {RecordReader} reader */
 function ending(reader) {
-  const { records, running, mode, isAtEnd } = reader;
-  if (records.length) return mode === "forward" && !running && !isAtEnd && h("footer", {}, button("More records", () => reader.start()));
+  const { records, running, mode, isAtEnd, heldBack } = reader;
+  if (records.length) {
+    const hasMore = mode === "forward" && !running && !isAtEnd;
+    return hasMore && h("footer", {}, button("More records", () => reader.start()));
+  }
   if (!isAtEnd) return div("empty", running ? "Reading…" : "Nothing so far.");
   if (mode === "live") return div("empty", "New records will appear here.");
-  if (mode === "forward") return div("empty", reader.heldBack ? "Nothing found before the open transaction." : "No record matches.");
-  return div("empty", "The last offsets have no committed record. ", h("a", { href: withQuery({ from: 0 }) }, "Read from the start"));
+  if (mode === "forward") {
+    return div("empty", heldBack ? "Nothing found before the open transaction." : "No record matches.");
+  }
+  const fromStart = h("a", { href: withQuery({ from: 0 }) }, "Read from the start");
+  return div("empty", "The last offsets have no committed record. ", fromStart);
 }
 
 /** @param {string} topic @param {Api.HttpRecord} record */
 function row(topic, record) {
   const { partition, offset, timestamp_ms, headers } = record;
-  const [key, value] = [content(record.key, record.key_base64), content(record.value, record.value_base64)];
+  const key = content({ text: record.key, base64: record.key_base64 });
+  const value = valueOf(record);
+  const fromHere = href(["topics", topic, "records"], { partitions: partition, from: offset });
   return entry(`${partition} : ${offset}`, timestamp_ms, [summary(key), summary(value, "tombstone")], () => [
     whole("Value", value),
     whole("Key", key),
-    headerList(headers.map((header) => ({ key: header.key, value: content(header.value, header.value_base64) }))),
-    h("a", { href: href(["topics", topic, "records"], { partitions: partition, from: offset }) }, "Read on from this record"),
+    headerList(headers.map((header) => ({ key: header.key, value: valueOf(header) }))),
+    h("a", { href: fromHere }, "Read on from this record"),
   ]);
 }
+
+/** @param {{value?: string, value_base64?: string}} recordOrHeader */
+const valueOf = ({ value, value_base64 }) => content({ text: value, base64: value_base64 });

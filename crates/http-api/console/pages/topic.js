@@ -6,11 +6,13 @@ import { chart, charts } from "../chart.js";
 import { h, span } from "../dom.js";
 import { bytes, command, count, duration, rate, sum, word } from "../format.js";
 import { badge, card, figures, gaps, heading, link, omitted, table, tabs } from "../widgets.js";
-import { noRecords, recordsTab } from "./records.js";
+import { isUnwritten, noRecords, recordsTab } from "./records.js";
 import { addPartitions, changeSetting, deleteTopic, writeRecord } from "./topic_changes.js";
 
 /** @type {Api.Metric[]} */
-export const TRAFFIC = ["METRIC_PRODUCED_RECORDS", "METRIC_CONSUMED_RECORDS", "METRIC_PRODUCED_BYTES", "METRIC_CONSUMED_BYTES"];
+export const TRAFFIC = [
+  "METRIC_PRODUCED_RECORDS", "METRIC_CONSUMED_RECORDS", "METRIC_PRODUCED_BYTES", "METRIC_CONSUMED_BYTES",
+];
 
 /** @type {import("../main.js").Page} */
 export async function topicPage({ name, tab, query, left }) {
@@ -28,7 +30,8 @@ export async function topicPage({ name, tab, query, left }) {
 
 /** Of one replica. Unknown while a partition has no leader. @param {Api.PartitionDescription[]} partitions */
 export function sizeOf(partitions) {
-  return partitions.every(({ offsets }) => offsets) ? sum(partitions.map(({ offsets }) => offsets?.size_bytes)) : undefined;
+  if (partitions.some(({ offsets }) => !offsets)) return undefined;
+  return sum(partitions.map(({ offsets }) => offsets?.size_bytes));
 }
 
 /** @param {Api.PartitionDescription[]} partitions */
@@ -41,59 +44,85 @@ export function replicationState(partitions) {
 
 /** @param {Api.GetMetricHistoryResponse} history */
 export function trafficCharts(history) {
+  /** @param {number} amount */
+  const byteRate = (amount) => `${bytes(amount)}/s`;
   return [
     chart("Records", history, rate, { written: "METRIC_PRODUCED_RECORDS", read: "METRIC_CONSUMED_RECORDS" }),
-    chart("Throughput", history, (amount) => `${bytes(amount)}/s`, { written: "METRIC_PRODUCED_BYTES", read: "METRIC_CONSUMED_BYTES" }),
+    chart("Throughput", history, byteRate, { written: "METRIC_PRODUCED_BYTES", read: "METRIC_CONSUMED_BYTES" }),
   ];
 }
 
 /** @param {Api.TopicDescription} topic */
 async function summary({ name, partitions, replication_factor }) {
-  const [history, { lags, total }] = await Promise.all([api.history(TRAFFIC, [name]), api.lags([name])]);
-  const isNew = partitions.every(({ offsets }) => offsets?.high_watermark === "0");
+  const [history, lags] = await Promise.all([api.history(TRAFFIC, [name]), api.lags([name])]);
   return [
     figures({
-      State: replicationState(partitions), Size: bytes(sizeOf(partitions)),
-      Partitions: count(partitions.length), Replicas: replication_factor,
+      State: replicationState(partitions),
+      Size: bytes(sizeOf(partitions)),
+      Partitions: count(partitions.length),
+      Replicas: replication_factor,
     }),
     gaps(history),
-    isNew ? card("", noRecords(name)) : charts(...trafficCharts(history)),
-    card("Groups that read it", table(lags, [
-      ["Group", ({ group }) => link("groups", group)],
-      ["Lag", ({ lag }) => count(lag), "number"],
-    ], span("", "None that you may see. Start one with ", h("code", {}, command("consume", [name], { group: "readers" })))), omitted(lags, total)),
-    card("Partitions", table(partitions, [
-      ["Partition", ({ partition }) => partition],
-      ["Replicas", ({ replicas, error }) => span("list", replicas.map(replica), error?.message)],
-      ["First offset", ({ offsets }) => count(offsets?.log_start_offset), "number"],
-      ["Next offset", ({ offsets }) => count(offsets?.high_watermark), "number"],
-      ["Held back", ({ offsets }) => count(offsets?.held_back), "number"],
-      ["Size", ({ offsets }) => bytes(offsets?.size_bytes), "number"],
-    ])),
+    isUnwritten(partitions) ? card("", noRecords(name)) : charts(...trafficCharts(history)),
+    readerCard(name, lags),
+    partitionCard(partitions),
   ];
+}
+
+/** @param {string} topic @param {Api.ListLagsResponse} listed */
+function readerCard(topic, { lags, total }) {
+  const start = command("consume", [topic], { group: "readers" });
+  const groups = table(lags, [
+    ["Group", ({ group }) => link("groups", group)],
+    ["Lag", ({ lag }) => count(lag), "number"],
+  ], span("", "None that you may see. Start one with ", h("code", {}, start)));
+  return card("Groups that read it", groups, omitted(lags, total));
+}
+
+/** @param {Api.PartitionDescription[]} partitions */
+function partitionCard(partitions) {
+  return card("Partitions", table(partitions, [
+    ["Partition", ({ partition }) => partition],
+    ["Replicas", ({ replicas, error }) => span("list", replicas.map(replica), error?.message)],
+    ["First offset", ({ offsets }) => count(offsets?.log_start_offset), "number"],
+    ["Next offset", ({ offsets }) => count(offsets?.high_watermark), "number"],
+    ["Held back", ({ offsets }) => count(offsets?.held_back), "number"],
+    ["Size", ({ offsets }) => bytes(offsets?.size_bytes), "number"],
+  ]));
 }
 
 /** @param {Api.ReplicaDescription} described */
 function replica({ node_id, is_leader, is_in_sync, is_reachable, is_leaving, quarantine_reason }) {
   const node = `node ${node_id}`;
-  if (quarantine_reason || !is_reachable) return badge("bad", `${node} is ${is_reachable ? "damaged" : "unreachable"}`);
+  if (!is_reachable) return badge("bad", `${node} is unreachable`);
+  if (quarantine_reason) return badge("bad", `${node} is damaged`);
   if (is_leader) return badge("good", `${node} leads`);
-  return is_in_sync && !is_leaving ? badge("plain", node) : badge("warn", `${node} is ${is_leaving ? "leaving" : "behind"}`);
+  if (is_leaving) return badge("warn", `${node} is leaving`);
+  return is_in_sync ? badge("plain", node) : badge("warn", `${node} is behind`);
 }
 
 /** @param {Api.TopicDescription} topic @param {Set<string>} may */
 function settings(topic, may) {
+  const mayChange = may.has("AlterTopicSettings");
   return card("", table(topic.configs, [
     ["Setting", ({ name }) => h("code", {}, name)],
     ["Value", (setting) => span("list", h("code", {}, setting.value), span("muted", inUnits(setting)))],
-    ["Source", ({ source }) => (source === "CONFIG_SOURCE_DEFAULT" ? span("muted", "default") : badge("plain", word(source)))],
-    ["", (setting) => may.has("AlterTopicSettings") && action("Change", () => changeSetting(topic, setting), "small"), "number"],
+    ["Source", sourceOf],
+    ["", (setting) => mayChange && action("Change", () => changeSetting(topic, setting), "small"), "number"],
   ]));
 }
 
 /** @param {Api.ConfigEntry} setting */
+function sourceOf({ source }) {
+  return source === "CONFIG_SOURCE_DEFAULT" ? span("muted", "default") : badge("plain", word(source));
+}
+
+/** @param {Api.ConfigEntry} setting */
 function inUnits({ name, value }) {
-  const format = (name.endsWith(".ms") && duration) || (name.endsWith(".bytes") && bytes);
-  if (!format || !Number(value)) return "";
-  return value === "-1" || !Number.isSafeInteger(Number(value)) ? "no limit" : format(value);
+  const isTime = name.endsWith(".ms");
+  const hasUnit = isTime || name.endsWith(".bytes");
+  if (!hasUnit || !Number(value)) return "";
+  // Kafka's settings say "no limit" with -1 or with the largest integer of 64 bits.
+  if (value === "-1" || !Number.isSafeInteger(Number(value))) return "no limit";
+  return isTime ? duration(value) : bytes(value);
 }

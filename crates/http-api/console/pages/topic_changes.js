@@ -22,7 +22,8 @@ export const createTopic = () => ({
     command("topic create", [name || "NAME"], { partitions, "replication-factor": replicas, config: lines(settings) }),
   async run({ name, partitions, replicas, settings }) {
     const configs = Object.fromEntries(pairs(settings).map(({ key, value }) => [key, withoutUnit(key, value)]));
-    await send("POST", ["topics"], { name, partitions: Number(partitions), replication_factor: Number(replicas), configs });
+    const topic = { name, partitions: Number(partitions), replication_factor: Number(replicas), configs };
+    await send("POST", ["topics"], topic);
     return `Created ${name}.`;
   },
   next: ({ name }) => href(["topics", name]),
@@ -53,7 +54,9 @@ export const addPartitions = ({ name, topic_id, partitions: { length } }) => ({
   effect: `${name} has ${counted(length, "partition")}. With more, a key can move to another partition, and its new ` +
     "records can overtake its old ones. Partitions cannot be removed.",
   isDestructive: true,
-  fields: [field("Partitions in total", "total", { type: "number", min: length + 1, value: length + 1, required: true })],
+  fields: [
+    field("Partitions in total", "total", { type: "number", min: length + 1, value: length + 1, required: true }),
+  ],
   command: ({ total }) => command("topic add-partitions", [name], { total }),
   async run({ total }) {
     await send("POST", ["topics", name, "partitions"], { topic_id, total_partitions: Number(total) });
@@ -89,8 +92,10 @@ export const writeRecord = (topic) => ({
     field("Headers, one on each line", "headers", { rows: 2, placeholder: "name=value" }),
     field("Partition", "partition", { type: "number", min: 0, placeholder: "by the key" }),
   ],
-  command: ({ key, value, headers, partition }) =>
-    `printf %s ${quoted(value)} | ${command("produce", [topic], { format: "raw", key, header: lines(headers), partition })}`,
+  command({ key, value, headers, partition }) {
+    const produce = command("produce", [topic], { format: "raw", key, header: lines(headers), partition });
+    return `printf %s ${quoted(value)} | ${produce}`;
+  },
   async run({ key, value, headers, partition }) {
     const record = { key: key || undefined, value, headers: pairs(headers), partition: partition || undefined };
     /** @type {Api.WriteRecordsResponse} */
