@@ -47,6 +47,17 @@ def test_a_user_with_few_rights_sees_only_their_part_until_the_password_changes(
     console.forgive("401")
 
 
+def test_purge_is_offered_to_those_who_may_delete_and_not_to_readers(console_of, secure, admin):
+    topic = admin.post("/queues", name="chores")["topic"]
+    for name, operation, buttons in [("worker", "READ", []), ("janitor", "DELETE", ["Purge", "Delete"])]:
+        user(secure, admin, name, **{topic: operation})
+        console = console_of(secure).open("/queues/chores")
+        console.fill(user=name, password=PASSWORD)
+        console.press("Log in")
+        console.shows("Stored in topic")
+        assert console.main.locator("header").get_by_role("button").all_text_contents() == buttons
+
+
 def test_a_link_works_once_and_its_login_holds_on_all_nodes_until_the_logout(console_of, tmp_path):
     with dev(tmp_path, "--secure", "--nodes=3") as nodes:
         nodes.command("cluster", "status", "--wait=healthy", "--profile", nodes.data / "secrets/admin.toml")

@@ -34,9 +34,11 @@ export async function groupPage({ name }) {
   ]);
   const partitions = group.partitions.filter(({ topic }) => topic);
   const lags = partitions.map(({ lag }) => lag);
+  // A reset also needs the right to read the topic.
+  const mayReset = may.has("SetOffsets") && may.has("Consume");
   return [
     heading(name,
-      may.has("SetOffsets") && partitions.length > 0 && action("Reset offsets", () => resetOffsets(group)),
+      mayReset && partitions.length > 0 && action("Reset offsets", () => resetOffsets(group)),
       may.has("DeleteGroup") && action("Delete", () => deleteGroup(group), "danger")),
     div("stack", await diagnose(group, history), gaps(history)),
     figures({

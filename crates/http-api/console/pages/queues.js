@@ -66,7 +66,7 @@ function policyCard(policies) {
 }
 
 /** @type {import("../main.js").Page} */
-export async function queuePage({ name, tab, query }) {
+export async function queuePage({ name, tab, query, may: mayAnywhere }) {
   let missing = "";
   // The details also need the dead-letter queues, which can be unavailable on their own.
   const described = await api.queue(name, { include_messages: true }).catch((error) => {
@@ -75,16 +75,19 @@ export async function queuePage({ name, tab, query }) {
   });
   const { queue } = described;
   const may = await api.rights({ topic: queue.topic });
-  const mayRead = may.has("Consume") && !queue.is_exclusive;
+  /** Only its own connection may read, purge or delete an exclusive queue. @param {string} right */
+  const mayUse = (right) => may.has(right) && !queue.is_exclusive;
+  // Moving dead letters back also writes to the queues in which they failed.
+  const mayRedrive = mayUse("Consume") && mayAnywhere.has("Produce");
   const hasLetters = described.dead_letters.some((letter) => letter.queue === name);
   const isBlocked = Number(queue.blocked) > 0;
   return [
     heading(name,
       may.has("Produce") && action("Put a message", () => putMessage(name), "primary"),
-      mayRead && hasLetters && action("Move dead letters back", () => redrive(queue)),
-      mayRead && action("Purge", () => purgeQueue(queue), "danger"),
-      may.has("DeleteTopic") && action("Delete", () => deleteQueue(queue), "danger")),
-    tabs({ "": "Summary", messages: mayRead && "Messages" }),
+      mayRedrive && hasLetters && action("Move dead letters back", () => redrive(queue)),
+      mayUse("DeleteRecords") && action("Purge", () => purgeQueue(queue), "danger"),
+      mayUse("DeleteTopic") && action("Delete", () => deleteQueue(queue), "danger")),
+    tabs({ "": "Summary", messages: mayUse("Consume") && "Messages" }),
     queue.error && callout("bad", queue.error.message),
     isBlocked && callout("warn", `Up to ${count(queue.blocked)} more messages wait behind an open transaction`),
     missing && callout("warn", "Consumers, held messages and dead letters cannot be listed now", missing),

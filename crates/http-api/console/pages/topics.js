@@ -58,7 +58,7 @@ function fittingOnPage(topics) {
 
 /** @param {Api.DeletedTopic[]} topics @param {Set<string>} may */
 function deletedCard(topics, may) {
-  const mayRestore = may.has("DeleteTopic");
+  const mayRestore = may.has("DeleteTopic") && may.has("CreateTopic");
   return card("Deleted topics", table(topics, [
     ["Topic", ({ name }) => name],
     ["Deleted", ({ deleted_at_ms }) => ago(deleted_at_ms)],
