@@ -85,6 +85,30 @@ fn every_source_file_starts_with_its_purpose() {
     assert!(found.is_empty(), "these files do not start with //!:\n  {}", found.join("\n  "));
 }
 
+/// No formatter runs on the console.
+#[test]
+fn every_file_of_the_console_starts_with_its_purpose_and_has_no_long_line() {
+    const WIDTH_MAX: usize = 120;
+    let console = root().join("crates/http-api/console");
+    let mut wrong = Vec::new();
+    for (extension, comment) in [("js", "// "), ("css", "/* ")] {
+        let paths = files_with_extension(&console, extension);
+        assert!(!paths.is_empty(), "the console has moved");
+        for path in paths {
+            let text = fs::read_to_string(&path).expect("it was just listed");
+            if !text.starts_with(comment) {
+                wrong.push(format!("{}: no opening comment", path.display()));
+            }
+            for (line, number) in text.lines().zip(1..) {
+                if line.chars().count() > WIDTH_MAX {
+                    wrong.push(format!("{}:{number}: more than {WIDTH_MAX} characters", path.display()));
+                }
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "in the console:\n  {}", wrong.join("\n  "));
+}
+
 #[test]
 fn every_package_inherits_lints_and_fields_from_the_workspace() {
     let workspace = Workspace::read().expect("cargo describes the workspace");
