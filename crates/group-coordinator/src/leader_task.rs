@@ -199,7 +199,9 @@ impl<R: Replica> LeaderTask<R> {
                 },
                 () = sleep_until(due), if decides => Event::Due,
                 Ok(()) = changes.changed(), if decides => Event::TopicsChanged,
-                refreshed = &mut refreshing, if decides && !leadership.is_catalog_current => Event::Refreshed(refreshed),
+                refreshed = &mut refreshing, if decides && !leadership.is_catalog_current => {
+                    Event::Refreshed(refreshed)
+                }
                 job = self.jobs.recv(), if decides => match job {
                     Some(job) => Event::Asked(job),
                     None => return,

@@ -37,7 +37,9 @@ fn generate() -> Value {
         "paths": paths,
         "components": {
             "schemas": schemas.0,
-            "responses": { "Failure": { "description": "The reason for the failure.", "content": json_content(failure) } },
+            "responses": {
+                "Failure": { "description": "The reason for the failure.", "content": json_content(failure) },
+            },
             "securitySchemes": {
                 "password": { "type": "http", "scheme": "basic" },
                 "token": { "type": "http", "scheme": "bearer" },
@@ -91,7 +93,13 @@ impl Schemas {
 
     fn parameter(&mut self, place: &str, name: &str, field: &FieldDescriptor) -> Value {
         let schema = self.field(field);
-        json!({ "name": name, "in": place, "required": place == "path", "description": schema["description"], "schema": schema })
+        json!({
+            "name": name,
+            "in": place,
+            "required": place == "path",
+            "description": schema["description"],
+            "schema": schema,
+        })
     }
 
     fn reference(&mut self, message: &MessageDescriptor) -> Value {
@@ -108,7 +116,8 @@ impl Schemas {
             .filter(includes)
             .map(|field| (field.name().to_owned(), self.field(&field)))
             .collect();
-        json!({ "type": "object", "description": comment(&message.parent_file(), message.path()), "properties": properties })
+        let description = comment(&message.parent_file(), message.path());
+        json!({ "type": "object", "description": description, "properties": properties })
     }
 
     fn field(&mut self, field: &FieldDescriptor) -> Value {

@@ -1,5 +1,5 @@
-//! Follows a topic with server-sent events. An event is a whole page, and its id is the cursor after it, so a client that
-//! resumes neither misses nor repeats a record. The next page is read only when the connection has room for it.
+//! Follows a topic with server-sent events. An event is a whole page, and its id is the cursor after it, so a client
+//! that resumes neither misses nor repeats a record. The next page is read only when the connection has room for it.
 
 use std::convert::Infallible;
 use std::time::Duration;
