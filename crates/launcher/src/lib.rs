@@ -9,5 +9,5 @@ mod node_process;
 mod readiness;
 
 pub use local_cluster::{NodeAddresses, free_address, serve_arguments};
-pub use node_process::{NodeProcess, log_tail};
+pub use node_process::{NodeProcess, log_tail, remove_inherited_settings};
 pub use readiness::{NotReady, is_ready};

@@ -28,16 +28,17 @@ impl NodeProcess {
     /// Returns an error if the log file cannot be opened or the program cannot be run.
     pub fn start(command: &mut Command, log: impl Into<PathBuf>) -> io::Result<Self> {
         let log = log.into();
-        let output = File::options().create(true).append(true).open(&log)?;
-        for (name, _) in
-            std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(SETTING_PREFIX))
-        {
-            if !command.get_envs().any(|(set, _)| set == name) {
-                command.env_remove(name);
-            }
-        }
-        let errors = output.try_clone()?;
-        let child = command.stdin(Stdio::piped()).stdout(output).stderr(errors).spawn()?;
+        Self::start_with_output(command, &log, log.clone())
+    }
+
+    /// Like [`NodeProcess::start`], but appends the standard output to the file `output`.
+    ///
+    /// # Errors
+    /// Returns an error if one of the files cannot be opened or the program cannot be run.
+    pub fn start_with_output(command: &mut Command, output: &Path, log: PathBuf) -> io::Result<Self> {
+        let open = |path: &Path| File::options().create(true).append(true).open(path);
+        remove_inherited_settings(command);
+        let child = command.stdin(Stdio::piped()).stdout(open(output)?).stderr(open(&log)?).spawn()?;
         Ok(Self { child, log })
     }
 
@@ -59,16 +60,17 @@ impl NodeProcess {
         drop(self.child.stdin.take());
     }
 
-    /// Sends the signal `name`, such as `TERM`, to the process, using the `kill` program.
+    /// Sends the signal `name`, such as `TERM`, to the process.
     ///
     /// # Errors
     /// Returns an error if the signal cannot be sent.
     pub fn signal(&self, name: &str) -> io::Result<()> {
-        let status = Command::new("kill").arg(format!("-{name}")).arg(self.id().to_string()).status()?;
+        // Every shell has `kill` built in, but minimal systems lack the program of that name.
+        let status = Command::new("sh").arg("-c").arg(format!("kill -s {name} {}", self.id())).status()?;
         if status.success() {
             Ok(())
         } else {
-            Err(io::Error::other(format!("kill -{name} failed with {status}")))
+            Err(io::Error::other(format!("kill -s {name} failed with {status}")))
         }
     }
 
@@ -89,6 +91,16 @@ impl NodeProcess {
     /// Returns the last lines of the node's log file. See [`log_tail`].
     pub fn log_tail(&self, lines_max: usize) -> String {
         log_tail(&self.log, lines_max)
+    }
+}
+
+/// Keeps `command` from inheriting the `HIGHWATER_*` variables of this process. Those that are set on `command` stay.
+pub fn remove_inherited_settings(command: &mut Command) {
+    for (name, _) in std::env::vars_os() {
+        let is_setting = name.as_encoded_bytes().starts_with(SETTING_PREFIX);
+        if is_setting && !command.get_envs().any(|(set, _)| set == name) {
+            command.env_remove(name);
+        }
     }
 }
 

@@ -8,6 +8,9 @@ use std::fs;
 
 use highwater_house::{Arrows, DependencyKind, Member, Workspace, root};
 
+/// The package in `tests/` that the tests of every crate may use.
+const HARNESS: &str = "harness";
+
 /// Returns true if the dependency rules apply to the package. Packages in `tests/` and `benches/` may use any
 /// crate.
 fn is_layer(member: &Member) -> bool {
@@ -67,6 +70,7 @@ fn tests_of_a_crate_use_only_its_dependencies_and_those_allowed_for_tests() {
     for member in workspace.packages.iter().filter(|member| is_layer(member)) {
         let name = member.short_name();
         let mut allowed = arrows.below(name);
+        allowed.insert(HARNESS.to_owned());
         allowed.extend(arrows.tests.get(name).into_iter().flatten().cloned());
         let found = internal(&workspace, member, |kind| kind == DependencyKind::Dev);
         wrong.extend(found.difference(&allowed).map(|to| format!("{name} ~> {to} is not allowed")));
@@ -76,6 +80,14 @@ fn tests_of_a_crate_use_only_its_dependencies_and_those_allowed_for_tests() {
         "tests use crates that docs/architecture.md does not allow:\n  {}",
         wrong.join("\n  ")
     );
+}
+
+/// Otherwise, the tests of a low layer would have to build the layers above it.
+#[test]
+fn the_harness_depends_on_no_part_of_a_node() {
+    let (workspace, _) = read();
+    let harness = workspace.packages.iter().find(|member| member.short_name() == HARNESS).expect("a member");
+    assert_eq!(internal(&workspace, harness, |_| true), BTreeSet::from(["launcher".to_owned()]));
 }
 
 #[test]

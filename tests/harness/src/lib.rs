@@ -1,0 +1,40 @@
+//! What the tests, the long-running test programs and the benchmarks share.
+//!
+//! | to | use |
+//! | --- | --- |
+//! | wait for a future | [`soon`], [`in_time`] |
+//! | wait for a condition | [`until`]; [`eventually`] if checking it is async; [`wait_for`] without a runtime |
+//! | wait in a program, which returns errors | [`Wait`] |
+//! | run nodes as processes | [`Machines`], [`Process`], and [`run_to_end`] for a start that must be refused |
+//! | see the nodes' logs when a test fails | [`Folder`] |
+//! | choose a port before its listener starts | [`free_address`] |
+//! | call a node's HTTP listener | [`HttpRequest`] |
+//! | make a randomized test repeatable | [`seed`], [`seeds`] |
+//! | leave out what the machine cannot run | [`require!`], [`skip`] |
+//!
+//! The harness never depends on a crate that a node consists of, so the tests of every layer can use it without building
+//! the layers above.
+
+mod folder;
+mod http_request;
+mod machines;
+mod ports;
+mod process;
+mod requirements;
+mod seeding;
+mod waiting;
+
+pub use folder::Folder;
+pub use http_request::{HttpRequest, HttpResponse};
+pub use machines::Machines;
+pub use ports::free_address;
+pub use process::{Process, ProcessError, program, run_to_end};
+pub use requirements::{installed, kafka_jars, skip, skip_outside_ci};
+pub use seeding::{random_seed, seed, seeds};
+pub use waiting::{
+    PATIENCE, TimedOut, Wait, eventually, eventually_some, in_time, soon, until, until_in_no_time,
+    until_within, wait_for, wait_for_some,
+};
+
+/// Number of lines that a failure shows of a log.
+pub const LOG_LINES: usize = 40;
