@@ -103,9 +103,7 @@ async fn timeout_of_an_appended_batch_is_no_duplicate() {
 
 #[tokio::test]
 async fn faults_of_all_kinds_at_drawn_places_lose_and_repeat_nothing() {
-    let seed = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or_else(rand_seed);
-    println!("SEED={seed}");
-    let mut drawn = seed;
+    let mut drawn = highwater_harness::seed();
     let mut draw = |bound: u64| {
         // One step of splitmix64.
         drawn = u64::wrapping_add(drawn, 0x9e37_79b9_7f4a_7c15);
@@ -121,10 +119,6 @@ async fn faults_of_all_kinds_at_drawn_places_lose_and_repeat_nothing() {
     ];
     let faults: Vec<_> = (0..25).map(|_| (draw(70), kinds[usize::try_from(draw(5)).expect("small")])).collect();
     all_arrive_once_in_order(faults).await;
-}
-
-fn rand_seed() -> u64 {
-    highwater_types::Random::next_u64(&highwater_types::SystemRandom)
 }
 
 #[tokio::test]

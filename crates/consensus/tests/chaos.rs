@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_consensus::{ConsensusError, Durability};
+use highwater_harness::seeds;
 use highwater_types::{NodeId, Offset, Random as _};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -61,13 +62,8 @@ fn acked_values_in_page_caches_survive_power_cuts_of_one_node_at_a_time() {
 }
 
 fn run_seeds(durability: Durability) {
-    let seeds: Vec<u64> = match (std::env::var("HIGHWATER_SEED"), std::env::var("HIGHWATER_SEEDS")) {
-        (Ok(seed), _) => vec![seed.parse().unwrap()],
-        (_, Ok(count)) => (1..=count.parse().unwrap()).collect(),
-        _ => (1..=3).collect(),
-    };
     let (mut acked, mut unknown) = (0, 0);
-    for seed in seeds {
+    for seed in seeds(1..4) {
         println!("HIGHWATER_SEED={seed}");
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
         let (a, u) = runtime.unwrap().block_on(run(seed, durability));

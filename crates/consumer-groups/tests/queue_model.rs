@@ -20,10 +20,7 @@ use crate::support::topics;
 
 #[test]
 fn a_queue_behaves_like_its_model() {
-    let variable = |name: &str| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
-    let first = variable("HIGHWATER_SEED");
-    let count = variable("HIGHWATER_SEEDS").unwrap_or(if first.is_some() { 1 } else { 200 });
-    for seed in first.unwrap_or(0)..first.unwrap_or(0) + count {
+    for seed in highwater_harness::seeds(0..200) {
         let run = std::panic::catch_unwind(|| World::new(seed).run());
         assert!(run.is_ok(), "seed {seed} failed; HIGHWATER_SEED={seed} repeats it");
     }

@@ -1,11 +1,11 @@
 //! Tests that Kafka's Java client can read our batches, and that we can read Kafka's, with identical results.
-#![allow(clippy::print_stdout)] // Clippy exempts tests, but not their helpers.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs};
 
 use bytes::Bytes;
+use highwater_harness::{kafka_jars, require};
 use highwater_records::{Batch, BatchBuilder, Compression, Header, split_batches};
 use highwater_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
@@ -62,10 +62,7 @@ fn uncompressed_batches_equal_kafkas_byte_for_byte() {
 
 #[test]
 fn kafka_reads_our_batches_of_every_codec() {
-    let lib = match kafka_lib() {
-        Ok(lib) => lib,
-        Err(reason) => return println!("skipped: {reason}"),
-    };
+    let lib = require!(kafka_jars());
     let dir = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("batches-for-kafka");
     fs::create_dir_all(&dir).unwrap();
     let mut java = Command::new("java");
@@ -83,21 +80,6 @@ fn kafka_reads_our_batches_of_every_codec() {
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "Kafka refuses a batch: {errors}");
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
-}
-
-/// Returns the directory that contains Kafka's JAR files, or the reason for skipping the test.
-fn kafka_lib() -> Result<PathBuf, String> {
-    if Command::new("java").arg("-version").output().is_err() {
-        return Err("java is not installed".to_owned());
-    }
-    let lib = match env::var_os("HIGHWATER_KAFKA_LIB") {
-        Some(lib) => PathBuf::from(lib),
-        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/kafka-lib"),
-    };
-    if lib.is_dir() {
-        return Ok(lib);
-    }
-    Err(format!("no Kafka jars in {}: tests/kafka/fetch-jars.sh fetches them", lib.display()))
 }
 
 fn ours() -> Vec<(String, Vec<Batch>)> {

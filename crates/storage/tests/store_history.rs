@@ -5,6 +5,7 @@ use std::error::Error;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_harness::seeds;
 use highwater_records::{BatchBuilder, Compression, Record, split_compacted_batches};
 use highwater_storage::disk::{Disk as _, SimDisk};
 use highwater_storage::history::{Cleanliness, HistoryChunk, HistoryCopy, HistoryError, Pass, PassPlan};
@@ -186,7 +187,7 @@ fn table(records: &[Record]) -> Vec<&Record> {
 
 #[test]
 fn exactly_the_newest_records_survive_and_are_found_from_every_offset_time_and_epoch() {
-    for seed in 0..from_environment("HIGHWATER_SEEDS").unwrap_or(25) {
+    for seed in seeds(0..25) {
         in_runtime(async {
             let (mut replica, random, mut terms) = (Replica::new(seed, seed), Seeded::new(!seed), Vec::new());
             let mut plan = replica.plan(false);

@@ -4,14 +4,14 @@
 //! Run `cargo test -p highwater-storage --test storage store_power_cuts::`. By default, this causes about 2000 crashes.
 //! These environment variables control the test:
 //!
-//! - `HIGHWATER_SEED=n` replays one seed. A failure prints its seed.
+//! - `HIGHWATER_SEED=n` replays one seed, or is the first of several. A failure prints its seed.
 //! - `HIGHWATER_SEEDS=20000` sets the number of seeds. A thousand seeds cause 9000 crashes and take about a
 //!   minute in a debug build.
-//! - `HIGHWATER_FIRST_SEED=n` sets the first seed.
 //! - `HIGHWATER_TRACE=1` prints every step.
 #![allow(clippy::print_stdout, reason = "a test says what it saw")]
 
-use crate::support::from_environment;
+use highwater_harness::seeds;
+
 use crate::support::model::Death;
 use crate::support::workload::Workload;
 
@@ -46,13 +46,7 @@ fn run(seed: u64) -> (u64, u64) {
 
 #[test]
 fn whatever_was_promised_is_there_after_any_crash() {
-    let seeds = match from_environment("HIGHWATER_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => {
-            let first = from_environment("HIGHWATER_FIRST_SEED").unwrap_or(0);
-            first..first + from_environment("HIGHWATER_SEEDS").unwrap_or(SEEDS)
-        }
-    };
+    let seeds = seeds(0..SEEDS);
     let count = seeds.end - seeds.start;
     let (crashes, direct_bytes) = seeds.map(run).fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     println!("{crashes} crashes in {count} seeds, with {direct_bytes} bytes of direct writes");

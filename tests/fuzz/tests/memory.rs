@@ -1,9 +1,7 @@
 //! Checks that a request on the Kafka port cannot make the node allocate much more memory than the request is long. The test
 //! counts the allocations of its process, so no other test may run in the same process.
-#![allow(clippy::unwrap_used)] // The helpers are test code too.
 
 use std::alloc::System;
-use std::env;
 
 use highwater_fuzz::kafka::{kafka_request, request_seeds};
 use highwater_fuzz::mutation::{SeededRandom, mutate};
@@ -20,7 +18,7 @@ const BYTES_MIN: usize = 64 << 10;
 
 #[test]
 fn decoding_a_request_takes_memory_in_proportion_to_its_length() {
-    let seed = env::var("HIGHWATER_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let seed = highwater_harness::seed();
     let seeds = request_seeds();
     for case in 0..CASES {
         let input = mutate(&seeds, &mut SeededRandom::new(seed, case));

@@ -1,7 +1,6 @@
 //! Runs every fuzz target on thousands of mutated inputs.
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // The helpers are test code too.
 
-use std::time::{SystemTime, UNIX_EPOCH};
 use std::{env, fs, thread};
 
 use highwater_fuzz::mutation::{SeededRandom, mutate};
@@ -45,9 +44,7 @@ fn run(target: &Target, seed: u64, case: u64, seeds: &[Vec<u8>]) {
 
 #[test]
 fn mutated_input_never_makes_a_parser_panic() {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    let seed = number("HIGHWATER_SEED").unwrap_or(now.as_nanos() as u64);
-    println!("replay with HIGHWATER_SEED={seed}");
+    let seed = highwater_harness::seed();
     for target in TARGETS {
         let seeds = (target.seeds)();
         assert!(!seeds.is_empty(), "{} has seeds", target.name);

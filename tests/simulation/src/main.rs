@@ -2,7 +2,7 @@
 //! connections, with injected faults. A run depends only on its seed, and every promise is checked.
 //!
 //! ```text
-//! cargo run -p simulation -- --seeds 100                       seeds 1 to 100
+//! cargo run -p simulation -- --seeds 100                       100 seeds, from a random one
 //! cargo run -p simulation -- --seed 42                         seed 42 again
 //! cargo run -p simulation -- --seeds 100 --classic-group       the same with a group of Kafka's clients
 //! cargo run -p simulation -- --seeds 100 --only-queue          little else than workers of a queue
@@ -40,6 +40,8 @@ mod trace;
 use std::process::ExitCode;
 
 use clap::Parser;
+use clap::builder::ArgPredicate;
+use highwater_harness::random_seed;
 
 use crate::clients::mix::stubs::StubLoad;
 use crate::faults::FaultKind;
@@ -53,8 +55,9 @@ struct Arguments {
     /// Number of seeds to run.
     #[arg(long, default_value_t = 1)]
     seeds: u64,
-    /// The first seed.
-    #[arg(long, default_value_t = 1)]
+    /// The first seed. The default is a random one, or 1 with `--mutant`, whose results are compared between runs.
+    #[arg(long, default_value_t = random_seed(), hide_default_value = true)]
+    #[arg(default_value_if("mutant", ArgPredicate::IsPresent, "1"))]
     seed: u64,
     /// Number of seeds that run at the same time. The default is the number of CPUs.
     #[arg(long)]

@@ -1,6 +1,7 @@
 //! A short simulation that runs on every change. For longer runs, see `tests/simulation/README.md`.
 //!
-//! `HIGHWATER_MINUTES=n` sets the duration in minutes, and `HIGHWATER_SEED=n` sets the first seed.
+//! `HIGHWATER_SEED` and `HIGHWATER_SEEDS` choose the seeds of the run with the default options. The other runs always
+//! have the same seeds.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a failed test shows the output")]
 
@@ -32,9 +33,9 @@ fn a_seed_repeats_its_trace_and_another_seed_has_another_one() {
 
 #[test]
 fn a_cluster_loses_no_acknowledged_record_under_faults_and_heals() {
-    let minutes = env::var("HIGHWATER_MINUTES").unwrap_or_else(|_| "1".to_owned());
-    let seed = env::var("HIGHWATER_SEED").unwrap_or_else(|_| "100".to_owned());
-    let output = simulate(&["--seed", &seed, "--seeds", "1000000", "--minutes", &minutes]);
+    let seeds = highwater_harness::seeds(100..108);
+    let (first, count) = (seeds.start.to_string(), (seeds.end - seeds.start).to_string());
+    let output = simulate(&["--seed", &first, "--seeds", &count]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
 }
 

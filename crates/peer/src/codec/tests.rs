@@ -10,7 +10,7 @@ use highwater_consensus::{
 use highwater_records::{BatchBuilder, StampedBatch};
 use highwater_types::{
     Incarnation, LeaderEpoch, NodeId, Offset, PartitionId, PartitionIndex, ProcessEpoch, RaftGroupId,
-    RaftIndex, Random, SystemRandom, Term, TimestampMs, TopicId,
+    RaftIndex, Term, TimestampMs, TopicId,
 };
 use uuid::Uuid;
 
@@ -319,12 +319,7 @@ impl SplitAtPayload for Bytes {
 /// A buggy peer can send arbitrary content with a valid checksum.
 #[test]
 fn mutated_metas_with_a_correct_checksum_never_panic() {
-    let seed = match std::env::var("HIGHWATER_SEED") {
-        Ok(seed) => seed.parse().expect("HIGHWATER_SEED is a number"),
-        Err(_) => SystemRandom.next_u64(),
-    };
-    println!("replay with HIGHWATER_SEED={seed}");
-    let mut state = seed;
+    let mut state = highwater_harness::seed();
     let mut draw = |end: usize| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) as usize % end

@@ -1,26 +1,20 @@
 //! Test helpers: reproducible random tests, batch descriptions in the format of `golden/Golden.java`, and
 //! recomputed checksums for deliberately corrupted batches.
-#![allow(clippy::print_stdout, reason = "a random test prints its seed")]
 #![allow(dead_code)] // No test binary uses all helpers.
 
 use std::env;
 use std::fmt::Write;
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use highwater_harness::seed;
 use highwater_records::{Batch, BatchBuilder, Compression, Header, Record, RecordsError, field};
 use highwater_types::{TimestampMs, TimestampType};
 use proptest::test_runner::{Config, RngSeed};
 
-/// Returns a test configuration and prints its seed. Set `HIGHWATER_SEED` to replay a run.
+/// Returns a test configuration that follows `HIGHWATER_SEED`.
 pub(crate) fn seeded(cases: u32) -> Config {
-    let seed = match env::var("HIGHWATER_SEED") {
-        Ok(seed) => seed.parse().expect("HIGHWATER_SEED is a number"),
-        Err(_) => SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_nanos() as u64),
-    };
-    println!("replay with HIGHWATER_SEED={seed}");
-    Config { cases, rng_seed: RngSeed::Fixed(seed), failure_persistence: None, ..Config::default() }
+    Config { cases, rng_seed: RngSeed::Fixed(seed()), failure_persistence: None, ..Config::default() }
 }
 
 pub(crate) fn golden_dir() -> PathBuf {

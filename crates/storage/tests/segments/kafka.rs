@@ -1,22 +1,18 @@
 //! Tests that Kafka's `DumpLogSegments` tool can read sealed segments.
 //!
 //! The test requires Java, as well as Kafka's jars in `HIGHWATER_KAFKA_LIB` or `target/kafka-lib`. If either
-//! is missing, the test prints the reason and is skipped.
+//! is missing, the test is skipped.
 
-use std::env;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use highwater_harness::{kafka_jars, require};
 use highwater_types::Offset;
 
 use crate::segments::support::{Bed, Model, Rng, fill};
 
 #[test]
 fn kafka_dump_log_reads_sealed_segments_record_by_record() {
-    let lib = match kafka_lib() {
-        Ok(lib) => lib,
-        Err(reason) => return println!("skipped: {reason}"),
-    };
+    let lib = require!(kafka_jars());
     let mut bed = Bed::real();
     bed.options.segment_bytes = 4000;
     let (log, mut model) = (bed.create(Offset(100)), Model::new(Offset(100)));
@@ -42,16 +38,4 @@ fn kafka_dump_log_reads_sealed_segments_record_by_record() {
     for complaint in ["isvalid: false", "Found", "Mismatches", "Non-"] {
         assert!(!text.contains(complaint), "{text}");
     }
-}
-
-/// Returns the directory with Kafka's jars, or the reason for skipping the test.
-fn kafka_lib() -> Result<PathBuf, String> {
-    if Command::new("java").arg("-version").output().is_err() {
-        return Err("java is not installed".to_owned());
-    }
-    let lib = match env::var_os("HIGHWATER_KAFKA_LIB") {
-        Some(lib) => PathBuf::from(lib),
-        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/kafka-lib"),
-    };
-    if lib.is_dir() { Ok(lib) } else { Err(format!("no Kafka jars in {}", lib.display())) }
 }

@@ -292,8 +292,3 @@ pub fn try_look(log: &Arc<RaftLog>) -> Result<Seen, LogError> {
         entries,
     })
 }
-
-/// Returns the numeric value of an environment variable.
-pub fn from_environment(name: &str) -> Option<u64> {
-    std::env::var(name).ok().and_then(|text| text.parse().ok())
-}
