@@ -10,13 +10,14 @@ use highwater_client::{
     Client, ClientError, CommitMode, GroupConsumer, GroupConsumerConfig, GroupRecord, OffsetCommit,
     RebalanceListener, Revocation, StartPosition, TopicPartition,
 };
+use highwater_harness::in_time;
 use highwater_records::BatchBuilder;
 use highwater_types::{ErrorCode, Offset, PartitionIndex, SystemRandom, TimestampMs, TopicId};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::fake::coordination::Out;
-use crate::fake::{FakeNode, Running, within_a_minute};
+use crate::fake::{FakeNode, Running, until};
 
 const GROUP: &str = "g";
 
@@ -115,21 +116,7 @@ fn join(node: &FakeNode, client: &Client, client_id: &str) -> (GroupConsumer, To
 }
 
 async fn next(consumer: &mut GroupConsumer) -> GroupRecord {
-    within_a_minute(consumer.next()).await.expect("a record")
-}
-
-/// Waits for a condition to become true.
-async fn until(node: &FakeNode, mut is_so: impl FnMut(&FakeNode) -> bool) {
-    within_a_minute(async {
-        loop {
-            let changed = node.changed.notified();
-            if is_so(node) {
-                return;
-            }
-            changed.await;
-        }
-    })
-    .await;
+    in_time(consumer.next()).await.expect("a record")
 }
 
 /// A member that processes records until it is stopped.
@@ -173,7 +160,7 @@ impl Working {
 
     async fn stop(self) -> (GroupConsumer, Told) {
         let _ = self.end.send(());
-        (within_a_minute(self.task).await.expect("it ends"), self.told)
+        (in_time(self.task).await.expect("it ends"), self.told)
     }
 }
 
@@ -210,8 +197,8 @@ async fn a_single_member_reads_everything_and_the_next_one_continues_after_it() 
     let ends = (0..3).map(|p| (p, 15)).collect();
     let read = read_all(&mut consumer, &ends).await;
     assert!(read.values().all(|offsets| *offsets == (0..15).collect::<Vec<_>>()), "{read:?}");
-    within_a_minute(consumer.commit()).await.expect("committed");
-    within_a_minute(consumer.close()).await.expect("closed");
+    in_time(consumer.commit()).await.expect("committed");
+    in_time(consumer.close()).await.expect("closed");
     assert_eq!(told.all(), ["assigned 0 1 2", "revoked 0 1 2"]);
     for partition in 0..3 {
         assert_eq!(committed(&node, partition), Some(15));
@@ -270,7 +257,7 @@ async fn the_partitions_of_a_leaving_member_move_at_once_and_no_record_is_proces
     settled(&node, 2).await;
     let (mut a, _) = a.stop().await;
     a.commit_soon();
-    within_a_minute(a.close()).await.expect("closed");
+    in_time(a.close()).await.expect("closed");
     settled(&node, 1).await;
     for partition in 0..2 {
         append(&node, partition);
@@ -377,10 +364,10 @@ async fn a_member_without_contact_loses_its_partitions_and_cannot_commit() {
     let b = Working::new(&node, &client, "b");
     until(&node, |_| b.of(0).len() + b.of(1).len() == 12).await;
     assert_eq!(told.all(), ["assigned 0 1", "lost 0 1"]);
-    let refused = within_a_minute(a.commit()).await;
+    let refused = in_time(a.commit()).await;
     assert_eq!(refused, Ok(()), "it owns nothing, so there is nothing to commit");
     let offset = OffsetCommit::new(partition(0), Offset(1));
-    let refused = within_a_minute(a.committer().commit(&[offset])).await;
+    let refused = in_time(a.committer().commit(&[offset])).await;
     assert!(matches!(refused, Err(ClientError::NotAssigned { .. })), "{refused:?}");
     assert!(node.state().groups.commits.iter().all(|(who, ..)| who == "b"));
 
@@ -412,7 +399,7 @@ async fn unprocessed_records_are_never_committed() {
         assert_eq!(next(&mut a).await.record.offset, Offset(offset));
     }
     until(&node, |node| committed(node, 0) == Some(7)).await;
-    within_a_minute(a.close()).await.expect("closed");
+    in_time(a.close()).await.expect("closed");
     assert_eq!(committed(&node, 0), Some(7));
     let (mut b, _) = join(&node, &running.client(), "b");
     assert_eq!(next(&mut b).await.record.offset, Offset(7));
@@ -426,10 +413,10 @@ async fn a_batch_counts_as_processed_when_the_next_one_is_asked_for() {
     let (node, running) = filled(1, 2).await;
     let (mut a, _) = join(&node, &running.client(), "a");
     assert_eq!(next(&mut a).await.record.offset, Offset(0));
-    let rest = within_a_minute(a.next_batch()).await.expect("a batch");
+    let rest = in_time(a.next_batch()).await.expect("a batch");
     assert_eq!((rest.records.len(), rest.next_offset), (2, Offset(3)));
     until(&node, |node| committed(node, 0) == Some(1)).await;
-    let batch = within_a_minute(a.next_batch()).await.expect("a batch");
+    let batch = in_time(a.next_batch()).await.expect("a batch");
     assert_eq!((batch.records[0].offset, batch.next_offset), (Offset(3), Offset(6)));
     until(&node, |node| committed(node, 0) == Some(3)).await;
 }
@@ -478,7 +465,7 @@ async fn a_member_goes_on_when_its_node_is_started_again() {
     until(&node, |_| a.of(0).len() + a.of(1).len() == 18).await;
     until(&node, |node| committed(node, 0).max(committed(node, 1)) == Some(9)).await;
     let (consumer, told) = a.stop().await;
-    within_a_minute(consumer.close()).await.expect("closed");
+    in_time(consumer.close()).await.expect("closed");
     assert_eq!(told.all(), ["assigned 0 1", "revoked 0 1"]);
     drop(running);
 }
@@ -497,7 +484,7 @@ async fn paused_partitions_are_skipped_and_a_seek_moves_the_position() {
     assert_eq!(read, BTreeMap::from([(paused, (1..12).collect())]));
     let lag: Vec<_> = a.lag().into_iter().map(|lag| (lag.position, lag.lag)).collect();
     assert_eq!(lag, [(Some(Offset(12)), Some(0)), (Some(Offset(12)), Some(0))]);
-    within_a_minute(a.commit()).await.expect("committed");
+    in_time(a.commit()).await.expect("committed");
     assert_eq!(committed(&node, other), Some(12));
 
     a.seek(&partition(other), StartPosition::Offset(Offset(7))).expect("it is ours");
@@ -506,7 +493,7 @@ async fn paused_partitions_are_skipped_and_a_seek_moves_the_position() {
     until(&node, |node| committed(node, other) == Some(9)).await;
     a.seek(&partition(other), StartPosition::Latest).expect("it is ours");
     let mut grows = tokio::time::interval(Duration::from_millis(5));
-    let read = within_a_minute(async {
+    let read = in_time(async {
         loop {
             tokio::select! {
                 read = a.next_batch() => return read.expect("a batch"),
@@ -530,7 +517,7 @@ async fn without_a_committed_offset_a_member_starts_as_configured_and_commits_th
     let a = Working::with(&node, a, Told::new(&node));
     until(&node, |node| committed(node, 0) == Some(9)).await;
     let (a, _) = a.stop().await;
-    within_a_minute(a.close()).await.expect("closed");
+    in_time(a.close()).await.expect("closed");
     append(&node, 0);
     let mut b = running.client().group_consumer(latest, ()).expect("a consumer");
     assert_eq!(next(&mut b).await.record.offset, Offset(9), "what came between the two is not left out");
@@ -553,7 +540,7 @@ async fn a_static_member_that_restarts_keeps_its_partitions_without_a_rebalance(
     until(&node, |_| a.told.all().len() == 2 && b.told.all().len() == 1).await;
     let (a, told) = a.stop().await;
     let owned = a.assignment();
-    within_a_minute(a.close_for_a_while()).await.expect("closed");
+    in_time(a.close_for_a_while()).await.expect("closed");
     assert!(told.all().last().is_some_and(|line| line.starts_with("revoked")));
     let a = start();
     until(&node, |_| !a.told.all().is_empty()).await;
@@ -567,10 +554,10 @@ async fn a_consumer_that_cannot_join_reports_why() {
     let config = GroupConsumerConfig { group: "x".repeat(250), ..config("a") };
     let mut consumer = running.client().group_consumer(config, ()).expect("a consumer");
     for _ in 0..2 {
-        let error = within_a_minute(consumer.next()).await.expect_err("no such group can be");
+        let error = in_time(consumer.next()).await.expect_err("no such group can be");
         assert_eq!(error.code(), Some(ErrorCode::InvalidRequest));
     }
-    within_a_minute(consumer.close()).await.expect("there is nothing to end");
+    in_time(consumer.close()).await.expect("there is nothing to end");
     let none = running.client().group_consumer(GroupConsumerConfig::new(GROUP, Vec::<String>::new()), ());
     assert!(matches!(none, Err(ClientError::InvalidSetting { name: "topics", .. })));
 }
@@ -580,7 +567,7 @@ async fn commits_continue_after_the_runtime_of_the_first_one_ends() {
     let (_node, running) = filled(1, 1).await;
     let admin = running.client().admin();
     // Open the connection on this test's runtime, which outlives the others.
-    within_a_minute(admin.fetch_offsets(GROUP, &[])).await.expect("nothing yet");
+    in_time(admin.fetch_offsets(GROUP, &[])).await.expect("nothing yet");
     let commit = async |offset| {
         let offsets = [OffsetCommit::new(partition(0), Offset(offset))];
         admin.commit_offsets(GROUP, &offsets).await.expect("answered").remove(0).expect("committed");
@@ -595,7 +582,7 @@ async fn commits_continue_after_the_runtime_of_the_first_one_ends() {
         }
     };
     tokio::task::spawn_blocking(elsewhere).await.expect("no panic").expect("committed");
-    within_a_minute(commit(2)).await;
+    in_time(commit(2)).await;
     let committed = admin.fetch_offsets(GROUP, &[partition(0)]).await.expect("answered");
     assert_eq!(committed[0].offset, Some(Offset(2)));
 }

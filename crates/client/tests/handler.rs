@@ -6,11 +6,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_client::{AfterFailure, ClientError, GroupHandlerConfig, GroupRecord, RecordHandler};
+use highwater_harness::in_time;
 use highwater_records::BatchBuilder;
 use highwater_types::{Offset, TimestampMs};
 use tokio::sync::Semaphore;
 
-use crate::fake::{FakeNode, Running, within_a_minute};
+use crate::fake::{FakeNode, Running, until};
 
 const GROUP: &str = "g";
 
@@ -42,20 +43,6 @@ fn config() -> GroupHandlerConfig {
         commit_interval: Duration::from_millis(5),
         ..GroupHandlerConfig::new(GROUP, ["t"])
     }
-}
-
-/// Waits for a condition to become true.
-async fn until(node: &FakeNode, mut is_so: impl FnMut(&FakeNode) -> bool) {
-    within_a_minute(async {
-        loop {
-            let changed = node.changed.notified();
-            if is_so(node) {
-                return;
-            }
-            changed.await;
-        }
-    })
-    .await;
 }
 
 fn committed(node: &FakeNode) -> Option<i64> {
@@ -172,7 +159,7 @@ async fn keys_are_handled_in_parallel_and_each_in_order() {
         let of_key: Vec<_> = begun.iter().copied().filter(|offset| *offset < 9 && offset % 3 == key).collect();
         assert_eq!(of_key, [key, key + 3, key + 6]);
     }
-    within_a_minute(handler.stop()).await.expect("stopped");
+    in_time(handler.stop()).await.expect("stopped");
 }
 
 #[tokio::test]
@@ -186,7 +173,7 @@ async fn records_after_a_slow_one_are_committed_only_after_it() {
     gate.open(0);
     until(&node, |node| committed(node) == Some(4)).await;
     assert_eq!(gate.seen.lock().expect("no panic").running_max, 2);
-    within_a_minute(handler.stop()).await.expect("stopped");
+    in_time(handler.stop()).await.expect("stopped");
 }
 
 #[tokio::test]
@@ -198,7 +185,7 @@ async fn a_failing_record_is_retried_and_then_skipped_with_a_report() {
     let of_key: Vec<_> = gate.begun().into_iter().filter(|offset| *offset < 2).collect();
     assert_eq!(of_key, [0, 0, 0, 0, 0, 1, 1, 1], "in order, also when it fails");
     assert_eq!((gate.done(), gate.failed.lock().expect("no panic").clone()), (vec![1, 2], vec![0]));
-    within_a_minute(handler.stop()).await.expect("stopped");
+    in_time(handler.stop()).await.expect("stopped");
 }
 
 #[tokio::test]
@@ -206,7 +193,7 @@ async fn a_record_that_may_not_be_skipped_ends_the_handler_and_is_not_committed(
     let (node, running) = filled("ab").await;
     let gate = Gate::new(&node, &[]).failing(&[(1, 5)], AfterFailure::Stop);
     let mut handler = running.client().group_handler(config(), gate.clone()).expect("a handler");
-    let ended = within_a_minute(handler.wait()).await;
+    let ended = in_time(handler.wait()).await;
     let expected = ClientError::HandlerFailed {
         topic: "t".to_owned(),
         partition: 0,
@@ -218,7 +205,7 @@ async fn a_record_that_may_not_be_skipped_ends_the_handler_and_is_not_committed(
     let handler = running.client().group_handler(config(), gate.clone()).expect("a handler");
     until(&node, |node| committed(node) == Some(2)).await;
     assert_eq!(gate.done(), [1]);
-    within_a_minute(handler.stop()).await.expect("stopped");
+    in_time(handler.stop()).await.expect("stopped");
 }
 
 #[tokio::test]
@@ -230,14 +217,14 @@ async fn a_stopping_handler_finishes_started_records_and_starts_no_more() {
     let stopping = tokio::spawn(handler.stop());
     tokio::task::yield_now().await;
     gate.open(0);
-    within_a_minute(stopping).await.expect("no panic").expect("stopped");
+    in_time(stopping).await.expect("no panic").expect("stopped");
     let done = gate.done();
     let first_open = (0..4).find(|offset| !done.contains(offset)).unwrap_or(4);
     assert_eq!(committed(&node), Some(first_open), "{done:?}");
     let rest = Gate::new(&node, &[]);
     let handler = running.client().group_handler(config(), rest.clone()).expect("a handler");
     until(&node, |node| committed(node) == Some(4)).await;
-    within_a_minute(handler.stop()).await.expect("stopped");
+    in_time(handler.stop()).await.expect("stopped");
 }
 
 #[tokio::test]
@@ -283,12 +270,12 @@ async fn a_reassigned_partition_starts_again_while_old_records_are_still_handled
     let committed = |node: &FakeNode, partition| node.state().groups.committed(GROUP, topic, partition);
     until(&node, |node| (0..2).any(|partition| committed(node, partition) == Some(2))).await;
     let went = (0..2).find(|partition| committed(&node, *partition) == Some(2)).expect("one of them");
-    within_a_minute(b.stop()).await.expect("stopped");
+    in_time(b.stop()).await.expect("stopped");
     append(went as usize);
     until(&node, |node| committed(node, went) == Some(4)).await;
     assert_eq!(committed(&node, 1 - went), Some(0), "the other is still being handled");
     ends.add_permits(2);
-    within_a_minute(a.stop()).await.expect("stopped");
+    in_time(a.stop()).await.expect("stopped");
 }
 
 #[tokio::test]
@@ -332,6 +319,6 @@ async fn a_partition_that_goes_to_another_handler_is_finished_and_committed_firs
         let of: Vec<_> = all.iter().filter(|(_, p, _)| *p == partition).map(|(_, _, offset)| *offset).collect();
         assert_eq!(of, [0, 1, 2, 3], "once and in order: {all:?}");
     }
-    within_a_minute(a.stop()).await.expect("stopped");
-    within_a_minute(b.stop()).await.expect("stopped");
+    in_time(a.stop()).await.expect("stopped");
+    in_time(b.stop()).await.expect("stopped");
 }

@@ -8,9 +8,10 @@ use highwater_client::v1::{CreateTopicRequest, DeleteRecordsPartition, DeleteRec
 use highwater_client::{
     Client, ClientConfig, ConsumerConfig, Delivery, Producer, ProducerConfig, ProducerRecord, StartPosition,
 };
+use highwater_harness::in_time;
 use highwater_types::{Offset, PartitionIndex};
 
-use crate::fake::{FakeNode, Fault, Running, within_a_minute};
+use crate::fake::{FakeNode, Fault, Running};
 
 const PARTITIONS: usize = 4;
 /// Number of records per partition.
@@ -33,7 +34,7 @@ fn value(partition: usize, number: usize) -> String {
 async fn send(producer: &Producer, partition: usize, number: usize) -> Delivery {
     let index = Some(PartitionIndex(u32::try_from(partition).expect("small")));
     let record = ProducerRecord { partition: index, ..ProducerRecord::value(value(partition, number)) };
-    within_a_minute(producer.send("t", record)).await.expect("buffered")
+    in_time(producer.send("t", record)).await.expect("buffered")
 }
 
 /// Sends all records. Calls `happen` after every ten records sent to each partition.
@@ -45,13 +46,13 @@ async fn produce_through(client: &Client, mut happen: impl FnMut(usize)) {
             deliveries.push((number, send(&producer, partition, number).await));
         }
         if number % 10 == 9 {
-            within_a_minute(deliveries.pop().expect("sent").1.wait()).await.expect("delivered");
+            in_time(deliveries.pop().expect("sent").1.wait()).await.expect("delivered");
             happen(number / 10);
         }
     }
-    within_a_minute(producer.close()).await.expect("nothing failed");
+    in_time(producer.close()).await.expect("nothing failed");
     for (number, delivery) in deliveries {
-        let delivered = within_a_minute(delivery.wait()).await.expect("acknowledged");
+        let delivered = in_time(delivery.wait()).await.expect("acknowledged");
         assert_eq!(delivered.offset, Offset(i64::try_from(number).expect("small")));
     }
 }
@@ -141,11 +142,11 @@ async fn a_partition_without_a_leader_waits_for_one_while_the_others_go_on() {
     let producer = running[&1].client().producer(small_batches()).expect("a producer");
     let waiting = send(&producer, 0, 0).await;
     for number in 0..RECORDS {
-        within_a_minute(send(&producer, 1, number).await.wait()).await.expect("the other one goes on");
+        in_time(send(&producer, 1, number).await.wait()).await.expect("the other one goes on");
     }
     assert!(node.values(0).is_empty());
     node.lead(0, Some(3));
-    within_a_minute(waiting.wait()).await.expect("delivered");
+    in_time(waiting.wait()).await.expect("delivered");
     assert_eq!(node.values(0), [value(0, 0)]);
 }
 
@@ -186,11 +187,11 @@ async fn a_consumer_reads_each_record_once_through_moves_and_deaths() {
     let (node, mut running) = cluster().await;
     let client = running[&2].client();
     let config = ConsumerConfig { credit_bytes: 2000, ..ConsumerConfig::starting_at(StartPosition::Earliest) };
-    let mut consumer = within_a_minute(client.consumer("t", &[], config)).await.expect("a consumer");
+    let mut consumer = in_time(client.consumer("t", &[], config)).await.expect("a consumer");
     let reader = tokio::spawn(async move {
         let mut read = vec![Vec::new(); PARTITIONS];
         while read.iter().map(Vec::len).sum::<usize>() < PARTITIONS * RECORDS {
-            let batch = within_a_minute(consumer.next_batch()).await.expect("no error").expect("not the end");
+            let batch = in_time(consumer.next_batch()).await.expect("no error").expect("not the end");
             let partition = &mut read[usize::try_from(batch.partition.0).expect("small")];
             for record in batch.records {
                 assert_eq!(record.offset.0, i64::try_from(partition.len()).expect("small"));
@@ -215,7 +216,7 @@ async fn a_consumer_reads_each_record_once_through_moves_and_deaths() {
         }
     })
     .await;
-    let read = within_a_minute(reader).await.expect("read");
+    let read = in_time(reader).await.expect("read");
     for (partition, values) in read.into_iter().enumerate() {
         assert_eq!(values, (0..RECORDS).map(|number| value(partition, number)).collect::<Vec<_>>());
     }
@@ -227,8 +228,7 @@ async fn a_consumer_leaves_an_unresponsive_node_when_there_is_a_new_leader() {
     let client = running[&2].client();
     let config = ConsumerConfig::starting_at(StartPosition::Earliest);
     let first = Some(PartitionIndex(0));
-    let mut consumer =
-        within_a_minute(client.consumer("t", &[PartitionIndex(0)], config)).await.expect("a consumer");
+    let mut consumer = in_time(client.consumer("t", &[PartitionIndex(0)], config)).await.expect("a consumer");
     let producer = client.producer(small_batches()).expect("a producer");
     for number in 0..2 {
         if number == 1 {
@@ -237,10 +237,10 @@ async fn a_consumer_leaves_an_unresponsive_node_when_there_is_a_new_leader() {
             node.lead(0, Some(2));
         }
         let record = ProducerRecord { partition: first, ..ProducerRecord::value(value(0, number)) };
-        drop(within_a_minute(producer.send("t", record)).await.expect("buffered"));
+        drop(in_time(producer.send("t", record)).await.expect("buffered"));
         let mut read = Vec::new();
         while read.is_empty() {
-            let batch = within_a_minute(consumer.next_batch()).await.expect("no error").expect("not the end");
+            let batch = in_time(consumer.next_batch()).await.expect("no error").expect("not the end");
             read.extend(batch.records.iter().map(|record| record.offset));
         }
         assert_eq!(read, [Offset(i64::try_from(number).expect("small"))]);
@@ -255,7 +255,7 @@ async fn a_partition_that_moves_to_another_node_takes_its_share_of_the_credit() 
     node.lead(1, Some(1));
     let both = [PartitionIndex(0), PartitionIndex(1)];
     let config = ConsumerConfig::starting_at(StartPosition::Earliest);
-    let mut consumer = within_a_minute(client.consumer("t", &both, config)).await.expect("a consumer");
+    let mut consumer = in_time(client.consumer("t", &both, config)).await.expect("a consumer");
     let producer = client.producer(small_batches()).expect("a producer");
     // Send several records after the move, because the remaining credit is enough for the first one.
     for (number, partition) in [(0, 0), (1, 1), (2, 1), (3, 1), (4, 1), (5, 1)] {
@@ -264,10 +264,10 @@ async fn a_partition_that_moves_to_another_node_takes_its_share_of_the_credit() 
         }
         let partition = Some(PartitionIndex(partition));
         let record = ProducerRecord { partition, ..ProducerRecord::value(value(0, number)) };
-        drop(within_a_minute(producer.send("t", record)).await.expect("buffered"));
+        drop(in_time(producer.send("t", record)).await.expect("buffered"));
         let mut read = Vec::new();
         while read.is_empty() {
-            let batch = within_a_minute(consumer.next_batch()).await.expect("no error").expect("not the end");
+            let batch = in_time(consumer.next_batch()).await.expect("no error").expect("not the end");
             // The other partition may send an empty batch that reports a new high watermark.
             assert!(Some(batch.partition) == partition || batch.records.is_empty());
             read.extend(batch.records);
@@ -285,12 +285,12 @@ async fn admin_asks_the_leaders_and_follows_them() {
             let leader = (round + u64::try_from(partition).expect("small")) % 3 + 1;
             node.lead(partition, Some(leader));
         }
-        let ends = within_a_minute(client.admin().offsets("t", &partitions, OffsetPlace::Latest)).await;
+        let ends = in_time(client.admin().offsets("t", &partitions, OffsetPlace::Latest)).await;
         assert_eq!(ends, Ok(vec![Some(Offset(0)); 4]));
         let partitions =
             (0..4).map(|partition| DeleteRecordsPartition { partition, before_offset: 0 }).collect();
         let request = DeleteRecordsRequest { topic: "t".to_owned(), partitions, ..Default::default() };
-        let deleted = within_a_minute(client.admin().delete_records(request)).await.expect("deleted");
+        let deleted = in_time(client.admin().delete_records(request)).await.expect("deleted");
         let zero = highwater_client::v1::delete_records_result::Result::LogStartOffset(0);
         assert!(deleted.results.iter().all(|result| result.result == Some(zero.clone())), "{deleted:?}");
     }
@@ -300,9 +300,9 @@ async fn admin_asks_the_leaders_and_follows_them() {
 async fn a_client_reads_its_own_changes_from_nodes_that_are_behind() {
     let (node, running) = cluster().await;
     let admin = running[&1].client().admin();
-    within_a_minute(admin.create_topic(CreateTopicRequest::default())).await.expect("created");
+    in_time(admin.create_topic(CreateTopicRequest::default())).await.expect("created");
     node.state().metadata_lag = [(1, 2), (2, 3), (3, 2)].into();
-    within_a_minute(admin.describe_topic("t", false)).await.expect("described");
+    in_time(admin.describe_topic("t", false)).await.expect("described");
     let state = node.state();
     assert!(state.calls.values().sum::<u64>() >= 3, "it asked until one had caught up: {:?}", state.calls);
     assert!(state.metadata_lag.values().any(|lag| *lag == 0));
@@ -316,7 +316,7 @@ async fn a_hanging_server_is_skipped_by_reads_and_changes() {
     // Only the missing response reveals the hung node, since its connection still works.
     config.request_timeout = Duration::from_secs(60 * 60);
     let admin = Client::with_config(config.clone()).expect("addresses").admin();
-    within_a_minute(admin.describe_topic("t", false)).await.expect("another one answers");
+    in_time(admin.describe_topic("t", false)).await.expect("another one answers");
     let admin = Client::with_config(config).expect("addresses").admin();
-    within_a_minute(admin.create_topic(CreateTopicRequest::default())).await.expect("it went to another one");
+    in_time(admin.create_topic(CreateTopicRequest::default())).await.expect("it went to another one");
 }

@@ -6,9 +6,10 @@ use std::time::Duration;
 use highwater_client::{
     ClientError, Compression, ConsumerConfig, Delivery, Producer, ProducerConfig, ProducerRecord, StartPosition,
 };
+use highwater_harness::{in_time, until};
 use highwater_types::{ErrorCode, Offset, PartitionIndex};
 
-use crate::fake::{FakeNode, Fault, within_a_minute};
+use crate::fake::{FakeNode, Fault};
 
 /// Returns a configuration with one or two records per batch, so that many batches are in flight when a fault
 /// occurs.
@@ -39,8 +40,8 @@ async fn all_arrive_once_in_order(faults: impl IntoIterator<Item = (u64, Fault)>
     let node = FakeNode::with_faults(1, faults);
     let running = node.start().await;
     let producer = running.client().producer(small_batches()).expect("a producer");
-    let deliveries = within_a_minute(send_all(&producer, 200)).await;
-    within_a_minute(producer.flush()).await.expect("all delivered");
+    let deliveries = in_time(send_all(&producer, 200)).await;
+    in_time(producer.flush()).await.expect("all delivered");
     assert_eq!(node.values(0), expected(200));
     for (number, delivery) in deliveries.into_iter().enumerate() {
         let delivered = delivery.await.expect("acknowledged");
@@ -61,10 +62,10 @@ async fn batches_that_had_to_wait_for_others_are_sent_without_a_flush() {
     let node = FakeNode::new(1);
     let running = node.start().await;
     let producer = running.client().producer(small_batches()).expect("a producer");
-    for delivery in within_a_minute(send_all(&producer, 200)).await {
-        within_a_minute(delivery.wait()).await.expect("delivered");
+    for delivery in in_time(send_all(&producer, 200)).await {
+        in_time(delivery.wait()).await.expect("delivered");
     }
-    within_a_minute(producer.flush()).await.expect("there is nothing left to wait for");
+    in_time(producer.flush()).await.expect("there is nothing left to wait for");
     assert_eq!(node.values(0), expected(200));
 }
 
@@ -72,9 +73,9 @@ async fn batches_that_had_to_wait_for_others_are_sent_without_a_flush() {
 async fn a_loop_that_sends_without_waiting_lets_other_tasks_run() {
     let running = FakeNode::new(1).start().await;
     let producer = running.client().producer(ProducerConfig::default()).expect("a producer");
-    within_a_minute(producer.partition_count("t")).await.expect("the metadata");
+    in_time(producer.partition_count("t")).await.expect("the metadata");
     let other = tokio::spawn(async {});
-    within_a_minute(send_all(&producer, 1000)).await;
+    in_time(send_all(&producer, 1000)).await;
     assert!(other.is_finished(), "a thousand records were sent in one go");
 }
 
@@ -132,8 +133,8 @@ async fn batches_fit_a_topic_that_takes_small_ones_alone_whatever_the_codec() {
         let running = node.start().await;
         let config = ProducerConfig { compression, ..ProducerConfig::default() };
         let producer = running.client().producer(config).expect("a producer");
-        within_a_minute(send_all(&producer, 50)).await;
-        within_a_minute(producer.flush()).await.expect("all delivered");
+        in_time(send_all(&producer, 50)).await;
+        in_time(producer.flush()).await.expect("all delivered");
         assert_eq!(node.values(0), expected(50), "{compression:?}");
         assert_eq!(node.state().too_large, 0, "{compression:?}");
     }
@@ -148,8 +149,8 @@ async fn a_topic_whose_limit_is_lowered_meanwhile_gets_every_record_once_in_orde
         let producer = running.client().producer(config).expect("a producer");
         producer.partition_count("t").await.expect("it is known from here on");
         node.state().batch_bytes_max = Some(200);
-        let deliveries = within_a_minute(send_all(&producer, 500)).await;
-        within_a_minute(producer.flush()).await.expect("all delivered");
+        let deliveries = in_time(send_all(&producer, 500)).await;
+        in_time(producer.flush()).await.expect("all delivered");
         assert_eq!(node.values(0), expected(500));
         for (number, delivery) in deliveries.into_iter().enumerate() {
             let delivered = delivery.await.expect("acknowledged");
@@ -158,7 +159,7 @@ async fn a_topic_whose_limit_is_lowered_meanwhile_gets_every_record_once_in_orde
         let refused = node.state().too_large;
         assert!(refused > 0, "the limit was not known");
         send_all(&producer, 500).await;
-        within_a_minute(producer.flush()).await.expect("all delivered");
+        in_time(producer.flush()).await.expect("all delivered");
         assert_eq!(node.state().too_large, refused, "it is known by now");
     }
 }
@@ -168,8 +169,8 @@ async fn a_refused_batch_fails_alone_and_what_follows_goes_on() {
     let node = FakeNode::with_faults(1, [(3, Fault::Refuse(ErrorCode::InvalidTimestamp))]);
     let running = node.start().await;
     let producer = running.client().producer(small_batches()).expect("a producer");
-    let deliveries = within_a_minute(send_all(&producer, 100)).await;
-    let error = within_a_minute(producer.flush()).await.expect_err("one batch was refused");
+    let deliveries = in_time(send_all(&producer, 100)).await;
+    let error = in_time(producer.flush()).await.expect_err("one batch was refused");
     assert_eq!(error.code(), Some(ErrorCode::InvalidTimestamp));
     assert_eq!(producer.flush().await, Ok(()), "a failure is reported once");
     let values = node.values(0);
@@ -199,11 +200,11 @@ async fn a_refusal_of_what_was_appended_before_its_ack_was_lost_leaves_the_outco
     let node = FakeNode::with_faults(1, faults);
     let running = node.start().await;
     let producer = running.client().producer(small_batches()).expect("a producer");
-    let first = within_a_minute(producer.send("t", record(0))).await.expect("buffered");
-    let error = within_a_minute(first.wait()).await.expect_err("refused");
+    let first = in_time(producer.send("t", record(0))).await.expect("buffered");
+    let error = in_time(first.wait()).await.expect_err("refused");
     assert!(matches!(error, ClientError::OutcomeUnknown(_)), "{error}");
-    let second = within_a_minute(producer.send("t", record(1))).await.expect("buffered");
-    within_a_minute(second.wait()).await.expect("delivered");
+    let second = in_time(producer.send("t", record(1))).await.expect("buffered");
+    in_time(second.wait()).await.expect("delivered");
     assert_eq!(node.values(0), expected(2), "the first is there");
 }
 
@@ -222,15 +223,13 @@ async fn a_waiting_producer_reports_what_it_waits_for() {
         FakeNode::with_faults(1, (0..1_000_000).map(|number| (number, Fault::Refuse(ErrorCode::NoSpace))));
     let running = node.start().await;
     let producer = running.client().producer(small_batches()).expect("a producer");
-    let delivery = within_a_minute(producer.send("t", record(0))).await.expect("buffered");
-    within_a_minute(async {
-        while producer.last_error().and_then(|error| error.code()) != Some(ErrorCode::NoSpace) {
-            tokio::task::yield_now().await;
-        }
+    let delivery = in_time(producer.send("t", record(0))).await.expect("buffered");
+    until("the producer reports the error", || {
+        producer.last_error().and_then(|error| error.code()) == Some(ErrorCode::NoSpace)
     })
     .await;
     node.state().produce_faults.clear();
-    within_a_minute(delivery.wait()).await.expect("delivered");
+    in_time(delivery.wait()).await.expect("delivered");
     assert_eq!(producer.last_error(), None);
 }
 
@@ -239,8 +238,8 @@ async fn a_producer_survives_the_restart_of_its_node() {
     let node = FakeNode::with_faults(1, [(20, Fault::LoseAck)]);
     let running = node.start().await;
     let producer = running.client().producer(small_batches()).expect("a producer");
-    let first = within_a_minute(producer.send("t", record(0))).await.expect("buffered");
-    within_a_minute(first.wait()).await.expect("delivered");
+    let first = in_time(producer.send("t", record(0))).await.expect("buffered");
+    in_time(first.wait()).await.expect("delivered");
     let address = running.stop();
     let rest = async {
         for number in 1..200 {
@@ -249,7 +248,7 @@ async fn a_producer_survives_the_restart_of_its_node() {
         producer.flush().await
     };
     let restart = async { node.start_at(address).await };
-    let (flushed, _running) = within_a_minute(async { tokio::join!(rest, restart) }).await;
+    let (flushed, _running) = in_time(async { tokio::join!(rest, restart) }).await;
     flushed.expect("all delivered");
     assert_eq!(node.values(0), expected(200));
 }
@@ -260,13 +259,13 @@ async fn records_fail_after_the_delivery_timeout_if_no_node_is_reachable() {
     let running = node.start().await;
     let config = ProducerConfig { delivery_timeout: Duration::from_millis(300), ..small_batches() };
     let producer = running.client().producer(config).expect("a producer");
-    let first = within_a_minute(producer.send("t", record(0))).await.expect("buffered");
-    within_a_minute(first.wait()).await.expect("delivered");
+    let first = in_time(producer.send("t", record(0))).await.expect("buffered");
+    in_time(first.wait()).await.expect("delivered");
     // Break the stream during the next request, and stop the node, so that nothing responds to the retries.
     node.state().produce_faults.insert(1, Fault::LoseRequest);
     running.stop();
-    let second = within_a_minute(producer.send("t", record(1))).await.expect("buffered");
-    let error = within_a_minute(second.wait()).await.expect_err("nobody is there");
+    let second = in_time(producer.send("t", record(1))).await.expect("buffered");
+    let error = in_time(second.wait()).await.expect_err("nobody is there");
     assert!(matches!(error, ClientError::DeliveryTimeout { timeout_ms: 300, .. }), "{error}");
     let ClientError::DeliveryTimeout { last_error, .. } = error else { unreachable!() };
     assert!(last_error.is_some_and(|error| matches!(*error, ClientError::Connection { .. })));
@@ -282,22 +281,20 @@ async fn records_wait_if_a_login_is_refused_for_a_moment_and_fail_if_it_stays_re
         state.produce_faults.insert(next, Fault::LoseRequest);
         state.refuses_login = true;
     };
-    let first = within_a_minute(producer.send("t", record(0))).await.expect("buffered");
-    within_a_minute(first.wait()).await.expect("delivered");
+    let first = in_time(producer.send("t", record(0))).await.expect("buffered");
+    in_time(first.wait()).await.expect("delivered");
     break_stream_and_refuse_new_ones();
-    let delayed = within_a_minute(producer.send("t", record(1))).await.expect("buffered");
-    within_a_minute(async {
-        while producer.last_error().and_then(|error| error.code()) != Some(ErrorCode::Unauthenticated) {
-            tokio::task::yield_now().await;
-        }
+    let delayed = in_time(producer.send("t", record(1))).await.expect("buffered");
+    until("the producer reports the error", || {
+        producer.last_error().and_then(|error| error.code()) == Some(ErrorCode::Unauthenticated)
     })
     .await;
     node.state().refuses_login = false;
-    within_a_minute(delayed.wait()).await.expect("delivered");
+    in_time(delayed.wait()).await.expect("delivered");
 
     break_stream_and_refuse_new_ones();
-    let refused = within_a_minute(producer.send("t", record(2))).await.expect("buffered");
-    let error = within_a_minute(refused.wait()).await.expect_err("no node accepts the login");
+    let refused = in_time(producer.send("t", record(2))).await.expect("buffered");
+    let error = in_time(refused.wait()).await.expect_err("no node accepts the login");
     assert_eq!(error.code(), Some(ErrorCode::Unauthenticated), "{error}");
     assert!(error.is_outcome_unknown(), "the node may have stored the record before the stream broke");
 }
@@ -314,13 +311,13 @@ async fn a_full_buffer_makes_senders_wait_and_a_record_beyond_it_is_refused() {
     };
     let producer = running.client().producer(config).expect("a producer");
     let too_large = ProducerRecord::value(vec![0; 5 << 10]);
-    let error = within_a_minute(producer.send("t", too_large)).await.expect_err("larger than the buffer");
+    let error = in_time(producer.send("t", too_large)).await.expect_err("larger than the buffer");
     assert!(matches!(error, ClientError::RecordTooLarge { max: 4096, .. }), "{error}");
     let kilobyte =
         || ProducerRecord { partition: Some(PartitionIndex(0)), ..ProducerRecord::value(vec![0; 1 << 10]) };
     let mut deliveries = Vec::new();
     for _ in 0..3 {
-        deliveries.push(within_a_minute(producer.send("t", kilobyte())).await.expect("buffered"));
+        deliveries.push(in_time(producer.send("t", kilobyte())).await.expect("buffered"));
     }
     // No response is sent, so there is no room for a fourth record until the first one times out.
     let no_room = tokio::time::timeout(Duration::ZERO, producer.send("t", kilobyte())).await;
@@ -330,19 +327,19 @@ async fn a_full_buffer_makes_senders_wait_and_a_record_beyond_it_is_refused() {
         matches!(refused, ClientError::BufferFull { buffer_bytes: 4096 }) && refused.is_retriable(),
         "{refused}"
     );
-    let first = within_a_minute(deliveries.remove(0).wait()).await.expect_err("nobody answered");
+    let first = in_time(deliveries.remove(0).wait()).await.expect_err("nobody answered");
     assert!(matches!(first, ClientError::DeliveryTimeout { outcome_unknown: true, .. }), "{first}");
-    within_a_minute(producer.send("t", kilobyte())).await.expect("room");
+    in_time(producer.send("t", kilobyte())).await.expect("room");
 }
 
 #[tokio::test]
 async fn an_unknown_topic_or_partition_is_an_error_at_once() {
     let running = FakeNode::new(2).start().await;
     let producer = running.client().producer(ProducerConfig::default()).expect("a producer");
-    let error = within_a_minute(producer.send("missing", record(0))).await.expect_err("no such topic");
+    let error = in_time(producer.send("missing", record(0))).await.expect_err("no such topic");
     assert_eq!(error.code(), Some(ErrorCode::UnknownTopicOrPartition));
     let beyond = ProducerRecord { partition: Some(PartitionIndex(2)), ..record(0) };
-    let error = within_a_minute(producer.send("t", beyond)).await.expect_err("no such partition");
+    let error = in_time(producer.send("t", beyond)).await.expect_err("no such partition");
     assert!(matches!(error, ClientError::NoSuchPartition { partition: 2, partitions: 2, .. }), "{error}");
 }
 
@@ -351,11 +348,11 @@ async fn a_topic_that_was_created_again_gets_only_what_is_sent_after_the_first_r
     let node = FakeNode::new(1);
     let running = node.start().await;
     let producer = running.client().producer(small_batches()).expect("a producer");
-    within_a_minute(producer.send("t", record(0)).await.expect("buffered").wait()).await.expect("delivered");
+    in_time(producer.send("t", record(0)).await.expect("buffered").wait()).await.expect("delivered");
     node.state().topic_id = "99999999-2222-4333-8444-555555555555".to_owned();
-    let stale = within_a_minute(producer.send("t", record(1)).await.expect("buffered").wait()).await;
+    let stale = in_time(producer.send("t", record(1)).await.expect("buffered").wait()).await;
     assert_eq!(stale.expect_err("that topic is gone").code(), Some(ErrorCode::UnknownTopicId));
-    within_a_minute(producer.send("t", record(2)).await.expect("buffered").wait()).await.expect("delivered");
+    in_time(producer.send("t", record(2)).await.expect("buffered").wait()).await.expect("delivered");
 }
 
 #[tokio::test]
@@ -366,9 +363,9 @@ async fn keyed_records_keep_their_order_per_key_and_keyless_ones_spread() {
     for number in 0..400 {
         let key = format!("key-{}", number % 10);
         let record = ProducerRecord::key_value(key.clone(), format!("{key}/{number:06}"));
-        within_a_minute(producer.send("t", record)).await.expect("buffered");
+        in_time(producer.send("t", record)).await.expect("buffered");
     }
-    within_a_minute(producer.flush()).await.expect("delivered");
+    in_time(producer.flush()).await.expect("delivered");
     let mut all = Vec::new();
     for partition in 0..4 {
         let values = node.values(partition);
@@ -382,11 +379,9 @@ async fn keyed_records_keep_their_order_per_key_and_keyless_ones_spread() {
     }
     assert_eq!(all.len(), 400);
     for number in 0..200 {
-        within_a_minute(producer.send("t", ProducerRecord::value(format!("{number}"))))
-            .await
-            .expect("buffered");
+        in_time(producer.send("t", ProducerRecord::value(format!("{number}")))).await.expect("buffered");
     }
-    within_a_minute(producer.close()).await.expect("delivered");
+    in_time(producer.close()).await.expect("delivered");
     let used =
         (0..4).filter(|partition| node.values(*partition).iter().any(|value| !value.contains('/'))).count();
     assert!(used > 1, "keyless records went to one partition only");
@@ -401,14 +396,14 @@ async fn what_a_producer_sends_a_consumer_reads() {
     let producer = client.producer(small_batches()).expect("a producer");
     for number in 0..50 {
         let record = ProducerRecord::key_value(format!("{number}"), format!("value-{number}"));
-        within_a_minute(producer.send("t", record)).await.expect("buffered");
+        in_time(producer.send("t", record)).await.expect("buffered");
     }
-    within_a_minute(producer.close()).await.expect("delivered");
+    in_time(producer.close()).await.expect("delivered");
     let config = ConsumerConfig::starting_at(StartPosition::Earliest);
-    let mut consumer = within_a_minute(client.consumer("t", &[], config)).await.expect("a consumer");
+    let mut consumer = in_time(client.consumer("t", &[], config)).await.expect("a consumer");
     let mut read = Vec::new();
     while read.len() < 50 {
-        let batch = within_a_minute(consumer.next_batch()).await.expect("no error").expect("not the end");
+        let batch = in_time(consumer.next_batch()).await.expect("no error").expect("not the end");
         read.extend(batch.records.into_iter().map(|record| record.value.expect("a value").to_vec()));
     }
     read.sort();

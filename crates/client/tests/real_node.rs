@@ -1,7 +1,6 @@
 //! Tests producers, consumers and the admin API as applications use them, against a complete in-process node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,21 +10,18 @@ use highwater_client::{
     GroupConsumerConfig, NewTopic, Offset, PartitionIndex, Producer, ProducerConfig, ProducerRecord,
     StartPosition, SystemClock, TimestampMs, partition_for_key,
 };
+use highwater_harness::in_time;
 use highwater_server::EmbeddedNode;
 use tokio_stream::StreamExt as _;
 
-const TOPIC: &str = "orders";
+use crate::embedded_node;
 
-/// Fails the test if the future hangs.
-async fn soon<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(60), future).await.expect("done within a minute")
-}
+const TOPIC: &str = "orders";
 
 /// Starts a node with a topic that has this many partitions.
 async fn node(partitions: u32) -> (EmbeddedNode, Client) {
-    let node = soon(EmbeddedNode::in_memory()).await.expect("the node starts");
-    let client = Client::in_process(node.dial()).expect("a client");
-    soon(client.admin().create_topic(NewTopic::new(TOPIC).partitions(partitions))).await.expect("created");
+    let (node, client) = embedded_node::start().await;
+    in_time(client.admin().create_topic(NewTopic::new(TOPIC).partitions(partitions))).await.expect("created");
     (node, client)
 }
 
@@ -40,19 +36,19 @@ async fn write(client: &Client, numbers: std::ops::Range<i64>) {
     for number in numbers {
         let timestamp = Some(TimestampMs(now.0 + number * 1000));
         let record = ProducerRecord { partition: Some(PartitionIndex(0)), timestamp, ..record(number) };
-        soon(producer.send(TOPIC, record)).await.expect("buffered");
+        in_time(producer.send(TOPIC, record)).await.expect("buffered");
     }
-    soon(producer.close()).await.expect("delivered");
+    in_time(producer.close()).await.expect("delivered");
 }
 
 async fn consumer(client: &Client) -> Consumer {
     let config = ConsumerConfig::starting_at(StartPosition::Earliest);
-    soon(client.consumer(TOPIC, &[], config)).await.expect("a consumer")
+    in_time(client.consumer(TOPIC, &[], config)).await.expect("a consumer")
 }
 
 /// Returns the offsets of the next `count` records.
 async fn take(consumer: &mut Consumer, count: usize) -> Vec<i64> {
-    let taken: Vec<_> = soon(consumer.records().take(count).collect()).await;
+    let taken: Vec<_> = in_time(consumer.records().take(count).collect()).await;
     taken.into_iter().map(|consumed| consumed.expect("a record").record.offset.0).collect()
 }
 
@@ -61,7 +57,7 @@ async fn records_are_replayed_from_an_offset_a_time_and_the_start() {
     let (_node, client) = node(1).await;
     write(&client, 0..20).await;
     let mut consumer = consumer(&client).await;
-    let first = soon(consumer.next_record()).await.expect("no error").expect("a record").record;
+    let first = in_time(consumer.next_record()).await.expect("no error").expect("a record").record;
     assert_eq!(take(&mut consumer, 19).await, (1..20).collect::<Vec<_>>());
     assert_eq!(consumer.position(PartitionIndex(0)), Some(Offset(20)));
 
@@ -87,7 +83,7 @@ async fn alternating_between_records_and_batches_skips_and_repeats_nothing() {
         let next = offsets.last().expect("some") + 1;
         assert_eq!(consumer.position(PartitionIndex(0)), Some(Offset(next)));
         if next < 100 {
-            let batch = soon(consumer.next_batch()).await.expect("no error").expect("not the end");
+            let batch = in_time(consumer.next_batch()).await.expect("no error").expect("not the end");
             offsets.extend(batch.records.iter().map(|record| record.offset.0));
         }
     }
@@ -103,8 +99,8 @@ async fn a_paused_partition_is_silent_until_it_is_resumed_where_it_was() {
     consumer.pause(PartitionIndex(0)).expect("it has the partition");
     let producer = client.producer(ProducerConfig::default()).expect("a producer");
     let other = ProducerRecord { partition: Some(PartitionIndex(1)), ..record(0) };
-    soon(soon(producer.send(TOPIC, other)).await.expect("buffered").wait()).await.expect("delivered");
-    let next = soon(consumer.next_record()).await.expect("no error").expect("a record");
+    in_time(in_time(producer.send(TOPIC, other)).await.expect("buffered").wait()).await.expect("delivered");
+    let next = in_time(consumer.next_record()).await.expect("no error").expect("a record");
     assert_eq!((next.partition, next.record.offset), (PartitionIndex(1), Offset(0)));
 
     consumer.pause(PartitionIndex(1)).expect("it has the partition");
@@ -121,26 +117,26 @@ async fn a_consumer_of_all_partitions_reads_those_that_are_added_from_their_firs
     let (_node, client) = node(1).await;
     let metadata_age_max = Duration::from_millis(20);
     let config = ConsumerConfig { metadata_age_max, ..ConsumerConfig::starting_at(StartPosition::Latest) };
-    let mut consumer = soon(client.consumer(TOPIC, &[], config)).await.expect("a consumer");
+    let mut consumer = in_time(client.consumer(TOPIC, &[], config)).await.expect("a consumer");
     let more = AddPartitionsRequest { topic: TOPIC.to_owned(), total_partitions: 3, ..Default::default() };
-    soon(client.admin().add_partitions(more)).await.expect("added");
+    in_time(client.admin().add_partitions(more)).await.expect("added");
     let producer = client.producer(ProducerConfig::default()).expect("a producer");
-    assert_eq!(soon(producer.partition_count(TOPIC)).await, Ok(3));
+    assert_eq!(in_time(producer.partition_count(TOPIC)).await, Ok(3));
     let late = ProducerRecord { partition: Some(PartitionIndex(2)), ..record(0) };
-    soon(soon(producer.send(TOPIC, late)).await.expect("buffered").wait()).await.expect("delivered");
-    let next = soon(consumer.next_record()).await.expect("no error").expect("a record");
+    in_time(in_time(producer.send(TOPIC, late)).await.expect("buffered").wait()).await.expect("delivered");
+    let next = in_time(consumer.next_record()).await.expect("no error").expect("a record");
     assert_eq!((next.partition, next.record.offset), (PartitionIndex(2), Offset(0)));
     assert_eq!(consumer.partitions().len(), 3);
 
-    soon(consumer.assign(&[PartitionIndex(1)])).await.expect("assigned");
+    in_time(consumer.assign(&[PartitionIndex(1)])).await.expect("assigned");
     assert_eq!(consumer.partitions(), [PartitionIndex(1)]);
-    let beyond = soon(consumer.assign(&[PartitionIndex(3)])).await.expect_err("no such partition");
+    let beyond = in_time(consumer.assign(&[PartitionIndex(3)])).await.expect_err("no such partition");
     assert!(matches!(beyond, ClientError::NoSuchPartition { partition: 3, .. }), "{beyond}");
 }
 
 /// Retries `try_send` until the record is accepted.
 async fn send_now(producer: &Producer, record: &ProducerRecord) -> Result<(), ClientError> {
-    soon(async {
+    in_time(async {
         loop {
             match producer.try_send(TOPIC, record) {
                 Err(error) if error.is_retriable() => tokio::task::yield_now().await,
@@ -160,9 +156,9 @@ async fn try_send_delivers_what_it_accepts_and_reports_a_missing_topic() {
     for number in 0..50 {
         send_now(&producer, &record(number)).await.expect("buffered");
     }
-    soon(producer.flush()).await.expect("delivered");
+    in_time(producer.flush()).await.expect("delivered");
     assert_eq!(producer.stats().records_acked, 50);
-    let missing = soon(async {
+    let missing = in_time(async {
         loop {
             match producer.try_send("missing", &record(0)) {
                 Err(error) if error.is_retriable() => tokio::task::yield_now().await,
@@ -183,7 +179,7 @@ async fn a_custom_partitioner_decides_unless_the_record_names_its_partition() {
     let config = ProducerConfig { partitioner: Arc::new(by_length), ..ProducerConfig::default() };
     let producer = client.producer(config).expect("a producer");
     let send = async |record: ProducerRecord| {
-        Ok::<_, ClientError>(soon(soon(producer.send(TOPIC, record)).await?.wait()).await?.partition)
+        Ok::<_, ClientError>(in_time(in_time(producer.send(TOPIC, record)).await?.wait()).await?.partition)
     };
     assert_eq!(send(ProducerRecord::key_value("key", "abc")).await, Ok(PartitionIndex(3)));
     let named = ProducerRecord { partition: Some(PartitionIndex(0)), ..ProducerRecord::value("abc") };
@@ -202,17 +198,17 @@ async fn records_of_every_codec_come_back_as_they_were_sent() {
         for number in 0..100 {
             let key = format!("{}-{number}", compression.name());
             let value = format!("{key} ").repeat(20);
-            soon(producer.send(TOPIC, ProducerRecord::key_value(key.clone(), value.clone())))
+            in_time(producer.send(TOPIC, ProducerRecord::key_value(key.clone(), value.clone())))
                 .await
                 .expect("buffered");
             sent.insert((key.into_bytes(), value.into_bytes()));
         }
-        soon(producer.close()).await.expect("delivered");
+        in_time(producer.close()).await.expect("delivered");
     }
     let mut consumer = consumer(&client).await;
     let mut read = BTreeMap::new();
     while read.len() < sent.len() {
-        let next = soon(consumer.next_record()).await.expect("no error").expect("a record");
+        let next = in_time(consumer.next_record()).await.expect("no error").expect("a record");
         let key = next.record.key.expect("a key").to_vec();
         assert_eq!(next.partition, partition_for_key(&key, 5));
         assert!(read.insert(key, next.record.value.expect("a value").to_vec()).is_none(), "repeated");
@@ -225,12 +221,12 @@ async fn a_topic_is_created_once_however_often_that_is_asked_for() {
     let (_node, client) = node(2).await;
     let topic = NewTopic::new("audit").partitions(3).config("retention.ms", "-1");
     let admin = client.admin();
-    assert_eq!(soon(admin.create_topic_if_missing(topic.clone())).await, Ok(true));
-    assert_eq!(soon(admin.create_topic_if_missing(topic)).await, Ok(false));
-    let described = soon(admin.describe_topic("audit", false)).await.expect("described");
+    assert_eq!(in_time(admin.create_topic_if_missing(topic.clone())).await, Ok(true));
+    assert_eq!(in_time(admin.create_topic_if_missing(topic)).await, Ok(false));
+    let described = in_time(admin.describe_topic("audit", false)).await.expect("described");
     assert_eq!(described.partitions.len(), 3);
     let wrong = NewTopic::new("audit-2").config("retention.mss", "1");
-    let error = soon(admin.create_topic_if_missing(wrong)).await.expect_err("no such setting");
+    let error = in_time(admin.create_topic_if_missing(wrong)).await.expect_err("no such setting");
     assert_eq!(error.code(), Some(ErrorCode::InvalidConfig));
 }
 
@@ -240,12 +236,12 @@ async fn a_member_of_a_group_is_a_stream_that_ends_after_the_error_that_ends_it(
     write(&client, 0..5).await;
     let member = client.group_consumer(GroupConsumerConfig::new("readers", [TOPIC]), ()).expect("a member");
     let offsets: Vec<_> =
-        soon(member.take(5).map(|next| next.expect("a record").record.offset.0).collect()).await;
+        in_time(member.take(5).map(|next| next.expect("a record").record.offset.0).collect()).await;
     assert_eq!(offsets, [0, 1, 2, 3, 4]);
 
     let too_long = "x".repeat(300);
     let nobody = client.group_consumer(GroupConsumerConfig::new(too_long, [TOPIC]), ()).expect("a member");
-    let told: Vec<_> = soon(nobody.collect()).await;
+    let told: Vec<_> = in_time(nobody.collect()).await;
     assert_eq!(told.len(), 1, "{told:?}");
     assert!(!told[0].as_ref().expect_err("no such group is possible").is_retriable(), "{told:?}");
 }
@@ -255,11 +251,11 @@ async fn headers_and_timestamps_are_kept() {
     let (_node, client) = node(1).await;
     let producer = client.producer(ProducerConfig::default()).expect("a producer");
     let traced = ProducerRecord::value("an order").header("trace", "abc").header("tenant", "7");
-    soon(soon(producer.send(TOPIC, traced)).await.expect("buffered").wait()).await.expect("delivered");
+    in_time(in_time(producer.send(TOPIC, traced)).await.expect("buffered").wait()).await.expect("delivered");
     let a_minute_ago = std::time::SystemTime::now() - Duration::from_secs(60);
     let config = ConsumerConfig::starting_at(StartPosition::since(a_minute_ago));
-    let mut consumer = soon(client.consumer(TOPIC, &[], config)).await.expect("a consumer");
-    let record = soon(consumer.next_record()).await.expect("no error").expect("a record").record;
+    let mut consumer = in_time(client.consumer(TOPIC, &[], config)).await.expect("a consumer");
+    let record = in_time(consumer.next_record()).await.expect("no error").expect("a record").record;
     let headers: Vec<_> =
         record.headers.iter().map(|header| (header.key_lossy(), header.value.as_deref())).collect();
     assert_eq!(headers, [("trace".into(), Some(&b"abc"[..])), ("tenant".into(), Some(&b"7"[..]))]);
@@ -267,7 +263,7 @@ async fn headers_and_timestamps_are_kept() {
 
 #[tokio::test]
 async fn unlimited_timeouts_work() {
-    let node = soon(EmbeddedNode::in_memory()).await.expect("the node starts");
+    let node = in_time(EmbeddedNode::in_memory()).await.expect("the node starts");
     let ever = Duration::MAX;
     let config = ClientConfig {
         request_timeout: ever,
@@ -276,14 +272,14 @@ async fn unlimited_timeouts_work() {
         ..ClientConfig::in_process(node.dial())
     };
     let client = Client::with_config(config).expect("a client");
-    soon(client.admin().create_topic(NewTopic::new(TOPIC))).await.expect("created");
+    in_time(client.admin().create_topic(NewTopic::new(TOPIC))).await.expect("created");
     let config = ProducerConfig { linger: ever, delivery_timeout: ever, ..ProducerConfig::default() };
     let producer = client.producer(config).expect("a producer");
-    let delivery = soon(producer.send(TOPIC, record(0))).await.expect("buffered");
-    soon(producer.flush()).await.expect("delivered");
-    assert_eq!(soon(delivery.wait()).await.expect("delivered").offset, Offset(0));
+    let delivery = in_time(producer.send(TOPIC, record(0))).await.expect("buffered");
+    in_time(producer.flush()).await.expect("delivered");
+    assert_eq!(in_time(delivery.wait()).await.expect("delivered").offset, Offset(0));
     let start = ConsumerConfig::starting_at(StartPosition::Earliest);
     let config = ConsumerConfig { retry_for: Some(ever), metadata_age_max: ever, ..start };
-    let mut consumer = soon(client.consumer(TOPIC, &[], config)).await.expect("a consumer");
+    let mut consumer = in_time(client.consumer(TOPIC, &[], config)).await.expect("a consumer");
     assert_eq!(take(&mut consumer, 1).await, [0]);
 }

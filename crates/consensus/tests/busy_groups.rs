@@ -4,12 +4,13 @@ use std::ops::Range;
 use std::time::Duration;
 
 use highwater_consensus::{NodeProcess, PeerReply, PeerRequest, VoteRequest};
+use highwater_harness::until_within;
 use highwater_storage::Vote;
 use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
 use tokio::time::{Instant, sleep};
 
 use crate::support::cluster::{Cluster, group_id};
-use crate::support::{NODES, expected, other_than, until};
+use crate::support::{NODES, SERVING, expected, other_than};
 
 const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
@@ -104,7 +105,7 @@ async fn a_follower_that_has_campaigned_after_a_series_still_honors_later_leases
     cluster.isolate(follower);
     sleep(Duration::from_secs(2)).await;
     cluster.heal();
-    until(|| cluster.values(follower) == expected(0..10)).await;
+    until_within(SERVING, "the replica has the values", || cluster.values(follower) == expected(0..10)).await;
     write(&cluster, leader, 10..11, ms(10)).await;
     // No promise stands against the leader's own node, so only the lease can refuse this vote.
     let log = cluster.group(follower).log().clone();

@@ -8,11 +8,12 @@ use highwater_consensus::{
     AppendEntries, ConsensusError, Entry, LogId, NodeProcess, Payload, PeerRequest, RefusedRequest, Vote,
     VoteRequest,
 };
+use highwater_harness::until;
 use highwater_storage::disk::SimDisk;
 use highwater_types::{Offset, ProcessEpoch, Term};
 
 use crate::support::cluster::{Cluster, group_id};
-use crate::support::{NODES, expected, other_than, wait_until};
+use crate::support::{NODES, expected, other_than};
 
 /// Returns the contents of all files.
 fn contents(disk: &SimDisk) -> BTreeMap<String, Vec<u8>> {
@@ -41,7 +42,7 @@ async fn a_replica_with_a_damaged_journal_neither_votes_nor_truncates_while_the_
         for value in values.clone() {
             cluster.produce(leader, value).await.unwrap();
         }
-        wait_until(|| cluster.values(damaged) == expected(0..values.end)).await;
+        until("the replica has the values", || cluster.values(damaged) == expected(0..values.end)).await;
     };
     produce(0..5).await;
     cluster.host(damaged).checkpoint().await.unwrap();
@@ -82,7 +83,7 @@ async fn a_replica_with_a_damaged_journal_neither_votes_nor_truncates_while_the_
     let leader = cluster.leader().await;
     assert_eq!(cluster.produce(leader, 15).await.unwrap(), Offset(15));
     for node in NODES.into_iter().filter(|node| *node != damaged) {
-        wait_until(|| cluster.values(node) == expected(0..16)).await;
+        until("the replica has the values", || cluster.values(node) == expected(0..16)).await;
     }
     assert_eq!((log.vote(), log.bounds()), before);
     assert!(contents(&disk) == evidence, "its files are evidence");

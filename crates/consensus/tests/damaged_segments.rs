@@ -2,11 +2,12 @@
 //! batch, and restores its segments byte for byte with batches from other replicas.
 
 use highwater_consensus::RepairError;
+use highwater_harness::until;
 use highwater_storage::disk::{Disk as _, SimDisk};
 use highwater_types::{NodeId, Offset};
 
 use crate::support::cluster::Cluster;
-use crate::support::{NODES, expected, other_than, wait_until};
+use crate::support::{NODES, expected, other_than};
 
 /// Number of batches, enough to fill one sealed segment and part of the next.
 const BATCHES: u64 = 1500;
@@ -21,7 +22,10 @@ async fn filled(seed: u64) -> (Cluster, NodeId) {
         cluster.produce(leader, value).await.unwrap();
     }
     for node in NODES {
-        wait_until(|| cluster.group(node).log().watermarks().high_watermark() == Offset(BATCHES as i64)).await;
+        until("the batches are committed", || {
+            cluster.group(node).log().watermarks().high_watermark() == Offset(BATCHES as i64)
+        })
+        .await;
         assert!(cluster.group(node).log().segments().unwrap().segments().len() > 1, "one is sealed");
         cluster.host(node).checkpoint().await.unwrap();
     }
@@ -73,7 +77,7 @@ async fn a_damaged_byte_is_repaired_from_the_other_replicas_while_the_group_cont
     }
     cluster.produce(cluster.leader().await, BATCHES).await.unwrap();
     for node in NODES {
-        wait_until(|| cluster.values(node) == expected(0..BATCHES + 1)).await;
+        until("the replica has the values", || cluster.values(node) == expected(0..BATCHES + 1)).await;
     }
 }
 
@@ -102,7 +106,7 @@ async fn a_segment_that_is_missing_or_cut_at_a_start_is_repaired_durably() {
         assert_eq!(cluster.disk(node).read_cached(&files[0]).unwrap(), whole, "durable");
         cluster.start(node).await;
         assert_eq!(damaged(&cluster, node), 0);
-        wait_until(|| cluster.values(node) == expected(0..BATCHES)).await;
+        until("the replica has the values", || cluster.values(node) == expected(0..BATCHES)).await;
     }
 }
 
@@ -157,10 +161,10 @@ async fn a_follower_waits_for_the_repair_of_damaged_batches_on_its_leader() {
     let file = log_files(&disk).remove(0);
     disk.flip_bit(&file, 20_000, 5).unwrap();
     cluster.start(late).await;
-    wait_until(|| damaged(&cluster, leader) == 1).await;
+    until("the damage is found", || damaged(&cluster, leader) == 1).await;
     assert!(cluster.group(leader).status().is_leader, "a damaged batch ends no leader");
     assert_eq!(repair(&cluster, leader).await.unwrap(), 1);
-    wait_until(|| cluster.values(late) == expected(0..BATCHES)).await;
+    until("the replica has the values", || cluster.values(late) == expected(0..BATCHES)).await;
 }
 
 #[tokio::test]

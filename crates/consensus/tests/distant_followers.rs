@@ -4,11 +4,12 @@ use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use highwater_harness::until_within;
 use highwater_types::NodeId;
 use tokio::time::{Instant, sleep};
 
 use crate::support::cluster::Cluster;
-use crate::support::{NODES, expected, until};
+use crate::support::{NODES, SERVING, expected};
 
 const ROUND_TRIP: Duration = Duration::from_millis(20);
 
@@ -40,7 +41,7 @@ async fn write(cluster: &Cluster, leader: NodeId, values: Range<u64>) -> Vec<Dur
 
 async fn until_all_have(cluster: &Cluster, values: Range<u64>) {
     let has_all = || NODES.into_iter().all(|node| cluster.values(node) == expected(values.clone()));
-    until(has_all).await;
+    until_within(SERVING, "every replica has the values", has_all).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,12 +7,13 @@ use futures_util::FutureExt as _;
 use highwater_consensus::{
     AppendEntries, Entry, LogId, NodeProcess, Payload, PeerRequest, RefusedRequest, ReserveError,
 };
+use highwater_harness::until_within;
 use highwater_records::StampedBatch;
 use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
 use tokio::time::sleep;
 
 use crate::support::cluster::{Cluster, group_id};
-use crate::support::{NODES, batch, expected, other_than, until};
+use crate::support::{NODES, SERVING, batch, expected, other_than};
 
 /// Starts three nodes and produces one record. Returns the cluster, the leader and a follower.
 async fn led(seed: u64) -> (Cluster, NodeId, NodeId) {
@@ -36,7 +37,7 @@ fn flipped(value: u64, offset: Offset, term: Term) -> StampedBatch {
 #[tokio::test]
 async fn entries_that_do_not_fit_a_followers_log_are_refused_before_the_append() {
     let (cluster, leader, follower) = led(81).await;
-    until(|| cluster.values(follower) == expected(0..1)).await;
+    until_within(SERVING, "the replica has the values", || cluster.values(follower) == expected(0..1)).await;
     let (host, log) = (cluster.host(follower), cluster.group(follower).log().clone());
     let (bounds, vote) = (log.bounds(), log.vote().unwrap());
     let (last, later) = (bounds.1.unwrap(), Term(vote.term.0 + 1));
@@ -70,14 +71,14 @@ async fn entries_that_do_not_fit_a_followers_log_are_refused_before_the_append()
         "{taken:?}"
     );
     assert_eq!(cluster.produce(leader, 1).await.unwrap(), Offset(1));
-    until(|| cluster.values(follower) == expected(0..2)).await;
+    until_within(SERVING, "the replica has the values", || cluster.values(follower) == expected(0..2)).await;
     assert_eq!(host.failed().now_or_never(), None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_keeps_committed_entries_that_a_later_leader_lacks() {
     let (cluster, _, follower) = led(83).await;
-    until(|| cluster.values(follower) == expected(0..1)).await;
+    until_within(SERVING, "the replica has the values", || cluster.values(follower) == expected(0..1)).await;
     let (host, log) = (cluster.host(follower), cluster.group(follower).log().clone());
     let (bounds, mut vote) = (log.bounds(), log.vote().unwrap());
     vote.term = Term(vote.term.0 + 1);
@@ -111,14 +112,15 @@ async fn a_follower_with_a_full_disk_refuses_entries_and_catches_up_when_there_i
     assert!(log.watermarks().high_watermark() < Offset(VALUES as i64));
     assert_eq!(host.failed().now_or_never(), None);
     cluster.disk(follower).set_capacity(None);
-    until(|| cluster.values(follower) == expected(0..VALUES)).await;
+    until_within(SERVING, "the replica has the values", || cluster.values(follower) == expected(0..VALUES))
+        .await;
     assert_eq!(host.failed().now_or_never(), None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_entry_that_arrives_after_its_commit_index_is_applied_without_another_request() {
     let (cluster, leader, follower) = led(83).await;
-    until(|| cluster.values(follower) == expected(0..1)).await;
+    until_within(SERVING, "the replica has the values", || cluster.values(follower) == expected(0..1)).await;
     cluster.isolate(follower);
     let (host, log) = (cluster.host(follower), cluster.group(follower).log().clone());
     let (vote, last) = (log.vote().unwrap(), log.bounds().1.unwrap());

@@ -12,13 +12,14 @@ use bytes::Bytes;
 use highwater_consensus::{
     ConsensusError, NodeProcess, PeerReply, PeerRequest, Proposal, RaftGroup, Vote, VoteReply, VoteRequest,
 };
+use highwater_harness::until_within;
 use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::support::cluster::{Cluster, group_id};
-use crate::support::{NODES, SERVING, batch, expected, until};
+use crate::support::{NODES, SERVING, batch, expected};
 
 /// Starts three nodes and produces one record. Returns the cluster, the leader and the two followers.
 async fn three(seed: u64) -> (Cluster, NodeId, [NodeId; 2]) {
@@ -56,7 +57,7 @@ async fn a_leader_that_regains_support_in_time_serves_again_and_wakes_waiting_ca
     let before = group.status();
     // The other nodes can still hear the leader, so they support it for a while longer.
     others.into_iter().for_each(|other| cluster.cut(other, leader));
-    until(|| !group.status().is_serving).await;
+    until_within(SERVING, "the leader stops serving", || !group.status().is_serving).await;
     let waits = waiting_for(&group).await;
     cluster.heal();
     goes_on(&cluster, leader, waits).await;
@@ -94,7 +95,7 @@ async fn no_ordered_proposal_overtakes_a_batch_that_was_refused_for_want_of_a_le
     sleep(Duration::from_millis(250)).await;
     let mut refused = group.propose_many(None, proposal(7)).await;
     cluster.heal();
-    until(|| group.status().is_serving).await;
+    until_within(SERVING, "the leader serves", || group.status().is_serving).await;
     // The proposer has not received the error of the first proposal yet, so the next proposals must fail too.
     let mut next = proposal(8);
     next.push(Proposal::InOrder(Bytes::from_static(b"it would stand behind")));
@@ -192,7 +193,7 @@ async fn a_parked_group_sends_nothing_and_accepts_the_next_record_at_once() {
     assert_eq!(cluster.produce(leader, 1).await.unwrap(), Offset(1));
     assert_eq!(cluster.group(leader).status(), before);
     for node in NODES {
-        until(|| cluster.values(node) == expected(0..2)).await;
+        until_within(SERVING, "the replica has the values", || cluster.values(node) == expected(0..2)).await;
     }
 }
 

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use highwater_harness::until;
 use highwater_types::NodeId;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use crate::support::cluster::Cluster;
-use crate::support::{NODES, SERVING, expected, wait_until};
+use crate::support::{NODES, SERVING, expected};
 
 /// Starts three nodes. Returns the leader and the two followers.
 async fn three(cluster: &Cluster) -> (NodeId, NodeId, NodeId) {
@@ -50,18 +51,18 @@ async fn a_successor_that_always_lacks_entries_in_flight_takes_over_under_consta
             })
         })
         .collect();
-    wait_until(|| next.load(Ordering::Relaxed) > 100).await;
+    until("the leader takes values", || next.load(Ordering::Relaxed) > 100).await;
     cluster.group(leader).transfer_leader(successor).await.unwrap();
     assert_eq!(cluster.leader().await, successor);
     let so_far = next.load(Ordering::Relaxed);
-    wait_until(|| next.load(Ordering::Relaxed) > so_far + 100).await;
+    until("the successor takes values", || next.load(Ordering::Relaxed) > so_far + 100).await;
     is_over.store(true, Ordering::Relaxed);
     let mut acked = Vec::new();
     for producer in producers {
         acked.extend(producer.await.unwrap());
     }
     for node in NODES {
-        wait_until(|| {
+        until("the replica has every acknowledged value", || {
             let values = cluster.values(node);
             let once: BTreeSet<&String> = values.iter().collect();
             assert_eq!(once.len(), values.len(), "on node {node} a value is there twice");
@@ -111,7 +112,7 @@ async fn a_late_request_to_take_over_makes_no_second_leader() {
     }
     cluster.heal();
     for node in NODES {
-        wait_until(|| cluster.values(node) == expected(0..100)).await;
+        until("the replica has the values", || cluster.values(node) == expected(0..100)).await;
     }
 }
 
@@ -138,6 +139,6 @@ async fn a_replaced_leader_does_not_serve_on_a_late_acknowledgement() {
     cluster.heal();
     takes(&cluster, cluster.leader().await, 2).await;
     for node in NODES {
-        wait_until(|| cluster.values(node) == expected(0..3)).await;
+        until("the replica has the values", || cluster.values(node) == expected(0..3)).await;
     }
 }

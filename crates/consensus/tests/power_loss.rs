@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_consensus::Durability;
+use highwater_harness::until;
 use highwater_types::{NodeId, Offset};
 use tokio::time::{Instant, sleep};
 
@@ -17,7 +18,7 @@ const B: NodeId = NodeId(2);
 const C: NodeId = NodeId(3);
 const ALL: [NodeId; 3] = [A, B, C];
 /// How long to watch for events that must not happen.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WATCHED_FOR: Duration = Duration::from_secs(20);
 
 async fn cluster(seed: u64) -> Arc<Cluster> {
     println!("seed {seed}");
@@ -26,14 +27,6 @@ async fn cluster(seed: u64) -> Arc<Cluster> {
     let supervised = cluster.clone();
     tokio::spawn(async move { supervised.supervise().await });
     cluster
-}
-
-async fn until(what: &str, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !condition() {
-        assert!(Instant::now() < deadline, "in time: {what}");
-        sleep(Duration::from_millis(20)).await;
-    }
 }
 
 async fn produce(cluster: &Cluster, values: std::ops::Range<u64>) -> BTreeMap<u64, Offset> {
@@ -98,7 +91,7 @@ async fn a_replica_in_doubt_does_not_elect_a_leader_without_the_entries_that_it_
         cluster.isolate(leader);
         cluster.kill(lost);
         cluster.start(lost).await;
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WATCHED_FOR;
         while Instant::now() < deadline {
             for node in [lost, behind] {
                 assert!(
@@ -189,7 +182,7 @@ async fn after_a_power_loss_of_all_nodes_the_group_waits_for_every_replica_and_c
         for node in [A, B] {
             cluster.start(node).await;
         }
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WATCHED_FOR;
         while Instant::now() < deadline {
             assert!(
                 ![A, B].iter().any(|node| cluster.group(*node).status().is_serving),

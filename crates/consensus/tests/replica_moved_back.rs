@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_consensus::{AppendEntries, DesiredMembers, NodeProcess, PeerRequest, ReconcileOutcome};
+use highwater_harness::Wait;
 use highwater_types::{Incarnation, NodeId, Offset, ProcessEpoch};
 use tokio::time::{Instant, sleep};
 
@@ -18,22 +19,22 @@ const B: NodeId = NodeId(2);
 const C: NodeId = NodeId(3);
 const D: NodeId = NodeId(4);
 /// How long to watch for events that must not happen.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WATCHED_FOR: Duration = Duration::from_secs(20);
 /// Number of records. Copying them takes several requests.
 const RECORDS: u64 = 1500;
 /// Artificial delay per request, which lets a test interrupt the copying.
 const REQUEST: Duration = Duration::from_millis(50);
 
-async fn until(what: &str, cluster: &Cluster, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
+/// Waits until a condition holds. A failure describes the cluster.
+async fn reaches(what: &str, cluster: &Cluster, condition: impl Fn() -> bool) {
+    let wait = Wait::new(what).every(Duration::from_millis(5));
     while !condition() {
-        assert!(Instant::now() < deadline, "in time: {what}: {}", cluster.account());
-        sleep(Duration::from_millis(5)).await;
+        wait.pause().await.unwrap_or_else(|error| panic!("{error}: {}", cluster.account()));
     }
 }
 
 async fn never_led_by(cluster: &Cluster, nodes: &[NodeId]) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WATCHED_FOR;
     while Instant::now() < deadline {
         for node in nodes {
             assert!(!cluster.group(*node).status().is_leader, "node {node} leads: {}", cluster.account());
@@ -60,7 +61,7 @@ fn entries(cluster: &Cluster, node: NodeId) -> u64 {
 async fn copy_a_part(cluster: &Cluster, node: NodeId, voters: &[NodeId], most: u64) {
     let leader = cluster.leader().await;
     cluster.slow(leader, node, REQUEST);
-    let partly = until("a part is copied", cluster, || entries(cluster, node) > 0);
+    let partly = reaches("a part is copied", cluster, || entries(cluster, node) > 0);
     tokio::select! {
         () = partly => {}
         _ = cluster.change_voters(voters) => panic!("it was copied as a whole"),
@@ -99,7 +100,7 @@ async fn an_only_replica_that_moved_back_does_not_lead_before_it_has_caught_up()
         assert_eq!(cluster.leader().await, B);
         assert_eq!(cluster.values(B), expected(0..RECORDS));
         cluster.change_voters(&[A]).await;
-        until("it leads", &cluster, || cluster.group(A).status().is_serving).await;
+        reaches("it leads", &cluster, || cluster.group(A).status().is_serving).await;
         assert_eq!(cluster.values(A), expected(0..RECORDS));
         produce(&cluster, RECORDS..RECORDS + 10).await;
     }
@@ -116,7 +117,7 @@ async fn a_replica_that_moved_back_elects_nobody_by_an_old_membership() {
         let leader = cluster.leader().await;
         let [back, behind] =
             [0, 1].map(|place| [A, B, C].into_iter().filter(|node| *node != leader).nth(place).unwrap());
-        until("all have it", &cluster, || cluster.values(behind) == expected(0..RECORDS)).await;
+        reaches("all have it", &cluster, || cluster.values(behind) == expected(0..RECORDS)).await;
         // This replica does not learn that the other one has moved away.
         cluster.isolate(behind);
         cluster.change_voters(&[leader, behind, D]).await;
@@ -137,7 +138,7 @@ async fn a_replica_that_moved_back_elects_nobody_by_an_old_membership() {
         let voters = [leader, behind, back];
         cluster.change_voters(&voters).await;
         for node in voters {
-            until("it has all", &cluster, || cluster.values(node) == expected(0..RECORDS + 100)).await;
+            reaches("it has all", &cluster, || cluster.values(node) == expected(0..RECORDS + 100)).await;
         }
         // The replica that moved back counts toward the majority again.
         cluster.kill(D);
@@ -162,7 +163,7 @@ async fn a_replica_gets_a_new_incarnation_each_time_it_is_placed_again() {
         cluster.place(D).await;
         // Two steps: the replica is added as a learner, then the voters change.
         assert_eq!(cluster.change_voters(&[stay[0], stay[1], D]).await, 2, "round {round}");
-        until("it has all", &cluster, || cluster.values(D) == expected(0..10)).await;
+        reaches("it has all", &cluster, || cluster.values(D) == expected(0..10)).await;
         lives.push(cluster.group(D).log().incarnation());
         if round % 2 == 0 {
             cluster.kill(D);
@@ -203,12 +204,12 @@ async fn a_replica_without_peers_tells_its_leader_that_it_has_another_incarnatio
         cluster.kill(D);
         cluster.heal();
         cluster.start(D).await;
-        let whole = until("it is a voter as who it is", &cluster, || cluster.is_whole());
+        let whole = reaches("it is a voter as who it is", &cluster, || cluster.is_whole());
         tokio::select! {
             () = whole => {}
             () = cluster.supervise() => {}
         }
         produce(&cluster, 3..4).await;
-        until("it has all", &cluster, || cluster.values(D) == expected(0..4)).await;
+        reaches("it has all", &cluster, || cluster.values(D) == expected(0..4)).await;
     }
 }

@@ -8,6 +8,7 @@ use highwater_consensus::{
     ConsensusError, Durability, HostParts, InitialState, Member, NoPeers, Proposal, RaftGroup, RaftHost,
     RaftLogOptions,
 };
+use highwater_harness::until;
 use highwater_storage::directory::{DataDirectory, DirectoryOptions};
 use highwater_storage::disk::{Disk, RealDisk, SimDisk};
 use highwater_storage::{Applied, Applier, Entry, Payload, RestoreError, Store};
@@ -17,7 +18,6 @@ use highwater_types::{
 
 use crate::support::{
     Counter, SERVING, batch, expected, group_options, options, partition, partition_id, small_journal, values,
-    wait_until,
 };
 
 /// The only member of the group.
@@ -132,7 +132,7 @@ async fn a_committed_log_start_frees_segments_and_survives_a_restart() {
     group.propose(Proposal::Control(Bytes::copy_from_slice(&1900_i64.to_le_bytes()))).await.unwrap();
     assert_eq!(group.log().watermarks().log_start(), Offset(1900));
     first.checkpoint().await.unwrap();
-    wait_until(|| group.log().segments().unwrap().segments().len() < before).await;
+    until("segments are deleted", || group.log().segments().unwrap().segments().len() < before).await;
     first.checkpoint().await.unwrap();
     first.shutdown().await.unwrap();
 
@@ -157,7 +157,7 @@ async fn a_group_starts_over_a_damaged_batch_and_serves_the_others() {
     group.propose(Proposal::Control(Bytes::copy_from_slice(&1000_i64.to_le_bytes()))).await.unwrap();
     let before = group.log().segments().unwrap().segments().len();
     first.checkpoint().await.unwrap();
-    wait_until(|| group.log().segments().unwrap().segments().len() < before).await;
+    until("segments are deleted", || group.log().segments().unwrap().segments().len() < before).await;
     let segments = group.log().segments().unwrap().segments();
     first.shutdown().await.unwrap();
 
@@ -196,7 +196,7 @@ async fn the_metadata_log_is_purged_and_its_state_survives() {
             assert_eq!(proposed.response, Bytes::copy_from_slice(&(round * 400 + count + 1).to_le_bytes()));
         }
         host.checkpoint().await.unwrap();
-        wait_until(|| group.log().bounds().0.is_some()).await;
+        until("the log is purged", || group.log().bounds().0.is_some()).await;
         disk.crash();
     }
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_consensus::{Durability, InitialState, Proposal, RaftGroup, RaftLogOptions};
+use highwater_harness::until;
 use highwater_types::{NodeId, Offset, RaftGroupId};
 
 use crate::support::cluster::Cluster;
-use crate::support::{Counter, NODES, SERVING, expected, other_than, wait_until};
+use crate::support::{Counter, NODES, SERVING, expected, other_than};
 
 /// Number of batches, enough to fill more than one segment.
 const ROUND: u64 = 900;
@@ -20,7 +21,7 @@ async fn purge_below(cluster: &Cluster, node: NodeId, offset: u64) {
     let start = Bytes::copy_from_slice(&i64::try_from(offset).unwrap().to_le_bytes());
     group.propose(Proposal::Control(start)).await.unwrap();
     cluster.host(node).checkpoint().await.unwrap();
-    wait_until(|| group.log().bounds().0 > before).await;
+    until("the log is purged", || group.log().bounds().0 > before).await;
 }
 
 /// Returns whether two replicas have the same log, state and membership.
@@ -41,7 +42,7 @@ async fn a_follower_that_missed_a_purge_installs_a_snapshot_and_ends_up_equal() 
     for value in 0..10 {
         cluster.produce(leader, value).await.unwrap();
     }
-    wait_until(|| cluster.values(away) == expected(0..10)).await;
+    until("the replica has the values", || cluster.values(away) == expected(0..10)).await;
     cluster.kill(away);
     for value in 10..ROUND {
         cluster.produce(leader, value).await.unwrap();
@@ -49,7 +50,7 @@ async fn a_follower_that_missed_a_purge_installs_a_snapshot_and_ends_up_equal() 
     purge_below(&cluster, leader, ROUND - 50).await;
     let purged = cluster.group(leader).log().bounds().0;
     cluster.start(away).await;
-    wait_until(|| are_equal(&cluster, leader, away)).await;
+    until("the replicas are equal", || are_equal(&cluster, leader, away)).await;
     assert_eq!(cluster.values(away), expected(ROUND - 50..ROUND));
     let log = cluster.group(away).log().clone();
     assert!(log.bounds().0 >= purged, "it was given the entries one by one");
@@ -60,7 +61,7 @@ async fn a_follower_that_missed_a_purge_installs_a_snapshot_and_ends_up_equal() 
     cluster.host(away).checkpoint().await.unwrap();
     cluster.kill(away);
     cluster.start(away).await;
-    wait_until(|| are_equal(&cluster, leader, away)).await;
+    until("the replicas are equal", || are_equal(&cluster, leader, away)).await;
     assert_eq!(cluster.values(away), expected(ROUND - 50..ROUND + 1));
 }
 
@@ -76,10 +77,10 @@ async fn a_follower_that_installed_a_snapshot_can_lead_and_send_one() {
     }
     purge_below(&cluster, leader, ROUND - 50).await;
     cluster.start(away).await;
-    wait_until(|| are_equal(&cluster, leader, away)).await;
+    until("the replicas are equal", || are_equal(&cluster, leader, away)).await;
     // Now the old leader misses a purge and must install a snapshot from its successor.
     let third = *NODES.iter().find(|node| **node != leader && **node != away).unwrap();
-    wait_until(|| are_equal(&cluster, leader, third)).await;
+    until("the replicas are equal", || are_equal(&cluster, leader, third)).await;
     cluster.kill(leader);
     let successor = cluster.leader_among(|node| node != leader).await;
     let rest = if successor == away { third } else { away };
@@ -88,7 +89,10 @@ async fn a_follower_that_installed_a_snapshot_can_lead_and_send_one() {
     }
     purge_below(&cluster, successor, 2 * ROUND - 50).await;
     cluster.start(leader).await;
-    wait_until(|| are_equal(&cluster, successor, leader) && are_equal(&cluster, successor, rest)).await;
+    until("the replicas are equal", || {
+        are_equal(&cluster, successor, leader) && are_equal(&cluster, successor, rest)
+    })
+    .await;
     assert_eq!(cluster.values(leader), expected(2 * ROUND - 50..2 * ROUND));
 }
 
@@ -111,12 +115,15 @@ async fn a_follower_that_loses_power_during_a_snapshot_install_repeats_it() {
         cluster.start(away).await;
         cluster.disk(away).crash_after_ops(operations);
         cluster.heal();
-        wait_until(|| cluster.disk(away).is_power_cut() || are_equal(&cluster, leader, away)).await;
+        until("the power is cut or the replica is equal", || {
+            cluster.disk(away).is_power_cut() || are_equal(&cluster, leader, away)
+        })
+        .await;
         cluster.kill(away);
         cluster.start(away).await;
         let leader = cluster.leader().await;
         assert_eq!(cluster.group(away).status().quarantined, None, "after {operations} operations");
-        wait_until(|| are_equal(&cluster, leader, away)).await;
+        until("the replicas are equal", || are_equal(&cluster, leader, away)).await;
         assert_eq!(cluster.values(away), expected(next - 50..next), "after {operations} operations");
     }
 }
@@ -130,14 +137,14 @@ async fn an_emptied_replica_installs_a_snapshot_as_a_learner_and_then_votes() {
         cluster.produce(leader, value).await.unwrap();
     }
     let emptied = other_than(leader);
-    wait_until(|| cluster.values(emptied) == expected(0..ROUND)).await;
+    until("the replica has the values", || cluster.values(emptied) == expected(0..ROUND)).await;
     purge_below(&cluster, leader, ROUND - 50).await;
     cluster.wipe(emptied);
     cluster.start(emptied).await;
     // The node with the wiped disk joins as a new member. The snapshot that it receives is older than the
     // membership change that adds it.
     cluster.change_voters(&NODES).await;
-    wait_until(|| are_equal(&cluster, leader, emptied)).await;
+    until("the replicas are equal", || are_equal(&cluster, leader, emptied)).await;
     assert_eq!(cluster.values(emptied), expected(ROUND - 50..ROUND));
     let other = *NODES.iter().find(|node| **node != leader && **node != emptied).unwrap();
     cluster.kill(other);
@@ -192,10 +199,10 @@ async fn a_follower_of_a_group_without_batches_gets_the_whole_state() {
         }
         let before = group.log().bounds().0;
         cluster.host(leader).checkpoint().await.unwrap();
-        wait_until(|| group.log().bounds().0 > before).await;
+        until("the log is purged", || group.log().bounds().0 > before).await;
         cluster.start(away).await;
         let returned = start_metadata(&cluster, away, false).await;
-        wait_until(|| {
+        until("the snapshot is installed", || {
             let (applied, state) = returned.log().snapshot();
             applied >= group.log().bounds().0 && (applied, state) == group.log().snapshot()
         })

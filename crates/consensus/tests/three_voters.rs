@@ -7,10 +7,11 @@ use highwater_consensus::{
     DesiredMembers, NodeProcess, PeerReply, PeerRequest, Proposal, ReconcileOutcome, RefusedRequest,
     TransferLeader, Vote, VoteReply, VoteRequest,
 };
+use highwater_harness::{until, until_within};
 use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
 
 use crate::support::cluster::{Cluster, group_id};
-use crate::support::{NODES, batch, expected, other_than, until, wait_until};
+use crate::support::{NODES, SERVING, batch, expected, other_than};
 
 #[tokio::test]
 async fn acked_records_are_on_every_replica_in_the_same_order() {
@@ -21,7 +22,7 @@ async fn acked_records_are_on_every_replica_in_the_same_order() {
         assert_eq!(cluster.produce(leader, value).await.unwrap(), Offset(value as i64));
     }
     for node in NODES {
-        wait_until(|| cluster.values(node) == expected(0..200)).await;
+        until("the replica has the values", || cluster.values(node) == expected(0..200)).await;
     }
 }
 
@@ -81,7 +82,7 @@ async fn a_dead_leader_is_replaced_and_no_acked_record_is_lost() {
         cluster.start(leader).await;
     }
     for node in NODES {
-        wait_until(|| cluster.values(node) == expected(0..next)).await;
+        until("the replica has the values", || cluster.values(node) == expected(0..next)).await;
     }
 }
 
@@ -107,7 +108,7 @@ async fn an_isolated_leader_commits_nothing_and_truncates_its_entries_when_it_is
     let outcome = tokio::time::timeout(Duration::from_secs(20), handle).await.expect("answered");
     assert!(outcome.is_err(), "{outcome:?}");
     for node in NODES {
-        wait_until(|| cluster.values(node) == expected(0..20)).await;
+        until("the replica has the values", || cluster.values(node) == expected(0..20)).await;
     }
 }
 
@@ -122,7 +123,7 @@ async fn a_minority_that_was_down_catches_up() {
         cluster.produce(leader, value).await.unwrap();
     }
     cluster.start(away).await;
-    wait_until(|| cluster.values(away) == expected(0..500)).await;
+    until("the replica has the values", || cluster.values(away) == expected(0..500)).await;
     assert_eq!(cluster.group(away).log().watermarks().high_watermark(), Offset(500));
 }
 
@@ -139,7 +140,7 @@ async fn without_two_of_three_voters_the_group_stops_until_one_is_back() {
     assert!(!matches!(waiting, Ok(Ok(_))), "acked by a minority: {waiting:?}");
     cluster.start(others[0]).await;
     let leader = cluster.leader().await;
-    wait_until(|| cluster.values(leader).starts_with(&expected(0..1))).await;
+    until("the replica has the values", || cluster.values(leader).starts_with(&expected(0..1))).await;
     let base = cluster.produce(leader, 2).await.unwrap();
     assert!(base >= Offset(1));
 }
@@ -161,7 +162,7 @@ async fn the_leadership_is_transferred_back_and_forth_between_records() {
         assert_eq!(leader, successor);
     }
     for node in NODES {
-        wait_until(|| cluster.values(node) == expected(0..next)).await;
+        until("the replica has the values", || cluster.values(node) == expected(0..next)).await;
     }
 }
 
@@ -192,7 +193,7 @@ async fn a_replica_moves_to_a_new_node_and_the_old_one_is_removed() {
     cluster.start(joining).await;
     let voters: Vec<NodeId> = NODES.into_iter().filter(|node| *node != leaving).chain([joining]).collect();
     cluster.change_voters(&voters).await;
-    wait_until(|| cluster.values(joining) == expected(0..200)).await;
+    until("the replica has the values", || cluster.values(joining) == expected(0..200)).await;
     let status = cluster.group(leader).status();
     assert_eq!(status.voters.len(), 1);
     assert_eq!(status.voters[0], voters.iter().copied().collect());
@@ -221,7 +222,7 @@ async fn a_node_with_an_emptied_disk_rejoins_as_a_learner_and_then_votes() {
     assert_eq!(cluster.group(emptied).log().vote(), None);
     assert_eq!(cluster.group(emptied).log().bounds(), (None, None));
     cluster.change_voters(&NODES).await;
-    wait_until(|| cluster.values(emptied) == expected(0..150)).await;
+    until("the replica has the values", || cluster.values(emptied) == expected(0..150)).await;
     let other = *NODES.iter().find(|node| **node != leader && **node != emptied).unwrap();
     cluster.kill(other);
     assert_eq!(cluster.produce(leader, 150).await.unwrap(), Offset(150));
@@ -241,7 +242,7 @@ async fn a_leader_that_does_not_hear_its_followers_is_replaced() {
     assert!(!cluster.group(old).status().is_serving);
     cluster.heal();
     for node in NODES {
-        wait_until(|| cluster.values(node) == expected(0..2)).await;
+        until("the replica has the values", || cluster.values(node) == expected(0..2)).await;
     }
 }
 
@@ -272,8 +273,9 @@ async fn a_follower_that_restarts_under_a_parked_leader_follows_it_without_an_el
     for follower in NODES.into_iter().filter(|node| *node != leader) {
         cluster.kill(follower);
         cluster.start(follower).await;
-        wait_until(|| cluster.values(follower) == expected(0..10)).await;
-        wait_until(|| cluster.group(follower).status().leader == Some(leader)).await;
+        until("the replica has the values", || cluster.values(follower) == expected(0..10)).await;
+        until("the follower knows the leader", || cluster.group(follower).status().leader == Some(leader))
+            .await;
     }
     assert_eq!(cluster.group(leader).status().term, term);
 }
@@ -313,7 +315,7 @@ async fn a_replica_without_a_log_grants_no_vote() {
     // The leader first copies its log to the replica and then makes the replica a voter.
     let voters: Vec<NodeId> = NODES.into_iter().filter(|node| *node != candidate).chain([blank]).collect();
     cluster.change_voters(&voters).await;
-    wait_until(|| cluster.values(blank) == expected(0..1)).await;
+    until("the replica has the values", || cluster.values(blank) == expected(0..1)).await;
 }
 
 #[tokio::test]
@@ -327,17 +329,17 @@ async fn a_stopped_replica_on_a_reachable_node_is_not_in_sync() {
         let standing = *cluster.group(leader).member_statuses()?.get(&absent)?;
         Some((standing.is_reachable, standing.is_in_sync()))
     };
-    wait_until(|| standing() == Some((true, true))).await;
+    until("the replica is in sync", || standing() == Some((true, true))).await;
     cluster.kill(absent);
-    wait_until(|| standing() == Some((false, false))).await;
+    until("the node is unreachable", || standing() == Some((false, false))).await;
     // The node is up but its replica is not running, as happens when the disk is full.
     cluster.start(absent).await;
     cluster.host(absent).stop_group(group_id()).await;
     cluster.produce(leader, 1).await.unwrap();
-    wait_until(|| standing() == Some((true, false))).await;
+    until("only the replica is missing", || standing() == Some((true, false))).await;
     cluster.kill(absent);
     cluster.start(absent).await;
-    wait_until(|| standing() == Some((true, true))).await;
+    until("the replica is in sync", || standing() == Some((true, true))).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -353,7 +355,7 @@ async fn the_leader_may_fail_as_soon_as_it_calls_a_new_voter_in_sync() {
     let is_in_sync = || cluster.group(leader).member_statuses()?.get(&new).map(|member| member.is_in_sync());
     tokio::select! {
         () = cluster.supervise() => {}
-        () = until(|| is_in_sync() == Some(true)) => {}
+        () = until_within(SERVING, "the new voter is in sync", || is_in_sync() == Some(true)) => {}
     }
     cluster.kill(leader);
     let successor = cluster.leader_among(|node| node != leader).await;
@@ -379,7 +381,7 @@ async fn a_leader_that_is_to_be_removed_serves_until_its_successor_removes_it() 
     cluster.change_voters(&stay).await;
     let successor = cluster.leader().await;
     assert!(stay.contains(&successor));
-    wait_until(|| {
+    until("the old leader is removed", || {
         let status = cluster.group(successor).status();
         status.voters[..] == [stay.iter().copied().collect()] && status.learners.is_empty()
     })

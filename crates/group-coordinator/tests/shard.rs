@@ -10,8 +10,9 @@ use highwater_consumer_groups::{
     CommitRequest, Committer, Epoch, GroupPhase, GroupsError, MemberAnswer, OffsetCommit,
 };
 use highwater_group_coordinator::CoordinatorError;
+use highwater_harness::until_in_no_time;
 use highwater_types::Offset;
-use support::{A, B, FakeLog, FakeTopics, group, heartbeat, join, member, partition, start, topic_id, until};
+use support::{A, B, FakeLog, FakeTopics, group, heartbeat, join, member, partition, start, topic_id};
 use tokio::time::{advance, sleep, timeout};
 
 /// Timeout for requests and wake-ups that should complete promptly.
@@ -64,7 +65,7 @@ async fn requests_are_answered_after_the_commit_and_waiting_ones_share_an_entry(
             tokio::spawn(async move { shard.commit(request).await })
         })
         .collect();
-    until("an entry waits", || log.waiting() == 1).await;
+    until_in_no_time("an entry waits", || log.waiting() == 1).await;
     assert!(asking.iter().all(|asking| !asking.is_finished()));
     log.commit();
     for asked in asking {
@@ -90,9 +91,9 @@ async fn decisions_made_while_an_entry_is_in_flight_follow_it_and_are_answered_i
             tokio::spawn(async move { shard.commit(request).await })
         };
         let first = ask(1);
-        until("an entry waits", || log.waiting() == 1).await;
+        until_in_no_time("an entry waits", || log.waiting() == 1).await;
         let second = ask(2);
-        until("another one waits behind it", || log.waiting() == 2).await;
+        until_in_no_time("another one waits behind it", || log.waiting() == 2).await;
         // This request changes nothing, but depends on an uncommitted entry.
         let (beating, request) = (shard.clone(), heartbeat("m0", &mine));
         let beat = tokio::spawn(async move { beating.heartbeat(request).await });
@@ -132,7 +133,7 @@ async fn requests_that_depend_on_an_entry_are_answered_only_by_the_current_leade
     log.hold();
     let (committing, request) = (shard.clone(), commit(&mine, "m0", 0, 1));
     let committed = tokio::spawn(async move { committing.commit(request).await });
-    until("an entry waits", || log.waiting() == 1).await;
+    until_in_no_time("an entry waits", || log.waiting() == 1).await;
     let (beating, request) = (shard.clone(), heartbeat("m0", &mine));
     let beat = tokio::spawn(async move { beating.heartbeat(request).await });
     for _ in 0..100 {
@@ -184,7 +185,7 @@ async fn requests_to_a_lost_leader_take_effect_once() {
             let shard = shard.clone();
             async move { shard.join(join("m1")).await }
         });
-        until("it waits for the log", || log.waiting() == 1).await;
+        until_in_no_time("it waits for the log", || log.waiting() == 1).await;
         match is_committed {
             true => log.commit_in_silence(),
             false => {
@@ -369,7 +370,7 @@ async fn a_shard_that_is_stopped_answers_at_once() {
         let shard = shard.clone();
         async move { shard.join(join("m0")).await }
     });
-    until("it takes over", || log.waiting() == 1).await;
+    until_in_no_time("it takes over", || log.waiting() == 1).await;
     stopping.cancel();
     assert!(timeout(SOON, asking).await.unwrap().unwrap().is_err());
     assert!(timeout(SOON, shard.join(join("m0"))).await.unwrap().is_err());

@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use highwater_client::{Client, ClientConfig};
+use highwater_harness::in_time;
 use highwater_proto::v1::admin_service_server::AdminServiceServer;
 use highwater_proto::v1::group_service_server::GroupServiceServer;
 use highwater_proto::v1::log_service_server::LogServiceServer;
@@ -150,7 +151,7 @@ impl FakeNode {
     /// Starts the node on its own runtime, so that stopping it breaks all connections, as if its process had
     /// exited.
     pub(crate) async fn start_at(&self, address: SocketAddr) -> Running {
-        let listener = within_a_minute(async {
+        let listener = in_time(async {
             loop {
                 match TcpListener::bind(address).await {
                     Ok(listener) => return listener.into_std().expect("a listener"),
@@ -252,7 +253,16 @@ impl FakeNode {
     }
 }
 
-/// Fails the test if the future hangs.
-pub(crate) async fn within_a_minute<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(60), future).await.expect("done within a minute")
+/// Waits until a condition holds, and looks again whenever the node changes. A failure names the line of the call.
+#[track_caller]
+pub(crate) fn until(node: &FakeNode, mut is_so: impl FnMut(&FakeNode) -> bool) -> impl Future<Output = ()> {
+    in_time(async move {
+        loop {
+            let changed = node.changed.notified();
+            if is_so(node) {
+                return;
+            }
+            changed.await;
+        }
+    })
 }

@@ -12,6 +12,7 @@ use highwater_consensus::{
     PeerRequest, Ping, Pong, Proposal, RaftGroup, RaftHost, ReconcileOutcome, RefusedRequest, ReserveError,
     Transport, TransportError,
 };
+use highwater_harness::{Wait, until};
 use highwater_storage::disk::SimDisk;
 use highwater_storage::{Store, StoreOptions};
 use highwater_types::{
@@ -346,7 +347,7 @@ impl Cluster {
             let held = state.held.get_mut(&(from, to)).expect("they are held back");
             std::iter::from_fn(|| held.pop_front()).any(|answer| answer.send(()).is_ok())
         };
-        super::wait_until(goes).await;
+        until("a response is held back", goes).await;
     }
 
     /// Holds back leadership transfer requests. Their senders get no response.
@@ -547,10 +548,9 @@ impl Cluster {
 
     /// Waits for all replicas to recover on their own.
     pub async fn until_whole(&self) {
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let wait = Wait::new("all replicas are members");
         while !self.is_whole() {
-            assert!(Instant::now() < deadline, "all replicas are members in time: {}", self.account());
-            sleep(Duration::from_millis(20)).await;
+            wait.pause().await.unwrap_or_else(|error| panic!("{error}: {}", self.account()));
         }
     }
 

@@ -16,7 +16,7 @@ use highwater_types::{NodeId, Offset, PartitionId, PartitionIndex, RaftGroupId, 
 
 /// Nodes of a three-node cluster.
 pub const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
-/// Timeout for each wait in the tests.
+/// Time limit for a group to elect a leader or to replicate a value.
 pub const SERVING: Duration = Duration::from_secs(20);
 
 /// Counts applied entries and responds to each with the current count.
@@ -119,23 +119,4 @@ pub fn values(group: &RaftGroup) -> Vec<String> {
 
 pub fn expected(range: std::ops::Range<u64>) -> Vec<String> {
     range.map(|value| format!("value {value:08}")).collect()
-}
-
-pub async fn wait_until(condition: impl Fn() -> bool) {
-    let waited = tokio::time::timeout(SERVING, async {
-        while !condition() {
-            tokio::task::yield_now().await;
-        }
-    });
-    waited.await.expect("the condition holds in time");
-}
-
-/// Like [`wait_until`], but for simulated time, which advances only while all tasks sleep.
-pub async fn until(condition: impl Fn() -> bool) {
-    let waited = tokio::time::timeout(SERVING, async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    });
-    waited.await.expect("the condition holds in time");
 }

@@ -319,14 +319,3 @@ pub(crate) fn heartbeat(name: &str, heard: &MemberAnswer) -> HeartbeatRequest {
         subscription: None,
     }
 }
-
-/// Polls until the condition is met, without advancing the test's clock.
-pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
-    for _ in 0..10_000 {
-        if condition() {
-            return;
-        }
-        tokio::task::yield_now().await;
-    }
-    panic!("not in time: {what}");
-}
