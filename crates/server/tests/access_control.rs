@@ -4,6 +4,7 @@
 use bytes::{Buf as _, BufMut as _, Bytes};
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
+use highwater_harness::{HttpRequest, soon};
 use highwater_kafka_wire::messages::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
@@ -31,8 +32,6 @@ use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::{DESCRIPTORS, v1};
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
@@ -43,7 +42,7 @@ use crate::support::captured_log::CapturedLog;
 use crate::support::kafka_client::KafkaClient;
 use crate::support::own_process::passed_in_own_process;
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
-use crate::support::{self, append, soon};
+use crate::support::{self, append};
 
 const CLERK: Client = Client::User("clerk");
 
@@ -472,18 +471,13 @@ async fn metrics_are_for_users_who_may_describe_the_cluster() {
     let node = SecureNode::start(&[]).await;
     node.set_password("clerk", "s3cret:word").await;
     let scrape = async |authorization: &str| {
-        let address = node.node.node.http_address();
-        let mut stream = TcpStream::connect(address).await.expect("the node listens");
-        let head = format!("GET /metrics HTTP/1.0\r\nauthorization: {authorization}\r\n\r\n");
-        stream.write_all(head.as_bytes()).await.expect("sent");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.expect("text");
-        answer.split(' ').nth(1).expect("a status").to_owned()
+        let request = HttpRequest::get("/metrics").header("authorization", authorization);
+        request.send(node.node.node.http_address()).await.expect("the node responds").status
     };
-    assert_eq!(scrape("Basic Y2xlcms6d3Jvbmc=").await, "401");
-    assert_eq!(scrape("Basic Y2xlcms6czNjcmV0OndvcmQ=").await, "401");
+    assert_eq!(scrape("Basic Y2xlcms6d3Jvbmc=").await, 401);
+    assert_eq!(scrape("Basic Y2xlcms6czNjcmV0OndvcmQ=").await, 401);
     node.allow("clerk", v1::AccessOperation::Describe, v1::ResourceKind::Cluster, "").await;
-    assert_eq!(scrape("Basic Y2xlcms6czNjcmV0OndvcmQ=").await, "200");
+    assert_eq!(scrape("Basic Y2xlcms6czNjcmV0OndvcmQ=").await, 200);
 }
 
 #[tokio::test]
@@ -540,12 +534,8 @@ async fn a_deny_rule_applies_to_a_user_who_logs_in_although_the_node_is_insecure
     amqp.open_channel(1).await;
     assert_eq!(amqp.consume("orders", 0).await, Err(403));
 
-    let address = node.node.node.http_address();
-    let mut stream = TcpStream::connect(address).await.expect("the node listens");
-    let head = format!("GET /v1/topics/orders HTTP/1.0\r\nhost: {address}\r\nauthorization: {header}\r\n\r\n");
-    stream.write_all(head.as_bytes()).await.expect("sent");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.expect("text");
+    let request = HttpRequest::get("/v1/topics/orders").header("authorization", &header);
+    let answer = request.send(node.node.node.http_address()).await.expect("the node responds").body;
     assert!(answer.contains("user clerk has no right"), "{answer}");
 }
 

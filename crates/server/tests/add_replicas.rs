@@ -4,13 +4,14 @@
 use std::time::Duration;
 
 use highwater_client::{Admin, Client, ClientError, OffsetCommit, TopicPartition};
+use highwater_harness::eventually;
 use highwater_proto::v1;
 use highwater_proto::v1::plan_reassignment_request::Goal;
 use highwater_types::{Offset, PartitionIndex};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, append, soon, until_healthy, values, with_kafka};
+use crate::support::{TestNode, append, until_healthy, values, with_kafka};
 
 const GROUPS: &str = "__groups";
 
@@ -34,10 +35,8 @@ async fn add_replicas(admin: &Admin, topic: &str, factor: u32) {
 }
 
 async fn until_moved(admin: &Admin) {
-    soon("all replicas are there", async {
-        while !admin.list_reassignments().await.is_ok_and(|listed| listed.reassignments.is_empty()) {
-            sleep(Duration::from_millis(50)).await;
-        }
+    eventually("all replicas are there", async || {
+        admin.list_reassignments().await.is_ok_and(|listed| listed.reassignments.is_empty())
     })
     .await;
 }
@@ -103,12 +102,7 @@ async fn small_partitions_are_copied_no_faster_than_the_throttle_of_kafkas_tools
         let value = page.lines().find_map(|line| line.strip_prefix("highwater_catch_up_bytes_total "));
         value.expect("the metric").parse::<u64>().expect("a number")
     };
-    soon("the replica gets records", async {
-        while sent().await < 16 * MIB {
-            sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await;
+    eventually("the replica gets records", async || sent().await >= 16 * MIB).await;
     // The node counts a request of up to 4 MiB before it pauses for it.
     assert!(began.elapsed() >= Duration::from_secs(6), "{:?}", began.elapsed());
     let (moving, counted) =

@@ -6,12 +6,13 @@ use std::os::unix::fs::PermissionsExt as _;
 use highwater_client::{
     Client, ClientConfig, ConsumerConfig, NewTopic, ProducerConfig, ProducerRecord, StartPosition,
 };
+use highwater_harness::soon;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
 
+use crate::support::TestNode;
 use crate::support::clusters::leader;
 use crate::support::secure_node::SecureNode;
-use crate::support::{TestNode, soon};
 
 fn client(node: &TestNode) -> Client {
     let address = format!("unix:{}", node.node.data().join("admin.sock").display());

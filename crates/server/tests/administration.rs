@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 use highwater_client::{
     Admin, Client, ClientError, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition,
 };
+use highwater_harness::{eventually, eventually_some, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::plan_reassignment_request::Goal;
-use highwater_server::{Node, NodeConfig, NodeData, NodeEnvironment, NodeFailure};
+use highwater_server::{Node, NodeConfig, NodeFailure};
 use highwater_types::{NodeId, Offset, PartitionIndex};
-use tokio::time::sleep;
 
 use crate::support::gated_disk::{Gate, GatedDisk};
-use crate::support::{TestNode, append, busy_upkeep, code, soon};
+use crate::support::{TestNode, append, busy_upkeep, code};
 
 const TOPIC: &str = "orders";
 const PARTITIONS: u32 = 4;
@@ -42,14 +42,7 @@ async fn start(id: u64, seeds: Vec<String>) -> TestNode {
 
 /// Starts a node on a disk whose syncs the test can block.
 async fn start_gated(id: u64, seeds: Vec<String>) -> (TestNode, Arc<Gate>) {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let (disk, gate) = GatedDisk::new(directory.path());
-    let config = NodeConfig::local(directory.path().join("data")).on_free_ports();
-    let config = busy_upkeep(NodeConfig { node: NodeId(id), seeds, ..config });
-    let parts = NodeEnvironment::machine(&config).await.expect("free ports");
-    let parts = NodeEnvironment { data: NodeData::Disk(Arc::new(disk)), ..parts };
-    let node = soon("it starts", Node::start_with(config, parts)).await.expect("the node starts");
-    (TestNode { node, directory }, gate)
+    TestNode::start_gated(id, seeds, GatedDisk::new).await
 }
 
 fn at(nodes: &[TestNode], id: u64) -> usize {
@@ -61,21 +54,8 @@ fn client(nodes: &[TestNode]) -> Client {
     Client::connect(addresses).expect("addresses")
 }
 
-/// Calls `look` until it returns a value.
-async fn wait_for<T, F: Future<Output = Option<T>>>(what: &str, mut look: impl FnMut() -> F) -> T {
-    soon(what, async {
-        loop {
-            if let Some(found) = look().await {
-                return found;
-            }
-            sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await
-}
-
 async fn healthy(admin: &Admin) -> v1::GetClusterStatusResponse {
-    wait_for("the cluster is healthy", || async {
+    eventually_some("the cluster is healthy", async || {
         admin.cluster_status().await.ok().filter(|status| status.is_healthy)
     })
     .await
@@ -83,7 +63,7 @@ async fn healthy(admin: &Admin) -> v1::GetClusterStatusResponse {
 
 /// Waits until a node's mode change is complete. Returns the node's description.
 async fn done(admin: &Admin, node: u64) -> v1::DescribeNodeResponse {
-    wait_for("the node's mode is carried out", || async {
+    eventually_some("the node's mode is carried out", async || {
         let described = admin.describe_node(NodeId(node)).await.ok()?;
         described.progress.as_ref().is_some_and(|progress| progress.is_done).then_some(described)
     })
@@ -105,7 +85,7 @@ async fn shown(
     admin: &Admin,
     is_so: impl Fn(&v1::PartitionDescription) -> bool,
 ) -> Vec<v1::PartitionDescription> {
-    wait_for("the partitions are shown so", || async {
+    eventually_some("the partitions are shown so", async || {
         let described = partitions(admin).await;
         described.iter().all(&is_so).then_some(described)
     })
@@ -113,9 +93,8 @@ async fn shown(
 }
 
 async fn settled(admin: &Admin) {
-    wait_for("no replica moves any more", || async {
-        let listed = admin.list_reassignments().await.ok()?;
-        listed.reassignments.is_empty().then_some(())
+    eventually("no replica moves any more", async || {
+        admin.list_reassignments().await.is_ok_and(|listed| listed.reassignments.is_empty())
     })
     .await;
 }
@@ -203,7 +182,7 @@ async fn draining_and_removing_a_node_under_load_loses_no_record() {
         let drained = done(&admin, leaving).await;
         let (status, progress) = (drained.node.expect("told"), drained.progress.expect("told"));
         assert_eq!((status.replicas, progress.replicas_left, progress.leaders_left), (0, 0, 0));
-        let status = wait_for("its data is gone", || async {
+        let status = eventually_some("its data is gone", async || {
             let status = admin.describe_node(NodeId(leaving)).await.ok()?.node?;
             status.report.as_ref().is_some_and(|report| report.replicas == 0).then_some(status)
         })
@@ -233,7 +212,7 @@ async fn a_node_that_removes_itself_answers_the_call_before_it_stops() {
     let mut nodes = cluster(4).await;
     for leads in [false, true] {
         let admin = client(&nodes).admin();
-        let status = wait_for("three of those that are there vote", || async {
+        let status = eventually_some("three of those that are there vote", async || {
             let status = healthy(&admin).await;
             let is_there = |voter| nodes.iter().any(|node| node.node.id().0 == voter);
             let voters = &status.metadata_voter_ids;
@@ -274,7 +253,7 @@ async fn a_balance_plan_moves_replicas_to_a_new_node_and_leaders_can_be_transfer
     let admin = client.admin();
     healthy(&admin).await;
     under_load(&client, async {
-        let planned = wait_for("the fourth node is known", || async {
+        let planned = eventually_some("the fourth node is known", async || {
             let planned = admin.plan_reassignment(Goal::Balance(v1::BalanceGoal {})).await.expect("planned");
             (planned.replicas_moved > 0).then_some(planned)
         })
@@ -327,7 +306,7 @@ async fn a_stuck_move_is_reported_and_cancelling_it_restores_the_previous_replic
         .apply_reassignment(v1::ApplyReassignmentRequest { plan, validate_only: false })
         .await
         .expect("applied");
-    let moving = wait_for("it waits for the node that is away", || async {
+    let moving = eventually_some("it waits for the node that is away", async || {
         let listed = admin.list_reassignments().await.ok()?;
         let moving = listed.reassignments.into_iter().next()?;
         moving.waits_for.contains(&format!("node {absent} cannot be reached")).then_some(moving)
@@ -391,7 +370,7 @@ async fn a_node_in_maintenance_does_not_hand_over_to_a_lagging_replica() {
     let plan = admin.plan_reassignment(goal).await.expect("planned").plan;
     let apply = v1::ApplyReassignmentRequest { plan, validate_only: false };
     admin.apply_reassignment(apply).await.expect("applied");
-    wait_for("the first leads", || async {
+    eventually_some("the first leads", async || {
         (partitions(&admin).await[0].leader_node_id == Some(1)).then_some(())
     })
     .await;
@@ -420,7 +399,7 @@ async fn a_dead_metadata_voter_can_be_drained_and_removed_and_is_replaced() {
     let client = client(&nodes);
     let admin = client.admin();
     under_load(&client, async {
-        let (status, node) = wait_for("it is told that it is away", || async {
+        let (status, node) = eventually_some("it is told that it is away", async || {
             let status = admin.cluster_status().await.ok()?;
             let node = status.nodes.iter().find(|node| node.node_id == dead).expect("of the cluster").clone();
             let is_felt = status.under_replicated.as_ref().is_some_and(|problems| problems.count > 0);

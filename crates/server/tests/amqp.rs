@@ -11,6 +11,7 @@ use highwater_amqp_wire::methods::{
 use highwater_amqp_wire::{
     ChannelNumber, FrameWriter, Method, PROTOCOL_HEADER, Properties, ReplyCode, Secret, Table, Value,
 };
+use highwater_harness::{eventually, soon, until};
 use highwater_proto::v1::{DeleteRecordsPartition, DeleteRecordsRequest};
 use highwater_server::NodeConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -18,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 use crate::support::amqp_client::{AmqpClient, Delivery, FRAME_BYTES_MAX, with_amqp};
-use crate::support::{TestNode, bounds, soon, until};
+use crate::support::{TestNode, bounds};
 
 async fn start() -> TestNode {
     TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_amqp).await
@@ -456,10 +457,8 @@ async fn a_client_that_works_in_bursts_gets_all_messages_in_order() {
         for number in new.by_ref().take(80) {
             producer.publish("jobs", &number.to_string()).await;
         }
-        soon("messages wait in the queue", async {
-            while producer.count("jobs").await.expect("the queue exists").0 == 0 {
-                sleep(Duration::from_millis(5)).await;
-            }
+        eventually("messages wait in the queue", async || {
+            producer.count("jobs").await.expect("the queue exists").0 != 0
         })
         .await;
         while next < pause_at {
@@ -654,12 +653,8 @@ async fn finished_messages_leave_the_disk_and_unused_queues_expire() {
         client.acknowledge(&delivery).await;
     }
     let mut log = node.log().await;
-    let deleted = async {
-        while bounds(&mut log, "jobs", 0).await != Ok((9, 10)) {
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    soon("the finished messages are deleted", deleted).await;
+    eventually("the finished messages are deleted", async || bounds(&mut log, "jobs", 0).await == Ok((9, 10)))
+        .await;
 
     let queues = || node.node.broker().queues().queues();
     until("the unused queue is deleted", || queues().iter().all(|queue| &*queue.queue.name != "unused")).await;

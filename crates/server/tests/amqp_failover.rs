@@ -9,13 +9,14 @@ use highwater_amqp_wire::methods::{
 };
 use highwater_amqp_wire::{Properties, ReplyCode, Table, Value};
 use highwater_consumer_groups::GroupName;
+use highwater_harness::soon;
 use highwater_server::{NodeConfig, NodeEnvironment};
 use highwater_types::NodeId;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::sleep;
 
 use crate::support::amqp_client::{AmqpClient, with_amqp};
-use crate::support::{TestNode, describe, soon, until_healthy};
+use crate::support::{TestNode, describe, until_healthy};
 
 const QUEUE: &str = "jobs";
 /// Number of threads of each node.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::stream;
+use highwater_harness::{soon, until};
 use highwater_proto::internal::v1::ProposeRequest;
 use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
 use highwater_proto::v1;
@@ -16,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
 use crate::support::own_process::passed_in_own_process;
-use crate::support::{TestNode, at, batch, code, data, fetch, idempotent, produce, soon, until};
+use crate::support::{TestNode, at, batch, code, data, fetch, idempotent, produce};
 
 /// Checks that the node still accepts and returns records.
 async fn assert_serves(node: &TestNode, topic: &str) {

@@ -4,12 +4,13 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_client::{Client, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition};
+use highwater_harness::soon;
 use highwater_proto::v1::DeleteTopicRequest;
 use highwater_records::split_batches;
 use highwater_server::NodeConfig;
 use highwater_types::{NodeId, Offset, PartitionIndex};
 
-use crate::support::{TestNode, data, describe, fetch, soon, three_nodes};
+use crate::support::{TestNode, data, describe, fetch, three_nodes};
 
 const TOPIC: &str = "orders";
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::{Client, ClientConfig, ProducerConfig, ProducerRecord};
+use highwater_harness::{free_address, soon};
 use highwater_kafka_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
@@ -19,13 +20,13 @@ use tonic::transport::Endpoint;
 use crate::support;
 use crate::support::clusters::leader;
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, append, soon, until_healthy, with_kafka};
+use crate::support::{TestNode, append, until_healthy, with_kafka};
 
 /// Starts three nodes, each in a rack of its own and with external addresses, and creates the topic "orders".
 async fn cluster() -> Vec<TestNode> {
     let mut nodes: Vec<TestNode> = Vec::new();
     for id in 1..=3 {
-        let grpc = support::free_address();
+        let grpc = free_address();
         let change = |config| NodeConfig {
             node: NodeId(id),
             grpc,

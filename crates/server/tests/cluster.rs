@@ -4,13 +4,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
 use tokio::time::sleep;
 
 use crate::support;
-use crate::support::{TestNode, batch, describe, produce, soon, three_nodes, until_healthy};
+use crate::support::{TestNode, batch, describe, produce, three_nodes, until_healthy};
 
 /// Returns the leader of a topic's only partition once all nodes agree on it.
 async fn leader(nodes: &[TestNode], topic: &str) -> u64 {
@@ -37,15 +38,9 @@ fn at(nodes: &[TestNode], id: u64) -> usize {
 async fn nodes_join_and_each_shows_the_same_cluster() {
     let nodes = three_nodes().await;
     for node in &nodes {
-        soon("all three are known", async {
-            loop {
-                let described =
-                    node.admin().await.describe_cluster(v1::DescribeClusterRequest::default()).await;
-                if described.expect("described").into_inner().nodes.len() == 3 {
-                    return;
-                }
-                sleep(Duration::from_millis(20)).await;
-            }
+        eventually("all three are known", async || {
+            let described = node.admin().await.describe_cluster(v1::DescribeClusterRequest::default()).await;
+            described.expect("described").into_inner().nodes.len() == 3
         })
         .await;
     }
@@ -119,14 +114,9 @@ async fn creating_a_topic_returns_within_the_deadline_and_counts_pending_partiti
     nodes.push(soon("node 3 starts", TestNode::start_in(directory, change)).await);
     until_healthy(&nodes[0], 3).await;
     // The leadership of some partitions may still be moving to the restarted node.
-    soon("all nine are led", async {
-        loop {
-            let led = describe(&nodes[0], "orders").await.partitions;
-            if led.len() == 9 && led.iter().all(|partition| partition.leader_node_id.is_some()) {
-                return;
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
+    eventually("all nine are led", async || {
+        let led = describe(&nodes[0], "orders").await.partitions;
+        led.len() == 9 && led.iter().all(|partition| partition.leader_node_id.is_some())
     })
     .await;
     for node in nodes {

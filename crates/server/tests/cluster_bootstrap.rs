@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use highwater_harness::{eventually, free_address, soon};
 use highwater_proto::internal::v1::{IdentifyRequest, NodeState, cluster_service_client::ClusterServiceClient};
 use highwater_proto::v1;
 use highwater_server::{FirstVoter, Node, NodeConfig};
@@ -14,10 +15,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::support::{batch, free_address, produce, soon, until_healthy_at};
-
-/// Interval between checks of a condition.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+use crate::support::{batch, produce, until_healthy_at};
 
 /// Three initial voters, each with its port and disk.
 struct Voters {
@@ -62,12 +60,7 @@ impl Voters {
 
     /// Waits until a node reports that it is waiting for the other initial voters.
     async fn until_waiting(&self, id: u64) {
-        soon("the node waits", async {
-            while self.state(id).await != Some(NodeState::Unborn) {
-                sleep(LOOK_EVERY).await;
-            }
-        })
-        .await;
+        eventually("the node waits", async || self.state(id).await == Some(NodeState::Unborn)).await;
     }
 }
 
@@ -103,7 +96,7 @@ async fn one_cluster(nodes: &[Node], members: &[u64]) -> String {
             }
             match seen.first() {
                 Some((id, shown)) if seen.len() == 1 && *shown == members => return id.clone(),
-                _ => sleep(LOOK_EVERY).await,
+                _ => sleep(Duration::from_millis(20)).await,
             }
         }
     })
@@ -123,10 +116,8 @@ async fn takes_records(nodes: &[Node], topic: &str) {
     admin.create_topic(request).await.expect("created");
     let mut log = v1::log_service_client::LogServiceClient::new(channel);
     let value = batch(1, 10);
-    soon("the topic takes a record", async {
-        while log.produce(produce(topic, 0, value.bytes().clone())).await.is_err() {
-            sleep(LOOK_EVERY).await;
-        }
+    eventually("the topic takes a record", async || {
+        log.produce(produce(topic, 0, value.bytes().clone())).await.is_ok()
     })
     .await;
 }
@@ -200,12 +191,8 @@ async fn a_founder_with_an_erased_disk_waits_for_an_unreachable_seed() {
     // The cluster has lost its majority and cannot recover in this test, but the first node must not bootstrap
     // a second cluster.
     let fourth = tokio::spawn(Node::start(fourth));
-    soon("the first knows its cluster", async {
-        while voters.state(1).await != Some(NodeState::Awaiting) {
-            sleep(LOOK_EVERY).await;
-        }
-    })
-    .await;
+    eventually("the first knows its cluster", async || voters.state(1).await == Some(NodeState::Awaiting))
+        .await;
     let channel = channel(voters.grpc[0]).await.expect("it listens");
     let said = ClusterServiceClient::new(channel).identify(IdentifyRequest {}).await.expect("answered");
     assert_eq!(said.into_inner().cluster_id, founded);

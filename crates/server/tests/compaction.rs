@@ -1,19 +1,15 @@
 //! Tests compacted topics: no key returns after an absence or a repair.
 
-use std::time::Duration;
-
 use highwater_client::{Client, PartitionIndex, ProducerConfig, ProducerRecord, v1};
+use highwater_harness::{eventually, soon, until};
 use highwater_server::NodeConfig;
 use highwater_storage::layout;
 use highwater_types::NodeId;
 use tempfile::TempDir;
-use tokio::time::sleep;
 
 use crate::support::share_member::Member;
 use crate::support::work_queues::{Taker, create, queues, until_length};
-use crate::support::{
-    self, TestNode, busy_upkeep, contents, log_files, soon, until, until_healthy, with_kafka,
-};
+use crate::support::{self, TestNode, busy_upkeep, contents, log_files, until_healthy, with_kafka};
 
 const TOPIC: &str = "users";
 const PARTITION: PartitionIndex = PartitionIndex(0);
@@ -32,15 +28,6 @@ async fn start(id: u64, directory: TempDir, seeds: Vec<String>) -> TestNode {
         ..with_kafka(busy_upkeep(config))
     })
     .await
-}
-
-async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
-    soon(what, async {
-        while !holds().await {
-            sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await;
 }
 
 impl Scene {

@@ -83,8 +83,9 @@ async fn records_of_every_protocol_are_stored_once_with_the_topics_codec() {
     log.produce(v1::ProduceRequest { data: plain, ..request }).await.expect("appended");
     assert_eq!(produce_as_kafka(&node, batch(Compression::Gzip, b"kafka")).await, ErrorCode::None.code());
     write_twice(&node, "write").await;
-    let answer = node.http_post("/v1/topics/orders/records", r#"{"records": [{"value": "http"}]}"#).await;
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let (status, answer) =
+        node.http_post("/v1/topics/orders/records", r#"{"records": [{"value": "http"}]}"#).await;
+    assert_eq!(status, 200, "{answer}");
 
     assert_eq!(stored_codecs(&node).await, [Compression::Zstd; 5]);
     let expected = ["batch", "plain", "kafka", "write", "http"].map(|value| value.as_bytes().to_vec());

@@ -4,13 +4,14 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use highwater_harness::{eventually, soon, until};
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
 use tokio::time::sleep;
 
 use crate::support;
 use crate::support::clusters::{reads_all, with_segments};
-use crate::support::{TestNode, describe, log_files, partition_directory, soon};
+use crate::support::{TestNode, describe, log_files, partition_directory};
 
 const RECORDS: i64 = 40;
 
@@ -19,12 +20,7 @@ const RECORDS: i64 = 40;
 async fn stopped_replica() -> (Vec<TestNode>, tempfile::TempDir, PathBuf, Vec<u8>) {
     let (mut nodes, topic) = with_segments(RECORDS).await;
     let files = || log_files(&partition_directory(&nodes[2].directory, &topic, 0));
-    soon("the last replica has all of it", async {
-        while files().len() < 8 {
-            sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    until("the last replica has all of it", || files().len() >= 8).await;
     let last = nodes.pop().expect("three");
     let directory = last.stop().await;
     let file = log_files(&partition_directory(&directory, &topic, 0)).remove(1);
@@ -44,10 +40,8 @@ async fn figure(node: &TestNode, name: &str) -> u64 {
 }
 
 async fn is_whole_again(node: &TestNode, file: &PathBuf, whole: &[u8]) {
-    soon("the damaged segment is repaired", async {
-        while figure(node, "highwater_repaired_segments_total ").await == 0 {
-            sleep(Duration::from_millis(50)).await;
-        }
+    eventually("the damaged segment is repaired", async || {
+        figure(node, "highwater_repaired_segments_total ").await != 0
     })
     .await;
     assert_eq!(fs::read(file).expect("readable"), whole, "byte by byte");
@@ -115,12 +109,7 @@ async fn a_file_with_a_mark_of_an_unreadable_sector_is_replaced_and_the_mark_goe
     fs::write(&file, damaged).expect("written");
     let node = start_again(directory).await;
     is_whole_again(&node, &file, &whole).await;
-    soon("the mark goes", async {
-        while marker.exists() {
-            sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    until("the mark goes", || !marker.exists()).await;
     for node in nodes {
         node.stop().await;
     }

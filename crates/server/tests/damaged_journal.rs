@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use highwater_harness::{soon, until};
 use highwater_proto::v1;
 use highwater_server::{Node, NodeConfig, NodeFailure, StartError};
 use highwater_types::NodeId;
@@ -14,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::support;
 use crate::support::clusters::{reads_all, with_segments};
-use crate::support::{TestNode, append, bounds, contents, describe, log_files, soon};
+use crate::support::{TestNode, append, bounds, contents, describe, log_files};
 
 const RECORDS: i64 = 40;
 
@@ -49,12 +50,7 @@ async fn damage(nodes: &[TestNode], node: TestNode, first: i64) -> (TempDir, Pla
     }
     let (marked, last) = ([(first + 2) as u8; 99], [(first + 4) as u8; 99]);
     let journal = node.directory.path().join("data/journal");
-    soon("it has the newest records", async {
-        while find(&journal, &last).is_none() {
-            sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    until("it has the newest records", || find(&journal, &last).is_some()).await;
     let wreck = node.wreck();
     node.stop().await;
     let (file, position) = find(&wreck.path().join("data/journal"), &marked).expect("in the journal");

@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 use highwater_amqp_wire::methods::{BasicPublish, ExchangeDeclare, QueueBind};
 use highwater_amqp_wire::{Array, Properties, ReplyCode, Table, Value};
 use highwater_client::{Client, ClientError, ErrorCode};
+use highwater_harness::soon;
 
+use crate::support::TestNode;
 use crate::support::amqp_client::{AmqpClient, Delivery, with_amqp};
-use crate::support::{TestNode, soon};
 
 async fn start() -> TestNode {
     TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_amqp).await

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use tokio::sync::mpsc;
@@ -14,8 +15,7 @@ use tonic::{Request, Streaming};
 
 use crate::support::clusters::leader;
 use crate::support::{
-    TestNode, append, at, batch, bounds, code, data, describe, fetch, idempotent, produce, soon, three_nodes,
-    values,
+    TestNode, append, at, batch, bounds, code, data, describe, fetch, idempotent, produce, three_nodes, values,
 };
 
 fn stranger(nodes: &[TestNode], leader: u64) -> &TestNode {

@@ -1,6 +1,7 @@
 //! Tests a killed node that restarts on a full disk. Its partitions must respond with `NO_SPACE`, and recover
 //! automatically once space is available.
 
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
@@ -8,7 +9,7 @@ use highwater_storage::disk::SimDisk;
 use highwater_types::{ClusterId, SystemRandom};
 
 use crate::support::broker_on_store::{open, serve, small_journal};
-use crate::support::{append, batch, bounds, code, produce, soon};
+use crate::support::{append, batch, bounds, code, produce};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_start_on_a_full_disk_answers_no_space_and_recovers_once_there_is_space() {

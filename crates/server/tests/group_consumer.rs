@@ -9,6 +9,7 @@ use highwater_client::{
     Client, ClientError, CommitMode, GroupConsumer, GroupConsumerConfig, RebalanceListener, Revocation,
     TopicPartition,
 };
+use highwater_harness::{soon, until};
 use highwater_proto::v1;
 use highwater_server::NodeConfig;
 use parking_lot::Mutex;
@@ -16,7 +17,7 @@ use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::support::{TestNode, append, soon, three_nodes, until};
+use crate::support::{TestNode, append, three_nodes};
 
 const GROUP: &str = "g";
 const TOPIC: &str = "orders";

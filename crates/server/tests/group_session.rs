@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::group_session_request::Message as RequestMessage;
 use highwater_records::BatchBuilder;
@@ -15,7 +16,7 @@ use tonic::Status;
 
 use crate::support::clusters::leader;
 use crate::support::group_sessions::{Session, groups, start};
-use crate::support::{TestNode, append, code, once_led, produce, soon, three_nodes};
+use crate::support::{TestNode, append, code, once_led, produce, three_nodes};
 
 /// Starts a node with the given session timeout for groups, and creates topic "orders" with four partitions.
 async fn node_with_orders(session_timeout: Duration) -> TestNode {

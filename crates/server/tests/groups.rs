@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_server::NodeConfig;
@@ -12,7 +13,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::support;
-use crate::support::{TestNode, append, code, is_leaderless, once_led, soon, three_nodes};
+use crate::support::{TestNode, append, code, is_leaderless, once_led, three_nodes};
 
 type Client = GroupServiceClient<Channel>;
 
@@ -301,12 +302,7 @@ async fn offsets_survive_restarts_and_do_not_apply_to_a_recreated_topic() {
     node.admin().await.delete_topic(delete).await.expect("deleted");
     let second = node.create("orders", 1, &[]).await;
     assert_ne!(first, second);
-    soon("the offsets are forgotten", async {
-        while !fetch_offsets(&mut client, "g").await.is_empty() {
-            sleep(Duration::from_millis(10)).await;
-        }
-    })
-    .await;
+    eventually("the offsets are forgotten", async || fetch_offsets(&mut client, "g").await.is_empty()).await;
     let mut late = commit("g", "", 0, &[("orders", 0, 5)]);
     late.offsets[0].topic_id = first;
     let refused = once_led(async || client.commit_offsets(late.clone()).await).await;

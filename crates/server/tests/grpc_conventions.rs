@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_records::gzip_member;
 use highwater_types::limits;
@@ -9,7 +10,7 @@ use prost::Message as _;
 use tokio::net::TcpStream;
 use tonic::{Code, Status};
 
-use crate::support::{TestNode, append, batch, code, fetch, produce, soon};
+use crate::support::{TestNode, append, batch, code, fetch, produce};
 
 const PRODUCE: &str = "highwater.v1.LogService/Produce";
 const GZIP: (&str, &str) = ("grpc-encoding", "gzip");

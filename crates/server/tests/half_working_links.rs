@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_harness::{free_address, soon};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_proto::v1;
@@ -13,9 +14,7 @@ use tokio::time::sleep;
 use crate::support::clusters::leader;
 use crate::support::kafka_client::KafkaClient;
 use crate::support::peer_link::three_linked_nodes;
-use crate::support::{
-    TestNode, append, batch, describe, free_address, produce, soon, until_healthy, with_kafka,
-};
+use crate::support::{TestNode, append, batch, describe, produce, until_healthy, with_kafka};
 
 /// Waits until `witness` reports a fault of `node`, and other leaders for all of `orders`. Returns the fault's message.
 async fn until_given_way(witness: &TestNode, node: u64, kind: &str) -> String {

@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use highwater_harness::soon;
 use highwater_kafka_wire::messages::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
 };
@@ -24,7 +25,7 @@ use tonic::Code;
 
 use crate::support::kafka_client::KafkaClient;
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
-use crate::support::{once_led, soon, until_ready};
+use crate::support::{once_led, until_ready};
 
 const CLERK: Client = Client::User("clerk");
 const GROUP: &str = "shared";

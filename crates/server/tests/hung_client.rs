@@ -7,6 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use highwater_client::{Client, ProducerConfig, ProducerRecord};
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
@@ -21,7 +22,7 @@ use tonic::transport::Endpoint;
 
 use crate::support::clusters::leader;
 use crate::support::work_queues::{self, Taker};
-use crate::support::{TestNode, batch, data, fetch, http_get, produce, soon};
+use crate::support::{TestNode, batch, data, fetch, http_get, produce};
 
 /// Opens a connection and makes one call. The client then hangs until the returned sender is dropped.
 async fn hung_connection(node: &TestNode) -> mpsc::Sender<()> {

@@ -7,6 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_server::{LogService, LogServiceServer};
@@ -22,7 +23,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::support::clusters::leader;
 use crate::support::group_sessions::{Session, groups, start};
-use crate::support::{TestNode, append, at, data, describe, soon};
+use crate::support::{TestNode, append, at, data, describe};
 
 /// Timeout for reads in this test. It is half of the timeout for calls between nodes, so a read that waits for
 /// the hung node fails the test.
@@ -268,15 +269,12 @@ where
 /// Waits until every group has its final coordinator. Before that, a group can still move, for example to the
 /// third node.
 async fn until_groups_have_their_leaders(scene: &Scene) {
-    soon("the shards have their preferred leaders", async {
-        while describe(&scene.nodes[1], "__groups")
+    eventually("the shards have their preferred leaders", async || {
+        !describe(&scene.nodes[1], "__groups")
             .await
             .partitions
             .iter()
             .any(|shard| shard.leader_node_id != shard.replica_node_ids.first().copied())
-        {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
     })
     .await;
 }

@@ -2,6 +2,7 @@
 //! other clients need it. A test that measures the memory of its process runs in a process of its own.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_records::{BatchBuilder, Compression};
 use highwater_server::NodeConfig;
@@ -11,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use crate::support::own_process::passed_in_own_process;
-use crate::support::{TestNode, batch, data, fetch, produce, soon};
+use crate::support::{TestNode, batch, data, fetch, produce};
 
 const MESSAGE_BYTES: u32 = 16 << 20;
 const SENT_BYTES: usize = 15 << 20;
@@ -97,7 +98,7 @@ async fn an_http_body_with_many_records_takes_a_small_multiple_of_its_size() {
     let records = vec![r#"{"key": "k100000", "value": "order 100000"}"#; RECORDS].join(",");
     let body = format!(r#"{{"records": [{records}]}}"#);
     let before = memory("VmRSS");
-    let answer = node.http_post("/v1/topics/orders/records", &body).await;
+    let (_, answer) = node.http_post("/v1/topics/orders/records", &body).await;
     assert!(answer.contains(r#",{"partition":0,"offset":"159999"}]}"#), "{answer:.500}");
     let grown = memory("VmHWM").saturating_sub(before);
     assert!(grown < 100 << 20, "{} MiB", grown >> 20);

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use highwater_harness::{eventually, eventually_some, soon, until};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_proto::v1;
@@ -17,7 +18,7 @@ use crate::support::amqp_client::AmqpClient;
 use crate::support::clusters::leader;
 use crate::support::kafka_client::KafkaClient;
 use crate::support::peer_link::{PeerLink, three_linked_nodes};
-use crate::support::{TestNode, append, data, fetch, once_led, produce, soon, values};
+use crate::support::{TestNode, append, data, fetch, once_led, produce, values};
 
 const POLL: Duration = Duration::from_millis(20);
 
@@ -104,18 +105,13 @@ async fn an_isolated_coordinator_reports_the_groups_that_it_cannot_list() {
     links[place].cut();
     let mut isolated = GroupServiceClient::new(nodes[place].connect().await);
     let is_said = |error: &v1::ErrorDetail| error.retriable && error.message.contains("without a majority");
-    soon("it lists no more what may be old, and says so", async {
-        loop {
-            let listed = isolated.list_groups(v1::ListGroupsRequest::default()).await;
-            let listed = listed.expect("answered").into_inner();
-            // The list may still contain groups that have moved to another coordinator, but none that the
-            // isolated node coordinates.
-            let is_own = |group: &v1::GroupSummary| group.coordinator_node_id == coordinator;
-            if !listed.groups.iter().any(is_own) && listed.errors.iter().any(is_said) {
-                return;
-            }
-            sleep(POLL).await;
-        }
+    eventually("it lists no more what may be old, and says so", async || {
+        let listed = isolated.list_groups(v1::ListGroupsRequest::default()).await;
+        let listed = listed.expect("answered").into_inner();
+        // The list may still contain groups that have moved to another coordinator, but none that the
+        // isolated node coordinates.
+        let is_own = |group: &v1::GroupSummary| group.coordinator_node_id == coordinator;
+        !listed.groups.iter().any(is_own) && listed.errors.iter().any(is_said)
     })
     .await;
     for node in nodes {
@@ -131,14 +127,9 @@ async fn status(node: &TestNode) -> v1::GetClusterStatusResponse {
 /// Waits until a node reports that the metadata group has no leader. Then checks that the node also reports the
 /// cluster as unhealthy.
 async fn nobody_leads(node: &TestNode) {
-    let told = soon("it says that nobody leads", async {
-        loop {
-            let told = status(node).await;
-            if told.controller_node_id.is_none() {
-                return told;
-            }
-            sleep(POLL).await;
-        }
+    let told = eventually_some("it says that nobody leads", async || {
+        let told = status(node).await;
+        told.controller_node_id.is_none().then_some(told)
     })
     .await;
     assert!(!told.is_healthy);
@@ -183,7 +174,7 @@ async fn an_isolated_node_names_all_brokers_and_sends_its_clients_away() {
     support::until_healthy(&nodes[0], 3).await;
     let mut publisher = AmqpClient::connect(&nodes[0]).await;
     links[0].cut();
-    support::until("it notices", || nodes[0].node.broker().cluster().is_out_of_touch()).await;
+    until("it notices", || nodes[0].node.broker().cluster().is_out_of_touch()).await;
 
     let (mut client, request) = (KafkaClient::connect(&nodes[0]).await, MetadataRequest::default());
     let metadata: MetadataResponse = client.call(Api::Metadata, &request).await;
@@ -200,7 +191,7 @@ async fn partitions_without_a_majority_refuse_records_without_a_wait() {
     let place = leader(&nodes, "orders", 0).await as usize - 1;
     let mut log = nodes[place].log().await;
     links.iter().for_each(PeerLink::cut);
-    support::until("it notices", || nodes[place].node.broker().cluster().is_out_of_touch()).await;
+    until("it notices", || nodes[place].node.broker().cluster().is_out_of_touch()).await;
     // A second for each of them would exceed the deadline.
     soon("all are refused", async {
         for _ in 0..200 {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_harness::{eventually, soon};
 use highwater_kafka_wire::messages::alter_configs::{AlterConfigsRequest, AlterConfigsResponse};
 use highwater_kafka_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
@@ -58,7 +59,7 @@ use uuid::Uuid;
 
 use crate::support;
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, append, batch, code, produce, soon, with_kafka};
+use crate::support::{TestNode, append, batch, code, produce, with_kafka};
 
 const TOPIC: i8 = 2;
 const NODE: i8 = 4;
@@ -383,10 +384,8 @@ async fn defaults_of_topics_are_changed_for_all_nodes_and_for_one() {
     let described = support::describe(&node, "a").await;
     let found = described.configs.iter().find(|config| config.name == size).expect("it is listed");
     assert_eq!((found.value.as_str(), found.source()), ("100", ConfigSource::Cluster));
-    soon("large batches are rejected", async {
-        while !log.produce(large.clone()).await.is_err_and(|status| code(&status) == "MESSAGE_TOO_LARGE") {
-            sleep(Duration::from_millis(20)).await;
-        }
+    eventually("large batches are rejected", async || {
+        log.produce(large.clone()).await.is_err_and(|status| code(&status) == "MESSAGE_TOO_LARGE")
     })
     .await;
 
@@ -394,12 +393,7 @@ async fn defaults_of_topics_are_changed_for_all_nodes_and_for_one() {
     assert_eq!(setting(&mut client, TOPIC, "a", size).await, ("1000".to_owned(), OF_THE_NODE));
     let node = TestNode::start_in(node.stop().await, with_kafka).await;
     let (mut client, mut log) = (KafkaClient::connect(&node).await, node.log().await);
-    soon("large batches are accepted", async {
-        while log.produce(large.clone()).await.is_err() {
-            sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    eventually("large batches are accepted", async || log.produce(large.clone()).await.is_ok()).await;
 
     for name in ["", "1"] {
         assert_eq!(change(&mut client, NODE, name, &[("message.max.bytes", DELETE, "")]).await, 0);
@@ -637,15 +631,10 @@ async fn elections_and_moves_that_change_nothing_are_answered_as_in_kafka() {
 
 /// Waits until the metadata contains these nodes.
 async fn until_listed(client: &mut KafkaClient, nodes: &[i32]) {
-    soon("the metadata lists the nodes", async {
-        loop {
-            let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
-            let metadata: MetadataResponse = client.call(Api::Metadata, &request).await;
-            if metadata.brokers.iter().map(|broker| broker.node_id).eq(nodes.iter().copied()) {
-                return;
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
+    eventually("the metadata lists the nodes", async || {
+        let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+        let metadata: MetadataResponse = client.call(Api::Metadata, &request).await;
+        metadata.brokers.iter().map(|broker| broker.node_id).eq(nodes.iter().copied())
     })
     .await;
 }
@@ -680,10 +669,8 @@ async fn a_setting_can_be_deleted_on_one_node_right_after_it_was_set_on_another(
     for round in 0..20 {
         assert_eq!(change(&mut client, GROUP, "billing", &[(timeout, SET, "50000")]).await, 0, "{round}");
         assert_eq!(change(&mut other, GROUP, "billing", &[(timeout, DELETE, "")]).await, 0, "{round}");
-        soon("the setting is gone", async {
-            while setting(&mut client, GROUP, "billing", timeout).await.0 != "15000" {
-                sleep(Duration::from_millis(5)).await;
-            }
+        eventually("the setting is gone", async || {
+            setting(&mut client, GROUP, "billing", timeout).await.0 == "15000"
         })
         .await;
     }

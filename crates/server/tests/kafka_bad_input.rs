@@ -1,6 +1,7 @@
 //! Tests connections to the Kafka listener that send something else than Kafka's requests, or only a part of a request.
 //! The node closes such a connection and logs what it received. Other clients are not affected.
 
+use highwater_harness::{soon, until};
 use highwater_kafka_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
@@ -18,7 +19,7 @@ use crate::support::captured_log::CapturedLog;
 use crate::support::kafka_client::KafkaClient;
 use crate::support::own_process::passed_in_own_process;
 use crate::support::simulated::{Simulated, live, seeded};
-use crate::support::{TestNode, batch, soon, until, with_kafka};
+use crate::support::{TestNode, batch, with_kafka};
 
 /// Last version of `Produce` that identifies topics by name.
 const PRODUCE_BY_NAME: i16 = 12;

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_harness::{eventually, soon};
 use highwater_kafka_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
 use highwater_kafka_wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
@@ -20,7 +21,7 @@ use highwater_kafka_wire::messages::sync_group::{
 use highwater_kafka_wire::{Api, ErrorCode};
 
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, soon, with_kafka};
+use crate::support::{TestNode, with_kafka};
 
 const GROUP: &str = "connect-cluster";
 
@@ -137,10 +138,8 @@ async fn the_leader_assigns_and_a_new_member_waits_until_the_others_have_rejoine
         let joined = second.join().await;
         (second, joined)
     });
-    soon("the first member has to rejoin", async {
-        while first.beat().await != ErrorCode::RebalanceInProgress.code() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+    eventually("the first member has to rejoin", async || {
+        first.beat().await == ErrorCode::RebalanceInProgress.code()
     })
     .await;
     assert_eq!(first.describe().await.group_state, "PreparingRebalance");

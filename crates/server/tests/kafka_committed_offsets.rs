@@ -1,7 +1,6 @@
 //! Tests offset commits over Kafka's protocol by clients that are not members of the group.
 
-use std::time::Duration;
-
+use highwater_harness::{eventually, eventually_some};
 use highwater_kafka_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use highwater_kafka_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
@@ -19,7 +18,7 @@ use highwater_proto::v1::group_service_client::GroupServiceClient;
 use uuid::Uuid;
 
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, once_led, soon, until_healthy, with_kafka};
+use crate::support::{TestNode, once_led, until_healthy, with_kafka};
 
 /// Last version of `OffsetCommit` and `OffsetFetch` that identifies topics by name.
 const BY_NAME: i16 = 9;
@@ -34,14 +33,13 @@ async fn started() -> (TestNode, KafkaClient) {
 async fn find_coordinator(client: &mut KafkaClient, groups: &[&str]) -> FindCoordinatorResponse {
     let keys = groups.iter().map(|group| (*group).to_owned()).collect();
     let request = FindCoordinatorRequest { coordinator_keys: keys, ..Default::default() };
-    soon("every group has a coordinator", async {
-        loop {
-            let found: FindCoordinatorResponse = client.call(Api::FindCoordinator, &request).await;
-            if found.coordinators.iter().all(|coordinator| coordinator.error_code == ErrorCode::None.code()) {
-                return found;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+    eventually_some("every group has a coordinator", async || {
+        let found: FindCoordinatorResponse = client.call(Api::FindCoordinator, &request).await;
+        found
+            .coordinators
+            .iter()
+            .all(|coordinator| coordinator.error_code == ErrorCode::None.code())
+            .then_some(found)
     })
     .await
 }
@@ -244,13 +242,10 @@ async fn commits_take_effect_although_their_client_does_not_wait_for_the_respons
         hasty.send(Api::OffsetCommit, BY_NAME, &commit_request("billing", "orders", 0, offset)).await;
     }
     hasty.stop_sending().await;
-    soon("the last commit is stored", async {
-        while fetch(&mut client, BY_NAME, "billing", Some(vec![named("orders", &[0])])).await[0].partitions[0]
+    eventually("the last commit is stored", async || {
+        fetch(&mut client, BY_NAME, "billing", Some(vec![named("orders", &[0])])).await[0].partitions[0]
             .committed_offset
-            != COMMITS
-        {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+            == COMMITS
     })
     .await;
 }

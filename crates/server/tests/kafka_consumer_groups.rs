@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_harness::{eventually, soon};
 use highwater_kafka_wire::messages::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
 };
@@ -21,7 +22,7 @@ use highwater_server::NodeConfig;
 use uuid::Uuid;
 
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, soon, with_kafka};
+use crate::support::{TestNode, with_kafka};
 
 const GROUP: &str = "billing";
 
@@ -42,10 +43,8 @@ impl Member {
         let client = KafkaClient::connect(node).await;
         let (assigned, owned) = (BTreeSet::new(), BTreeSet::new());
         let mut member = Self { client, id: id.to_owned(), epoch: 0, assigned, owned };
-        soon("the member joins", async {
-            while member.beat(member.complete(topics)).await == ErrorCode::CoordinatorNotAvailable.code() {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
+        eventually("the member joins", async || {
+            member.beat(member.complete(topics)).await != ErrorCode::CoordinatorNotAvailable.code()
         })
         .await;
         member
@@ -190,10 +189,8 @@ async fn a_partition_that_a_member_still_prepares_does_not_move() {
     let (node, _) = with_orders().await;
     let mut first = Member::join(&node, "a", "orders").await;
     let mut second = Member::join(&node, "b", "orders").await;
-    soon("the group assigns a partition to the second member", async {
-        while describe(&node, GROUP).await.members[1].target_assignment.topic_partitions.is_empty() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+    eventually("the group assigns a partition to the second member", async || {
+        !describe(&node, GROUP).await.members[1].target_assignment.topic_partitions.is_empty()
     })
     .await;
     for _ in 0..3 {

@@ -1,5 +1,6 @@
 //! Tests what Kafka's clients see when a leader is moved on purpose.
 
+use highwater_harness::soon;
 use highwater_kafka_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use highwater_kafka_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
@@ -9,7 +10,7 @@ use highwater_proto::v1;
 
 use crate::support::clusters::leader;
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, batch, soon, three_nodes_with, until_led, with_kafka};
+use crate::support::{TestNode, batch, three_nodes_with, until_led, with_kafka};
 
 /// Last version of `Produce` and `Fetch` that identifies topics by name.
 const BY_NAME: i16 = 12;

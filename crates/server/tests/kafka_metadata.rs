@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_harness::{eventually_some, soon};
 use highwater_kafka_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use highwater_kafka_wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
@@ -22,7 +23,7 @@ use highwater_server::NodeConfig;
 use tokio::time::sleep;
 
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, soon, with_kafka};
+use crate::support::{TestNode, with_kafka};
 
 async fn start(change: impl FnOnce(NodeConfig) -> NodeConfig) -> (TestNode, KafkaClient) {
     let directory = tempfile::tempdir().expect("a temporary directory");
@@ -67,17 +68,12 @@ async fn clients_are_told_the_advertised_address() {
     let metadata: MetadataResponse = client.call(Api::Metadata, &MetadataRequest::default()).await;
     let request = DescribeClusterRequest { endpoint_type: 1, ..Default::default() };
     let cluster: DescribeClusterResponse = client.call(Api::DescribeCluster, &request).await;
-    let coordinator = soon("the group has a coordinator", async {
-        loop {
-            let coordinator_keys = vec!["billing".to_owned()];
-            let request = FindCoordinatorRequest { coordinator_keys, ..Default::default() };
-            let mut found: FindCoordinatorResponse = client.call(Api::FindCoordinator, &request).await;
-            let coordinator = found.coordinators.remove(0);
-            if coordinator.error_code == ErrorCode::None.code() {
-                return coordinator;
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
+    let coordinator = eventually_some("the group has a coordinator", async || {
+        let coordinator_keys = vec!["billing".to_owned()];
+        let request = FindCoordinatorRequest { coordinator_keys, ..Default::default() };
+        let mut found: FindCoordinatorResponse = client.call(Api::FindCoordinator, &request).await;
+        let coordinator = found.coordinators.remove(0);
+        (coordinator.error_code == ErrorCode::None.code()).then_some(coordinator)
     })
     .await;
     let (broker, described) = (&metadata.brokers[0], &cluster.brokers[0]);

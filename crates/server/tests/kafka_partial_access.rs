@@ -1,5 +1,6 @@
 //! Tests Kafka requests for several topics, of which the user may use only some.
 
+use highwater_harness::soon;
 use highwater_kafka_wire::messages::{
     alter_configs, alter_share_group_offsets as alter, create_partitions, delete_topics, fetch, metadata,
     offset_commit, offset_fetch,
@@ -11,7 +12,6 @@ use uuid::Uuid;
 
 use crate::support::kafka_client::KafkaClient;
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
-use crate::support::soon;
 
 const GROUP: &str = "billing";
 /// The user may read only the second topic.

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use highwater_harness::soon;
 use highwater_kafka_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use highwater_kafka_wire::messages::share_group_describe::{
     ShareGroupDescribeRequest, ShareGroupDescribeResponse,
@@ -20,7 +21,7 @@ use crate::support::clusters::leader;
 use crate::support::kafka_client::KafkaClient;
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
 use crate::support::share_member::{ACCEPT, GROUP, Member, REJECT, RELEASE, deliveries};
-use crate::support::{TestNode, append, batch, produce, soon, with_kafka};
+use crate::support::{TestNode, append, batch, produce, with_kafka};
 
 /// Starts a node with the topic "jobs".
 async fn with_jobs(partitions: u32) -> TestNode {

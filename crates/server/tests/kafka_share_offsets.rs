@@ -1,7 +1,6 @@
 //! Tests that an administrator can reset and delete the progress of a share group, but never that of a queue.
 
-use std::time::Duration;
-
+use highwater_harness::eventually;
 use highwater_kafka_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
 use highwater_kafka_wire::messages::{
     alter_share_group_offsets as alter, delete_share_group_offsets as delete,
@@ -12,7 +11,7 @@ use highwater_proto::v1::queue_service_client::QueueServiceClient;
 
 use crate::support::kafka_client::KafkaClient;
 use crate::support::share_member::{ACCEPT, GROUP, Member, RELEASE, deliveries};
-use crate::support::{TestNode, append, soon, with_kafka};
+use crate::support::{TestNode, append, with_kafka};
 
 #[derive(Debug, Clone, Copy)]
 enum Change {
@@ -56,12 +55,7 @@ impl Change {
 
     /// Repeats the request until the group has a coordinator that has seen its last member leave.
     async fn apply(self, node: &TestNode, topic: &str) {
-        soon("the group is changed", async {
-            while self.request(node, topic).await != 0 {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        })
-        .await;
+        eventually("the group is changed", async || self.request(node, topic).await == 0).await;
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests what Kafka's clients see of transactions, with both versions of KIP-890.
 
 use highwater_client::{Admin, Client, TopicPartition, v1};
+use highwater_harness::soon;
 use highwater_kafka_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
@@ -25,7 +26,7 @@ use highwater_records::BatchBuilder;
 use highwater_types::{Clock as _, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, SystemClock};
 
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, soon, until_healthy, until_led, with_kafka};
+use crate::support::{TestNode, until_healthy, until_led, with_kafka};
 
 const TOPIC: &str = "orders";
 const ID: &str = "checkout";

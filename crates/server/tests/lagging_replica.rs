@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use highwater_client::Client;
+use highwater_harness::eventually;
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::support::clusters::leader;
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, append, soon, until_healthy, until_ready, with_kafka};
+use crate::support::{TestNode, append, until_healthy, until_ready, with_kafka};
 
 async fn start(id: u64, directory: TempDir, others: &[TestNode]) -> TestNode {
     let seeds = others.iter().map(|other| other.node.grpc_address().to_string()).collect();
@@ -31,17 +32,12 @@ async fn until_in_sync(nodes: &[TestNode], expected: &[TestNode]) {
     expected.sort_unstable();
     for node in nodes {
         let mut client = KafkaClient::connect(node).await;
-        soon("the node names the replicas that are in sync", async {
-            loop {
-                let request = MetadataRequest { topics: None, ..Default::default() };
-                let mut response: MetadataResponse = client.call(Api::Metadata, &request).await;
-                let mut partition = response.topics.remove(0).partitions.remove(0);
-                partition.isr_nodes.sort_unstable();
-                if partition.isr_nodes == expected && partition.offline_replicas.is_empty() {
-                    return;
-                }
-                sleep(Duration::from_millis(50)).await;
-            }
+        eventually("the node names the replicas that are in sync", async || {
+            let request = MetadataRequest { topics: None, ..Default::default() };
+            let mut response: MetadataResponse = client.call(Api::Metadata, &request).await;
+            let mut partition = response.topics.remove(0).partitions.remove(0);
+            partition.isr_nodes.sort_unstable();
+            partition.isr_nodes == expected && partition.offline_replicas.is_empty()
         })
         .await;
     }

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 
 use crate::support::clusters::leader;
 use crate::support::work_queues::{Queues, Taker, body, create, put, queues, until_length};
-use crate::support::{TestNode, append, at, data, soon, three_nodes};
+use crate::support::{TestNode, append, at, data, three_nodes};
 
 const LIMIT: u32 = 4 << 20;
 const TOPIC: [(&str, &str); 1] = [("max.message.bytes", "8388608")];

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use highwater_client::{Client as HighwaterClient, ClientConfig, Producer, ProducerConfig, ProducerRecord};
+use highwater_harness::{eventually, skip, soon, until};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_server::NodeConfig;
@@ -20,10 +21,10 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use crate::support::TestNode;
 use crate::support::kafka_client::KafkaClient;
 use crate::support::own_process::passed_in_own_process;
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
-use crate::support::{TestNode, soon};
 
 /// Variable with the number of strangers on each port.
 const STRANGERS: &str = "HIGHWATER_STRANGERS";
@@ -70,7 +71,6 @@ fn memory(name: &str) -> usize {
 }
 
 /// Returns how many strangers this process can simulate, at most `wanted`. Raises the limit on open files if permitted.
-#[allow(clippy::print_stdout, reason = "a test may print why it does less")]
 fn strangers_possible(wanted: usize) -> usize {
     let files = wanted * FILES_PER_STRANGER + OTHER_FILES;
     let raised = Command::new("prlimit")
@@ -81,7 +81,9 @@ fn strangers_possible(wanted: usize) -> usize {
     let allowed: usize = line.split_whitespace().nth(1).and_then(|hard| hard.parse().ok()).expect("a number");
     let possible = wanted.min(allowed.saturating_sub(OTHER_FILES) / FILES_PER_STRANGER);
     if possible < wanted {
-        println!("{possible} strangers instead of {wanted}: {allowed} open files are allowed, and {raised:?}");
+        skip(&format!(
+            "only {possible} of {wanted} strangers: raise `ulimit -n` from {allowed} to {files} ({raised:?})"
+        ));
     }
     possible
 }
@@ -105,12 +107,8 @@ impl Cluster {
             replication_factor: 3,
             ..Default::default()
         };
-        let created = async {
-            while admin.create_topic(request.clone()).await.is_err() {
-                sleep(Duration::from_millis(50)).await;
-            }
-        };
-        soon("three nodes have the topic", created).await;
+        eventually("three nodes have the topic", async || admin.create_topic(request.clone()).await.is_ok())
+            .await;
         cluster
     }
 
@@ -238,12 +236,7 @@ impl Work {
     /// Waits until the clients have received another 200 responses.
     async fn goes_on(&mut self) {
         let wanted = self.answers.load(Ordering::Relaxed) + 200;
-        let progress = async {
-            while self.answers.load(Ordering::Relaxed) < wanted {
-                sleep(Duration::from_millis(5)).await;
-            }
-        };
-        soon("clients get answers", progress).await;
+        until("clients get answers", || self.answers.load(Ordering::Relaxed) >= wanted).await;
         assert!(self.tasks.try_join_next().is_none(), "a client has lost its connection");
     }
 
@@ -287,12 +280,7 @@ async fn strangers_keep_no_client_from_its_work() {
             floods += 1;
             leaders = Some(cluster.leaders().await);
             endure(&cluster, &mut work, flood, strangers, delay_max).await;
-            let freed = async {
-                while cluster.connections().await > idle + 8 {
-                    sleep(Duration::from_millis(20)).await;
-                }
-            };
-            soon("the slots are free again", freed).await;
+            eventually("the slots are free again", async || cluster.connections().await <= idle + 8).await;
         }
     }
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use highwater_amqp_wire::methods::{BasicPublish, BasicQos, ConnectionUpdateSecret};
 use highwater_amqp_wire::{Method, Properties, ReplyCode, Secret, Table};
 use highwater_client::{ClientConfig, Login};
+use highwater_harness::{HttpRequest, soon};
 use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use highwater_kafka_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use highwater_kafka_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
@@ -14,7 +15,6 @@ use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_server::NodeConfig;
 use highwater_tls::TlsConnector;
 use highwater_types::ErrorCode;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -26,7 +26,6 @@ use crate::support::amqp_client::{AmqpClient, with_amqp};
 use crate::support::identity_provider::IdentityProvider;
 use crate::support::kafka_client::KafkaClient;
 use crate::support::secure_node::{Client, SecureNode, with_remote_http_clients};
-use crate::support::soon;
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
 
@@ -76,7 +75,7 @@ async fn a_stream_whose_token_expires_ends_with_an_error_that_clients_retry() {
     let node = start(&provider).await;
     let mut client = LogServiceClient::new(node.channel(Client::Stranger).await);
     // On a busy machine, a token can expire before the stream is open.
-    let (requests, mut answers) = support::soon("a stream is open", async {
+    let (requests, mut answers) = soon("a stream is open", async {
         loop {
             // Nodes accept tokens for 30 s after they expire, because clocks differ.
             let expires_at = SystemTime::now() - Duration::from_secs(28);
@@ -104,7 +103,7 @@ async fn a_stream_whose_token_expires_ends_with_an_error_that_clients_retry() {
         }
     };
     assert!(error.retriable && error.message.contains("token has expired"), "{error:?}");
-    let end = support::soon("the stream ends", answers.message()).await;
+    let end = soon("the stream ends", answers.message()).await;
     assert_eq!(end.expect_err("with an error").code(), Code::Unavailable);
 }
 
@@ -208,24 +207,22 @@ async fn a_remote_scraper_logs_in_with_a_token_or_a_certificate() {
     let change = |config: &mut NodeConfig| config.oidc = provider.config();
     let node = SecureNode::start_on(&["prometheus", "clerk"], change, with_remote_http_clients).await;
     node.allow("prometheus", v1::AccessOperation::Describe, v1::ResourceKind::Cluster, "").await;
-    let scrape = async |client: Client, authorization: String| {
+    let scrape = async |client: Client, authorization: Option<String>| {
         let stream = TcpStream::connect(node.node.node.http_address()).await.expect("the node listens");
         let stream = node.tls(client, b"http/1.1").connect(stream, "127.0.0.1").await;
-        let mut stream = stream.expect("the node has a certificate");
-        let request =
-            format!("GET /metrics HTTP/1.1\r\nhost: highwater\r\nconnection: close\r\n{authorization}\r\n");
-        stream.write_all(request.as_bytes()).await.expect("sent");
-        stream.flush().await.expect("sent");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.expect("text");
-        answer.split(' ').nth(1).expect("a status").to_owned()
+        let mut request = HttpRequest::get("/metrics");
+        if let Some(authorization) = authorization {
+            request = request.header("authorization", &authorization);
+        }
+        let response = request.send_over(stream.expect("the node has a certificate"), "highwater").await;
+        response.expect("the node responds").status
     };
-    let token = |user: &str| format!("authorization: Bearer {}\r\n", provider.token("first", user, HOUR));
+    let token = |user: &str| Some(format!("Bearer {}", provider.token("first", user, HOUR)));
     for (client, authorization, status) in [
-        (Client::Stranger, token("prometheus"), "200"),
-        (Client::Stranger, token("clerk"), "401"),
-        (Client::User("prometheus"), String::new(), "200"),
-        (Client::User("clerk"), String::new(), "401"),
+        (Client::Stranger, token("prometheus"), 200),
+        (Client::Stranger, token("clerk"), 401),
+        (Client::User("prometheus"), None, 200),
+        (Client::User("clerk"), None, 401),
     ] {
         assert_eq!(scrape(client, authorization).await, status, "{client:?}");
     }

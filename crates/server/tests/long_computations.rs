@@ -5,6 +5,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use highwater_harness::soon;
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::list_offsets::{ListOffsetsRequest, ListOffsetsTopic};
 use highwater_proto::v1;
@@ -13,7 +14,7 @@ use tokio::runtime::Builder;
 use tokio_util::sync::CancellationToken;
 
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, produce, soon, with_kafka};
+use crate::support::{TestNode, produce, with_kafka};
 
 async fn start() -> TestNode {
     let change = |config| NodeConfig { http_api: true, ..with_kafka(config) };
@@ -70,7 +71,7 @@ fn a_grpc_request_with_a_million_records_leaves_the_worker_free() {
 fn a_large_http_body_leaves_the_worker_free() {
     let body = format!(r#"{{"records": [{}]}}"#, vec![r#"{"value": "v"}"#; 160_000].join(","));
     assert_worker_stays_free(async |node| {
-        let answer = node.http_post("/v1/topics/orders/records", &body).await;
-        assert!(answer.starts_with("HTTP/1.1 200"), "{answer:.500}");
+        let (status, answer) = node.http_post("/v1/topics/orders/records", &body).await;
+        assert_eq!(status, 200, "{answer:.500}");
     });
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use highwater_client::{Client, NewQueue, ProducerRecord, TransactionConfig};
+use highwater_harness::{eventually, eventually_some, soon};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use highwater_proto::v1;
@@ -14,7 +15,7 @@ use highwater_server::NodeConfig;
 
 use crate::support::kafka_client::KafkaClient;
 use crate::support::secure_node::SecureNode;
-use crate::support::{TestNode, append, batch, fetch, produce, promql, soon, with_kafka};
+use crate::support::{TestNode, append, batch, fetch, produce, promql, with_kafka};
 
 /// Labels that Prometheus adds to every series.
 const PROMETHEUS_OWN: [&str; 2] = ["instance", "job"];
@@ -97,12 +98,8 @@ async fn busy_node() -> TestNode {
         }],
         ..Default::default()
     };
-    soon("the group has a coordinator", async {
-        while groups.commit_offsets(commit.clone()).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    eventually("the group has a coordinator", async || groups.commit_offsets(commit.clone()).await.is_ok())
+        .await;
     let client = Client::connect([node.node.grpc_address().to_string()]).expect("an address");
     client.admin().create_queue(NewQueue::new("jobs")).await.expect("created");
     until_measured(&node, "jobs", [0, 0, 0]).await;
@@ -113,18 +110,14 @@ async fn busy_node() -> TestNode {
 async fn until_measured(node: &TestNode, queue: &str, expected: [u32; 3]) -> Page {
     let names =
         ["waiting_messages", "held_messages", "consumers"].map(|name| format!("highwater_queue_{name}"));
-    soon("the queue is measured", async {
-        loop {
-            let page = Page::of(node).await;
-            let is_shown = page.series.iter().any(|(name, labels, _)| {
-                *name == names[0] && labels.get("queue").is_some_and(|of| of == queue)
-            });
-            let shown = names.each_ref().map(|name| page.sum(name, &[("queue", queue)]));
-            if is_shown && shown == expected.map(f64::from) {
-                return page;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+    eventually_some("the queue is measured", async || {
+        let page = Page::of(node).await;
+        let is_shown = page
+            .series
+            .iter()
+            .any(|(name, labels, _)| *name == names[0] && labels.get("queue").is_some_and(|of| of == queue));
+        let shown = names.each_ref().map(|name| page.sum(name, &[("queue", queue)]));
+        (is_shown && shown == expected.map(f64::from)).then_some(page)
     })
     .await
 }
@@ -191,12 +184,7 @@ async fn a_queue_shows_its_length_its_consumers_and_how_long_messages_wait() {
     let page = until_measured(&node, "jobs", [2, 1, 1]).await;
     let age = |page: &Page| page.sum("highwater_queue_oldest_message_seconds", &[("queue", "jobs")]);
     assert!(age(&page) < 60.0);
-    soon("the oldest message gets older", async {
-        while age(&Page::of(&node).await) < 1.0 {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await;
+    eventually("the oldest message gets older", async || age(&Page::of(&node).await) >= 1.0).await;
 
     held.finish().await.expect("stored");
     client.admin().delete_queue("jobs").await.expect("deleted");
@@ -372,14 +360,9 @@ async fn page_with_backup() -> Page {
         .alter_cluster_settings(v1::AlterClusterSettingsRequest { set, reset: Vec::new() })
         .await
         .expect("changed");
-    soon("a metric has the age of a restore point", async {
-        loop {
-            let page = Page::of(&node).await;
-            if page.series.iter().any(|(name, ..)| name == "highwater_backup_age_seconds") {
-                return page;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+    eventually_some("a metric has the age of a restore point", async || {
+        let page = Page::of(&node).await;
+        page.series.iter().any(|(name, ..)| name == "highwater_backup_age_seconds").then_some(page)
     })
     .await
 }

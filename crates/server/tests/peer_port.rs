@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_consensus::{Ping, Transport as _, TransportError};
+use highwater_harness::soon;
 use highwater_peer::{
     AdmitAll, CertifiedStream, Dialer, PeerIdentity, PeerLimits, PeerOptions, PeerStream, PeerTransport,
 };
@@ -25,7 +26,7 @@ use tonic::transport::Endpoint;
 
 use crate::support::clusters::leader;
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
-use crate::support::{TestNode, append, bounds, soon, until_healthy};
+use crate::support::{TestNode, append, bounds, until_healthy};
 
 /// Number of connections that never finish their handshake. Exceeds the limit on concurrent handshakes.
 const STRANGERS: usize = highwater_types::limits::PEER_HANDSHAKES_MAX + 10;

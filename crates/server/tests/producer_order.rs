@@ -1,6 +1,7 @@
 //! Tests an idempotent producer that sends batches without waiting for responses. If a batch is rejected for
 //! any reason, no later batch may be appended before it.
 
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
@@ -15,7 +16,7 @@ use tonic::transport::Channel;
 
 use crate::support::broker_on_store::{open, serve, small_journal};
 use crate::support::gated_disk::GatedDisk;
-use crate::support::{produce, soon, values};
+use crate::support::{produce, values};
 
 const TOPIC: &str = "orders";
 

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use futures_util::stream;
+use highwater_harness::soon;
 use highwater_proto::v1;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
@@ -13,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use crate::support;
 use crate::support::{
     TestNode, append, at, batch, bounds, code, contents, data, describe, log_files, partition_directory,
-    produce, soon,
+    produce,
 };
 
 const QUARANTINED: &str = "QUARANTINED";

@@ -8,12 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::{Client, HeldMessage, NewQueue, QueueConsumer};
+use highwater_harness::{soon, until};
 use highwater_server::{NodeConfig, NodeData, NodeEnvironment};
 use highwater_storage::disk::SimDisk;
 use highwater_types::NodeId;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::support::{TestNode, bounds, describe, soon, until, until_led};
+use crate::support::{TestNode, bounds, describe, until_led};
 
 const QUEUE: &str = "jobs";
 const OLD: usize = 40;

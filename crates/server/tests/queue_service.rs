@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use highwater_amqp_wire::methods::{BasicPublish, QueueDeclare};
 use highwater_amqp_wire::{Properties, Table, Value};
+use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::take_messages_request::Message as Wanted;
 use tokio::time::sleep;
 
 use crate::support::amqp_client::{AmqpClient, with_amqp};
 use crate::support::work_queues::{Taker, body, create, describe, put, queues, until_length};
-use crate::support::{TestNode, code, soon, three_nodes, until_healthy};
+use crate::support::{TestNode, code, three_nodes, until_healthy};
 
 #[tokio::test]
 async fn a_message_is_finished_or_comes_again_or_becomes_a_dead_letter_that_can_be_moved_back() {
@@ -171,12 +172,7 @@ async fn a_full_queue_rejects_messages_until_one_is_taken() {
     let mut taker = Taker::start(&mut queues, "short", 1).await;
     let first = taker.next().await;
     taker.finish(&first).await;
-    soon("there is room again", async {
-        while queues.put_messages(request.clone()).await.is_err() {
-            sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    eventually("there is room again", async || queues.put_messages(request.clone()).await.is_ok()).await;
 }
 
 #[tokio::test]
@@ -338,10 +334,8 @@ async fn every_node_serves_every_queue() {
         let message = v1::NewQueueMessage { body: "hello".into(), ..Default::default() };
         let request =
             v1::PutMessagesRequest { queue: (*name).to_owned(), messages: vec![message], delay_ms: 0 };
-        soon("the message is durable", async {
-            while clients[(index + 1) % 3].put_messages(request.clone()).await.is_err() {
-                sleep(Duration::from_millis(20)).await;
-            }
+        eventually("the message is durable", async || {
+            clients[(index + 1) % 3].put_messages(request.clone()).await.is_ok()
         })
         .await;
     }

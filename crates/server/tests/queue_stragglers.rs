@@ -4,14 +4,13 @@
 use std::time::Duration;
 
 use highwater_client::{Client, NewMessage, NewQueue, QueueChange};
+use highwater_harness::{soon, until};
 use highwater_proto::v1;
 use highwater_types::topic_name::STRAGGLERS_TOPIC;
 
 use crate::support::clusters::leader;
 use crate::support::stragglers::{overtake, until_bounds};
-use crate::support::{
-    TestNode, batch, code, describe, log_files, produce, soon, three_nodes, until, until_healthy,
-};
+use crate::support::{TestNode, batch, code, describe, log_files, produce, three_nodes, until_healthy};
 
 fn connect(node: &TestNode) -> Client {
     Client::connect([node.node.grpc_address().to_string()]).expect("an address")

@@ -4,10 +4,11 @@
 use highwater_amqp_wire::methods::{QueueDelete, QueuePurge};
 use highwater_amqp_wire::{Method, ReplyCode, Value};
 use highwater_client::{Client, ProducerRecord, Transaction, TransactionConfig, TransactionalProducer};
+use highwater_harness::soon;
 
+use crate::support::TestNode;
 use crate::support::amqp_client::{AmqpClient, with_amqp};
 use crate::support::work_queues::{queues, until_length};
-use crate::support::{TestNode, soon};
 
 const QUEUE: &str = "jobs";
 const REJECTS: (&str, Value<'static>) = ("x-overflow", Value::LongString(b"reject-publish"));

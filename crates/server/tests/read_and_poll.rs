@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_consumer_groups::GroupName;
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
@@ -21,7 +22,7 @@ use crate::quarantine::node_with_a_damaged_partition;
 use crate::support::clusters::leader;
 use crate::support::group_sessions::{Session, start};
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
-use crate::support::{TestNode, append, batch, code, once_led, produce, soon, three_nodes, until_healthy};
+use crate::support::{TestNode, append, batch, code, once_led, produce, three_nodes, until_healthy};
 
 /// A member of the group "billing". A clone can repeat its next request.
 #[derive(Clone)]

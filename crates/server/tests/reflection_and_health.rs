@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::stream;
+use highwater_harness::soon;
 use highwater_server::NodeConfig;
 use tonic::{Code, Streaming};
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -17,7 +18,7 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{FileDescriptorResponse, ServerReflectionRequest};
 use tonic_reflection::pb::v1alpha;
 
-use crate::support::{TestNode, append, soon, three_nodes};
+use crate::support::{TestNode, append, three_nodes};
 
 const SERVICES: [&str; 2] = ["highwater.v1.LogService", "highwater.v1.AdminService"];
 

@@ -2,17 +2,15 @@
 //! files. The new replica must keep every record that it acknowledges.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use highwater_client::{Admin, Client, ProducerConfig, ProducerRecord};
+use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::plan_reassignment_request::Goal;
-use highwater_server::{Node, NodeConfig, NodeData, NodeEnvironment};
-use highwater_types::{NodeId, PartitionIndex};
-use tokio::time::sleep;
+use highwater_types::PartitionIndex;
 
 use crate::support::gated_disk::{Gate, GatedDisk};
-use crate::support::{TestNode, busy_upkeep, soon, values};
+use crate::support::{TestNode, values};
 
 /// The topic whose second partition leaves the node and returns to it.
 const TOPIC: &str = "orders";
@@ -25,23 +23,7 @@ const RECORDS_MAX: usize = 1000;
 
 /// Starts a node on a disk whose directory deletions the test can block.
 async fn start_gated(id: u64, seeds: Vec<String>) -> (TestNode, Arc<Gate>) {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let (disk, gate) = GatedDisk::with_gated_removals(&directory.path().join("data"));
-    let config = NodeConfig::local(directory.path().join("data")).on_free_ports();
-    let config = busy_upkeep(NodeConfig { node: NodeId(id), seeds, ..config });
-    let parts = NodeEnvironment::machine(&config).await.expect("free ports");
-    let parts = NodeEnvironment { data: NodeData::Disk(Arc::new(disk)), ..parts };
-    let node = soon("it starts", Node::start_with(config, parts)).await.expect("the node starts");
-    (TestNode { node, directory }, gate)
-}
-
-async fn wait_for(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    soon(what, async {
-        while !holds().await {
-            sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    TestNode::start_gated(id, seeds, |directory| GatedDisk::with_gated_removals(&directory.join("data"))).await
 }
 
 /// Starts moving partitions of a topic to one node.
@@ -65,7 +47,7 @@ async fn is_settled(admin: &Admin) -> bool {
 }
 
 async fn settled(admin: &Admin) {
-    wait_for("no replica moves any more", async || is_settled(admin).await).await;
+    eventually("no replica moves any more", async || is_settled(admin).await).await;
 }
 
 /// Produces records to a partition until `is_enough` returns true. Waits for the acknowledgement of each
@@ -129,7 +111,7 @@ async fn a_replica_that_is_placed_on_its_node_again_before_its_removal_loses_not
     removals.open();
 
     settled(&admin).await;
-    wait_for("the cluster is healthy", async || {
+    eventually("the cluster is healthy", async || {
         admin.cluster_status().await.is_ok_and(|status| status.is_healthy)
     })
     .await;

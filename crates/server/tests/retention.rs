@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_harness::{soon, until};
 use highwater_proto::v1;
 use highwater_server::{NodeConfig, NodeData, NodeEnvironment};
 use highwater_storage::disk::{RealDisk, SimDisk};
@@ -15,8 +16,7 @@ use highwater_types::{
 use crate::support;
 use crate::support::broker_on_store::{open, small_journal};
 use crate::support::{
-    TestNode, append, append_at, batch, bounds, busy_upkeep, data, describe, fetch, log_files, soon, until,
-    values,
+    TestNode, append, append_at, batch, bounds, busy_upkeep, data, describe, fetch, log_files, values,
 };
 
 const SMALL_SEGMENTS: (&str, &str) = ("segment.bytes", "8192");

@@ -1,6 +1,7 @@
 //! Tests that produced records can be read after a restart: by offset, by time and through a subscription.
 
 use futures_util::stream;
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_records::split_batches;
@@ -8,7 +9,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use v1::subscribe_request::Message;
 
-use crate::support::{TestNode, at, batch, code, data, fetch, idempotent, produce, soon};
+use crate::support::{TestNode, at, batch, code, data, fetch, idempotent, produce};
 
 #[tokio::test]
 async fn an_acked_batch_is_read_back_byte_for_byte_also_after_a_restart() {

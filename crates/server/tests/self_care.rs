@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::{Admin, Client, ClientConfig};
+use highwater_harness::{eventually, free_address, soon, until};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_server::{Node, NodeConfig, NodeData, NodeEnvironment};
@@ -17,8 +18,7 @@ use tokio::time::sleep;
 use crate::support;
 use crate::support::clusters::leader;
 use crate::support::{
-    TestNode, append, bounds, busy_upkeep, describe, http_get, once_led, soon, three_nodes, until,
-    until_healthy, until_led,
+    TestNode, append, bounds, busy_upkeep, describe, http_get, once_led, three_nodes, until_healthy, until_led,
 };
 
 fn admin(node: &TestNode) -> Admin {
@@ -27,15 +27,6 @@ fn admin(node: &TestNode) -> Admin {
 
 fn empty() -> TempDir {
     tempfile::tempdir().expect("a temporary directory")
-}
-
-async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
-    soon(what, async {
-        while !holds().await {
-            sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await;
 }
 
 fn deletion(topic: &str) -> v1::DeleteTopicRequest {
@@ -62,7 +53,7 @@ async fn an_empty_directory_waits_for_consent_while_the_old_one_has_an_only_repl
     assert!(refused.to_string().contains("nothing to replace"), "{refused}");
     #[expect(clippy::async_yields_async, reason = "the start goes on in the background")]
     let boot_unmounted = async |mount_point: &TempDir, peer: SocketAddr| {
-        let (grpc, http) = (support::free_address(), support::free_address());
+        let (grpc, http) = (free_address(), free_address());
         let config = third(NodeConfig {
             grpc,
             http,
@@ -92,7 +83,7 @@ async fn an_empty_directory_waits_for_consent_while_the_old_one_has_an_only_repl
 
     let disk = nodes.pop().expect("three").stop().await;
     let (first, second) = (empty(), empty());
-    let waiting = boot_unmounted(&first, support::free_address()).await;
+    let waiting = boot_unmounted(&first, free_address()).await;
     let intact = TestNode::start_in(disk, third).await;
     let refused = soon("the newcomer gives up", waiting).await.expect("no panic").err().expect("a twin now");
     assert!(refused.to_string().contains("is already running"), "{refused}");

@@ -1,5 +1,6 @@
 //! Tests clients that read a large batch in small pages of single records.
 
+use highwater_harness::until;
 use highwater_proto::v1;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
@@ -7,7 +8,7 @@ use highwater_records::{BatchBuilder, Compression};
 use highwater_types::TimestampMs;
 use tonic::transport::Channel;
 
-use crate::support::{TestNode, data, fetch, once_led, produce, until};
+use crate::support::{TestNode, data, fetch, once_led, produce};
 
 const RECORDS: i64 = 5000;
 

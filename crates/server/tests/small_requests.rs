@@ -2,12 +2,13 @@
 //! down, but their connections must stay open.
 
 use bytes::{Buf as _, BufMut as _, BytesMut};
+use highwater_harness::soon;
 use highwater_proto::v1;
 use http::{Method, Request};
 use prost::Message as _;
 use tokio::net::TcpStream;
 
-use crate::support::{TestNode, soon};
+use crate::support::TestNode;
 
 /// Number of requests. This is several times the HTTP/2 library's limit on unread frames, and more than a
 /// stream's flow-control window can hold.

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
@@ -16,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use crate::support::broker_on_store::{open, serve};
 use crate::support::gated_disk::GatedDisk;
-use crate::support::{TestNode, append, batch, bounds, describe, produce, soon, until_healthy};
+use crate::support::{TestNode, append, batch, bounds, describe, produce, until_healthy};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stalled_partition_is_throttled_and_does_not_delay_others_on_its_stream() {

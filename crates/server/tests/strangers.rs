@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use highwater_amqp_wire::PROTOCOL_HEADER;
+use highwater_harness::{HttpRequest, eventually_some, soon};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use highwater_kafka_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
@@ -28,7 +29,7 @@ use tonic::{Code, Request};
 use crate::support::amqp_client::{AmqpClient, with_amqp};
 use crate::support::kafka_client::KafkaClient;
 use crate::support::secure_node::{ADMIN, Client, SecureNode, with_remote_http_clients};
-use crate::support::{TestNode, http_get_over, soon, with_kafka};
+use crate::support::{TestNode, with_kafka};
 
 /// First byte of a TLS alert.
 const TLS_ALERT: u8 = 0x15;
@@ -201,14 +202,9 @@ impl NewNode {
     /// Waits until the node can be assigned to a cluster. Returns its description of itself.
     async fn until_unborn(&self, other: &SecureNode) -> IdentifyResponse {
         let mut admin = ClusterServiceClient::new(other.channel_to(self.grpc, ADMIN).await);
-        soon("the node waits for a cluster", async {
-            loop {
-                let said = admin.identify(IdentifyRequest {}).await.expect("answered").into_inner();
-                if said.state() == NodeState::Unborn {
-                    return said;
-                }
-                sleep(Duration::from_millis(20)).await;
-            }
+        eventually_some("the node waits for a cluster", async || {
+            let said = admin.identify(IdentifyRequest {}).await.expect("answered").into_inner();
+            (said.state() == NodeState::Unborn).then_some(said)
         })
         .await
     }
@@ -235,7 +231,10 @@ async fn a_remote_client_without_a_login_learns_only_whether_the_node_is_ready()
     let get = async |path: &'static str| {
         let stream = TcpStream::connect(http).await.expect("the node listens");
         let stream = other.tls(Client::Stranger, b"http/1.1").connect(stream, "127.0.0.1").await;
-        http_get_over(stream.expect("the node has a certificate"), path).await
+        let response =
+            HttpRequest::get(path).send_over(stream.expect("the node has a certificate"), "highwater");
+        let response = response.await.expect("the node responds");
+        (response.status, response.body)
     };
     node.until_unborn(&other).await;
     assert_eq!(get("/readyz").await, (503, "not ready\n".to_owned()));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use highwater_harness::soon;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::group_session_request::Message as Said;
@@ -24,7 +25,7 @@ use crate::support::clusters::leader;
 use crate::support::group_sessions::{Session, start};
 use crate::support::simulated::{Simulated, live, live_for, seeded};
 use crate::support::work_queues::Taker;
-use crate::support::{TestNode, append, batch, code, once_led, produce, soon, three_nodes, until_led};
+use crate::support::{TestNode, append, batch, code, once_led, produce, three_nodes, until_led};
 
 const SECOND: Duration = Duration::from_secs(1);
 

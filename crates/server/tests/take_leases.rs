@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::take_messages_request::Message as Wanted;
 use tokio::time::sleep;
 
+use crate::support::TestNode;
 use crate::support::work_queues::{Taker, create, put, queues};
-use crate::support::{TestNode, soon};
 
 const LEASE: Duration = Duration::from_millis(1500);
 

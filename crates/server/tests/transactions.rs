@@ -6,6 +6,7 @@ use highwater_client::{
     Client, ClientError, GroupConsumerConfig, Offset, PartitionIndex, ProducerRecord, TopicPartition,
     Transaction, TransactionConfig, TransactionalProducer, v1,
 };
+use highwater_harness::{eventually, soon};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use highwater_records::split_compacted_batches;
@@ -16,7 +17,7 @@ use tokio::time::sleep;
 use crate::support::kafka_client::KafkaClient;
 use crate::support::share_member::Member;
 use crate::support::work_queues::{Taker, body, create, queues};
-use crate::support::{self, TestNode, busy_upkeep, contents, soon, until_healthy, with_kafka};
+use crate::support::{self, TestNode, busy_upkeep, contents, until_healthy, with_kafka};
 
 const TOPICS: [&str; 2] = ["orders", "invoices"];
 const ID: &str = "checkout";
@@ -82,12 +83,7 @@ impl Scene {
                 admin.describe_compaction(topic, PartitionIndex(0)).await.unwrap().replicas[0]
                     .erased_below_offset
             };
-            soon("the pass ends", async {
-                while erased().await < end.0 {
-                    sleep(Duration::from_millis(20)).await;
-                }
-            })
-            .await;
+            eventually("the pass ends", async || erased().await >= end.0).await;
         }
     }
 
@@ -204,17 +200,13 @@ async fn a_kafka_consumer_reaches_an_open_transaction_after_compaction_has_remov
     scene.compact().await;
     let mut kafka = KafkaClient::connect(&scene.nodes[0]).await;
 
-    soon("the marker is removed", async {
-        while position_after_marker(&mut kafka, READ_UNCOMMITTED).await != Some(Offset(3)) {
-            sleep(Duration::from_millis(20)).await;
-        }
+    eventually("the marker is removed", async || {
+        position_after_marker(&mut kafka, READ_UNCOMMITTED).await == Some(Offset(3))
     })
     .await;
 
-    soon("the consumer reaches the last stable offset", async {
-        while position_after_marker(&mut kafka, READ_COMMITTED).await != Some(Offset(2)) {
-            sleep(Duration::from_millis(20)).await;
-        }
+    eventually("the consumer reaches the last stable offset", async || {
+        position_after_marker(&mut kafka, READ_COMMITTED).await == Some(Offset(2))
     })
     .await;
 }

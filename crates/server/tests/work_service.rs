@@ -1,17 +1,15 @@
 //! Workers with stock stubs: what a lease survives, when it ends, and which calls cost a message a delivery.
 
-use std::time::Duration;
-
+use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::work_service_client::WorkServiceClient;
 use highwater_server::NodeConfig;
-use tokio::time::sleep;
 use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::amqp_failover::{cluster, coordinator};
+use crate::support::TestNode;
 use crate::support::work_queues::{Queues, create, describe, put, queues, until_length};
-use crate::support::{TestNode, soon};
 
 const QUEUE: &str = "jobs";
 
@@ -74,10 +72,8 @@ async fn start(settings: v1::CreateQueueRequest) -> (TestNode, Queues, Worker) {
 }
 
 async fn until_waiting(queues: &mut Queues, workers: usize) {
-    soon("the expected number of workers wait", async {
-        while describe(queues, QUEUE).await.consumers.len() != workers {
-            sleep(Duration::from_millis(20)).await;
-        }
+    eventually("the expected number of workers wait", async || {
+        describe(queues, QUEUE).await.consumers.len() == workers
     })
     .await;
 }

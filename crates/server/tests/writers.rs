@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use highwater_harness::{soon, until};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
@@ -15,7 +16,7 @@ use tonic::transport::Endpoint;
 use crate::amqp_failover::cluster;
 use crate::support::clusters::leader;
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
-use crate::support::{TestNode, code, once_led, soon, three_nodes, until, until_healthy, values};
+use crate::support::{TestNode, code, once_led, three_nodes, until_healthy, values};
 
 const TOKEN_USED: &str = "OUT_OF_ORDER_SEQUENCE_NUMBER";
 

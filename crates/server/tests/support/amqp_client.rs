@@ -12,12 +12,13 @@ use highwater_amqp_wire::{
     ChannelNumber, Command, CommandAssembler, Content, Decoded, Frame, FrameKind, FrameLimits, FrameWriter,
     Method, PROTOCOL_HEADER, Properties, Secret, Table, Value,
 };
+use highwater_harness::soon;
 use highwater_server::NodeConfig;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
+use crate::support::TestNode;
 use crate::support::secure_node::{Client, SecureNode};
-use crate::support::{TestNode, soon};
 
 /// Maximum frame size that the client negotiates: the smallest one that the protocol allows.
 pub(crate) const FRAME_BYTES_MAX: u32 = 4096;

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_harness::soon;
 use tokio::time::sleep;
 
 use highwater_proto::v1;
 
-use super::{TestNode, append, data, describe, fetch, soon, three_nodes, until_led};
+use super::{TestNode, append, data, describe, fetch, three_nodes, until_led};
 
 /// Starts three nodes with a replicated topic "orders", which has one partition with many segments. The value
 /// of record n is the byte n, repeated 2000 times. Returns the nodes and the topic id.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::group_session_request::Message as RequestMessage;
@@ -11,7 +12,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
-use super::{TestNode, soon};
+use super::TestNode;
 
 /// Returns a client for the node's `GroupService`.
 pub(crate) async fn groups(node: &TestNode) -> GroupServiceClient<Channel> {

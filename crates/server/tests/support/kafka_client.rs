@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
+use highwater_harness::soon;
 use highwater_kafka_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
@@ -10,8 +11,8 @@ use highwater_kafka_wire::{Api, Frame, Message, RequestHeader, Version};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio::net::TcpStream;
 
+use super::TestNode;
 use super::secure_node::{Client, SecureNode};
-use super::{TestNode, soon};
 
 /// Correlation id of every request.
 const CORRELATION_ID: i32 = 7;

@@ -19,26 +19,24 @@ pub(crate) mod work_queues;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::future::Future;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_harness::{HttpRequest, PATIENCE, eventually, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_records::{Batch, BatchBuilder};
-use highwater_server::{Node, NodeConfig, NodeEnvironment, StartError};
+use highwater_server::{Node, NodeConfig, NodeData, NodeEnvironment, StartError};
 use highwater_types::{Clock as _, NodeId, ProducerEpoch, ProducerId, Sequence, SystemClock, TimestampMs};
 use tempfile::TempDir;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-/// Timeout for conditions in tests. They are normally met much sooner.
-const PATIENCE: Duration = Duration::from_secs(60);
+use self::gated_disk::{Gate, GatedDisk};
 
 /// A running node and its directory.
 pub(crate) struct TestNode {
@@ -73,10 +71,6 @@ pub(crate) async fn three_nodes_with(change: fn(NodeConfig) -> NodeConfig) -> Ve
     }
     until_healthy(&nodes[0], 3).await;
     nodes
-}
-
-pub(crate) fn free_address() -> SocketAddr {
-    highwater_launcher::free_address().expect("a free port")
 }
 
 /// Shortens the maintenance interval, so that tests do not wait long for maintenance.
@@ -133,6 +127,22 @@ impl TestNode {
         Self { node, directory }
     }
 
+    /// Starts a node with frequent maintenance on a disk that the test can block. `gated` gets the node's directory.
+    pub(crate) async fn start_gated(
+        id: u64,
+        seeds: Vec<String>,
+        gated: impl FnOnce(&Path) -> (GatedDisk, Arc<Gate>),
+    ) -> (Self, Arc<Gate>) {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let (disk, gate) = gated(directory.path());
+        let config = NodeConfig::local(directory.path().join("data")).on_free_ports();
+        let config = busy_upkeep(NodeConfig { node: NodeId(id), seeds, ..config });
+        let parts = NodeEnvironment::machine(&config).await.expect("there are free ports");
+        let parts = NodeEnvironment { data: NodeData::Disk(Arc::new(disk)), ..parts };
+        let node = soon("the node starts", Node::start_with(config, parts)).await.expect("the node starts");
+        (Self { node, directory }, gate)
+    }
+
     /// Restarts the node with the same data.
     pub(crate) async fn restart(self) -> Self {
         let Self { node, directory } = self;
@@ -165,19 +175,11 @@ impl TestNode {
         http_get(self.node.http_address(), path).await
     }
 
-    /// Sends a POST request to the HTTP listener. Returns the whole response.
-    pub(crate) async fn http_post(&self, path: &str, body: &str) -> String {
-        let (address, length) = (self.node.http_address(), body.len());
-        let head = format!(
-            "POST {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n"
-        );
-        let mut stream = tokio::net::TcpStream::connect(address).await.expect("it listens");
-        for part in [&head, body] {
-            stream.write_all(part.as_bytes()).await.expect("sent");
-        }
-        let mut answer = String::new();
-        soon("the response", stream.read_to_string(&mut answer)).await.expect("text");
-        answer
+    /// Sends a POST request to the HTTP listener. Returns the status and the body.
+    pub(crate) async fn http_post(&self, path: &str, body: &str) -> (u16, String) {
+        let sent = HttpRequest::post(path, body).send(self.node.http_address());
+        let response = sent.await.expect("the node responds");
+        (response.status, response.body)
     }
 
     /// Opens a new connection.
@@ -273,23 +275,10 @@ pub(crate) fn copy_directory(from: &Path, to: &Path) {
     }
 }
 
+/// Sends a GET request. Returns the status and the body.
 pub(crate) async fn http_get(address: SocketAddr, path: &str) -> (u16, String) {
-    http_get_over(TcpStream::connect(address).await.expect("it listens"), path).await
-}
-
-/// Sends a GET request over an open connection. Returns the status and the body.
-pub(crate) async fn http_get_over(
-    mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    path: &str,
-) -> (u16, String) {
-    let request = format!("GET {path} HTTP/1.1\r\nhost: highwater\r\nconnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.expect("sent");
-    stream.flush().await.expect("sent");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.expect("text");
-    let (head, body) = answer.split_once("\r\n\r\n").expect("a head");
-    let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status");
-    (status, body.to_owned())
+    let response = HttpRequest::get(path).send(address).await.expect("the node responds");
+    (response.status, response.body)
 }
 
 /// Appends a batch with one record and returns its offset.
@@ -455,20 +444,10 @@ pub(crate) fn code(status: &Status) -> String {
     v1::ErrorDetail::from_status(status).unwrap_or_else(|| panic!("{status:?} has no detail of ours")).code
 }
 
-/// Waits for a future. Fails the test if the future hangs.
-pub(crate) async fn soon<F: Future>(what: &str, future: F) -> F::Output {
-    tokio::time::timeout(PATIENCE, future).await.unwrap_or_else(|_| panic!("{what}: not in time"))
-}
-
 /// Waits until the topic's first partition has a leader that responds to requests through `node`.
 pub(crate) async fn until_led(node: &TestNode, topic: &str) {
     let mut log = node.log().await;
-    soon("the partition is led", async {
-        while bounds(&mut log, topic, 0).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    eventually("the partition is led", async || bounds(&mut log, topic, 0).await.is_ok()).await;
 }
 
 /// Waits until a node reports a healthy cluster with the given number of metadata voters.
@@ -478,35 +457,15 @@ pub(crate) async fn until_healthy(node: &TestNode, metadata_voters: usize) {
 
 /// Like [`until_healthy`], for the node at the other end of a client.
 pub(crate) async fn until_healthy_at(mut admin: AdminServiceClient<Channel>, metadata_voters: usize) {
-    soon("the cluster is healthy", async {
-        loop {
-            let status = admin.get_cluster_status(v1::GetClusterStatusRequest::default()).await;
-            let status = status.map(tonic::Response::into_inner);
-            if status.is_ok_and(|now| now.is_healthy && now.metadata_voter_ids.len() == metadata_voters) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await;
-}
-
-/// Waits until the condition is met.
-pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    soon(what, async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+    eventually("the cluster is healthy", async || {
+        let status = admin.get_cluster_status(v1::GetClusterStatusRequest::default()).await;
+        let status = status.map(tonic::Response::into_inner);
+        status.is_ok_and(|now| now.is_healthy && now.metadata_voter_ids.len() == metadata_voters)
     })
     .await;
 }
 
 /// Waits until `/readyz` says that a node is ready.
 pub(crate) async fn until_ready(node: &TestNode) {
-    soon("the node is ready", async {
-        while node.http("/readyz").await.0 != 200 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    eventually("the node is ready", async || node.http("/readyz").await.0 == 200).await;
 }

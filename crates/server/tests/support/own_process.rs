@@ -17,9 +17,13 @@ pub(crate) fn passed_in_own_process(test: impl Fn()) -> bool {
     let mut command = Command::new(env::current_exe().expect("this program"));
     let output = command.args(["--exact", name, "--nocapture"]).env(IS_ALONE, "1").output().expect("it runs");
     let printed = String::from_utf8_lossy(&output.stdout);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    for (_test, reason) in errors.lines().filter_map(|line| line.strip_prefix("skipped: ")?.split_once(": ")) {
+        highwater_harness::skip(reason);
+    }
     #[allow(clippy::print_stdout, reason = "the output belongs to the calling test")]
     {
-        println!("{printed}{}", String::from_utf8_lossy(&output.stderr));
+        println!("{printed}{errors}");
     }
     assert!(output.status.success(), "{name} failed in its own process");
     // A name that matches no test would succeed too.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use highwater_harness::soon;
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
@@ -17,8 +18,8 @@ use highwater_kafka_wire::messages::share_group_heartbeat::{
 use highwater_records::split_compacted_batches;
 use uuid::Uuid;
 
+use crate::support::TestNode;
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, soon};
 
 pub(crate) const GROUP: &str = "workers";
 pub(crate) const ACCEPT: i8 = 1;

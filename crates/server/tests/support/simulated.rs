@@ -11,6 +11,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use highwater_client::{Client, ClientConfig};
+use highwater_harness::PATIENCE;
 use highwater_peer::{Dialer, PeerStream};
 use highwater_server::{Listener, Node, NodeConfig, NodeData, NodeEnvironment};
 use highwater_storage::disk::SimDisk;
@@ -29,8 +30,6 @@ use super::kafka_client::KafkaClient;
 
 /// Capacity of a connection in each direction.
 const PIPE_BYTES: usize = 64 << 10;
-/// Timeout for one run of the node, in simulated time.
-const PATIENCE: Duration = Duration::from_secs(60);
 /// Time of the simulated clock: 14 November 2023.
 pub(crate) const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 

@@ -1,11 +1,10 @@
 //! Makes stragglers: messages that are unfinished when their queue has deleted them from its log.
 
-use std::time::Duration;
-
 use highwater_client::{Client, NewMessage};
+use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
 
-use super::{TestNode, bounds, soon};
+use super::{TestNode, bounds};
 
 /// Number of messages that overtake the stragglers.
 pub(crate) const OVERTAKING: i64 = 100;
@@ -34,10 +33,8 @@ pub(crate) async fn overtake(node: &TestNode, client: &Client, queue: &str) {
 /// Waits until the start and the end of a topic's log meet a condition.
 pub(crate) async fn until_bounds(node: &TestNode, topic: &str, holds: impl Fn(i64, i64) -> bool) {
     let mut log = node.log().await;
-    soon(&format!("the log of {topic} changes"), async {
-        while !bounds(&mut log, topic, 0).await.is_ok_and(|(start, end)| holds(start, end)) {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+    eventually(&format!("the log of {topic} changes"), async || {
+        bounds(&mut log, topic, 0).await.is_ok_and(|(start, end)| holds(start, end))
     })
     .await;
 }

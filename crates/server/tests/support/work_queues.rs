@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use highwater_harness::{eventually_some, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::v1::take_messages_request::Message as Wanted;
@@ -13,7 +14,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
-use crate::support::{TestNode, code, soon};
+use crate::support::{TestNode, code};
 
 pub(crate) type Queues = QueueServiceClient<Channel>;
 
@@ -56,15 +57,10 @@ pub(crate) async fn until_length(
     waiting: u64,
     held: u64,
 ) -> v1::DescribeQueueResponse {
-    soon("the queue has the expected length", async {
-        loop {
-            let described = describe(queues, name).await;
-            let queue = described.queue.as_ref().expect("always set");
-            if queue.error.is_none() && (queue.waiting, queue.held) == (waiting, held) {
-                return described;
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
+    eventually_some("the queue has the expected length", async || {
+        let described = describe(queues, name).await;
+        let queue = described.queue.as_ref().expect("always set");
+        (queue.error.is_none() && (queue.waiting, queue.held) == (waiting, held)).then_some(described)
     })
     .await
 }
