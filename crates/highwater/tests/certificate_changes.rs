@@ -8,11 +8,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use highwater_client::{ClientConfig, Profile};
+use highwater_harness::wait_for;
 
 use crate::support::load::{Load, PARTITIONS};
 use crate::support::node::stderr;
 use crate::support::secure_cluster::SecureCluster;
-use crate::support::waiting::wait_for;
 
 const NODES: u8 = 3;
 const HEALTHY: [&str; 6] = ["cluster", "status", "--wait", "healthy", "--timeout", "90s"];

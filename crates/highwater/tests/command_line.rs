@@ -225,6 +225,6 @@ fn two_simultaneous_signals_stop_a_node_gracefully() {
     for signal in [rustix::process::Signal::TERM, rustix::process::Signal::INT] {
         rustix::process::kill_process(pid, signal).expect("it is there");
     }
-    let status = node.wait_until_ended();
+    let status = node.process.wait_until_ended().expect("the node stops");
     assert!(status.success(), "{}", node.process.log_tail(40));
 }

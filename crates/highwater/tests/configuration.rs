@@ -1,10 +1,11 @@
 //! Tests the settings of `highwater serve`: sources, precedence and error messages.
 
-use std::io::{BufRead as _, BufReader, Lines};
 use std::path::Path;
-use std::process::{Child, ChildStderr, ChildStdout, Command, Output, Stdio};
+use std::process::{Command, Output};
 
-const BINARY: &str = env!("CARGO_BIN_EXE_highwater");
+use highwater_harness::{Process, program, run_to_end};
+
+use crate::support::node::{BINARY, Node, stderr};
 
 struct Configured {
     folder: tempfile::TempDir,
@@ -24,18 +25,14 @@ impl Configured {
     /// Returns a command that runs `highwater serve --config node.toml` in the directory, without inherited
     /// `HIGHWATER_` variables.
     fn serve(&self, args: &[&str], variables: &[(&str, &str)]) -> Command {
-        let mut command = Command::new(BINARY);
-        let ours = std::env::vars_os().map(|(name, _)| name);
-        for name in ours.filter(|name| name.to_string_lossy().starts_with("HIGHWATER_")) {
-            command.env_remove(name);
-        }
+        let mut command = program(BINARY);
         command.current_dir(self.path()).args(["serve", "--config", "node.toml"]).args(args);
-        command.envs(variables.iter().copied()).stdin(Stdio::null());
+        command.envs(variables.iter().copied());
         command
     }
 
     fn run(&self, args: &[&str], variables: &[(&str, &str)]) -> Output {
-        self.serve(args, variables).output().expect("the binary runs")
+        run_to_end(&mut self.serve(args, variables)).expect("no node starts")
     }
 
     /// Returns the value and origin of a setting, as shown by `--check`.
@@ -58,10 +55,6 @@ impl Configured {
         assert!(!self.path().join("data").exists());
         stderr(&checked)
     }
-}
-
-fn stderr(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 fn is_pair(found: &(String, String), value: &str, origin: &str) -> bool {
@@ -204,46 +197,9 @@ fn public_listeners_need_insecure_and_an_advertised_address() {
     assert!(same.contains("listen.http is 127.0.0.1:9, and so is listen.grpc"), "{same}");
 }
 
-/// A running node, killed on drop.
-struct Serving {
-    process: Child,
-    stdout: Lines<BufReader<ChildStdout>>,
-    stderr: Lines<BufReader<ChildStderr>>,
-}
-
-impl Serving {
-    fn start(mut command: Command) -> Self {
-        let spawned = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let mut process = spawned.expect("the binary runs");
-        let stdout = BufReader::new(process.stdout.take().expect("stdout is piped")).lines();
-        let stderr = BufReader::new(process.stderr.take().expect("stderr is piped")).lines();
-        Self { process, stdout, stderr }
-    }
-
-    /// Waits for the next line of stdout that starts with `word`, and returns the rest of the line.
-    fn said(&mut self, word: &str) -> String {
-        let lines = self.stdout.by_ref().map_while(Result::ok);
-        let mut said =
-            lines.filter_map(|line| line.trim().strip_prefix(word).map(|rest| rest.trim().to_owned()));
-        said.next().unwrap_or_else(|| panic!("the node does not say {word}"))
-    }
-
-    /// Sends SIGTERM. Returns the exit code and the unread lines of stdout and stderr.
-    fn stop(&mut self) -> (Option<i32>, Vec<String>, Vec<String>) {
-        let killed = Command::new("kill").arg(self.process.id().to_string()).status().expect("kill runs");
-        assert!(killed.success());
-        let stderr = self.stderr.by_ref().map_while(Result::ok).collect();
-        let stdout = self.stdout.by_ref().map_while(Result::ok).collect();
-        (self.process.wait().expect("the node ends").code(), stdout, stderr)
-    }
-}
-
-impl Drop for Serving {
-    fn drop(&mut self) {
-        // Ignore errors, because the process may already have exited.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+/// Stops a node with SIGTERM, which must succeed.
+fn stop(node: &mut Process) {
+    assert_eq!(node.stop("TERM").expect("the node stops").code(), Some(0));
 }
 
 #[test]
@@ -251,12 +207,11 @@ fn a_node_applies_its_settings_warns_if_insecure_and_stops_on_sigterm() {
     let configured = Configured::new(MINIMAL);
     let args = ["--insecure", "--listen-http=0.0.0.0:0", "--node-id=9"];
     let args = [&args[..], &["--cluster-first-voters", "9@127.0.0.1:7400"]].concat();
-    let mut node = Serving::start(configured.serve(&args, &[]));
-    let (grpc, http) = (node.said("gRPC"), node.said("HTTP").replace("0.0.0.0", "127.0.0.1"));
-    let reload = Command::new("kill").args(["-HUP", &node.process.id().to_string()]).status();
-    assert!(reload.expect("kill runs").success(), "a service manager may ask any node to read its file again");
+    let mut node = Node::run_by(&mut configured.serve(&args, &[]));
+    let http = node.process.printed_after("HTTP").expect("a URL").replace("0.0.0.0", "127.0.0.1");
+    node.process.signal("HUP").expect("a service manager may ask any node to read its file again");
     let described = Command::new(BINARY)
-        .args(["cluster", "describe", "--output", "json", "--server", &grpc])
+        .args(["cluster", "describe", "--output", "json", "--server", &node.address])
         .output()
         .expect("the binary runs");
     let described: serde_json::Value = serde_json::from_slice(&described.stdout).expect("JSON");
@@ -267,9 +222,8 @@ fn a_node_applies_its_settings_warns_if_insecure_and_stops_on_sigterm() {
     assert_eq!(health(&http.replace("readyz", "nowhere")).status.code(), Some(1));
     assert_eq!(health("https://127.0.0.1:1/readyz").status.code(), Some(2));
 
-    let (code, _, said) = node.stop();
-    let said = said.join("\n");
-    assert_eq!(code, Some(0), "{said}");
+    stop(&mut node.process);
+    let said = node.process.stderr();
     assert!(said.contains("warning: insecure: ") && said.contains("HTTP on 0.0.0.0:0"), "{said}");
     assert!(said.contains("stopped"), "{said}");
     assert_eq!(health(&http).status.code(), Some(1));
@@ -281,12 +235,7 @@ fn a_node_needs_its_journal_directory_until_the_journal_has_moved_back() {
     let (journal, unmounted) = (configured.path().join("fast"), configured.path().join("unmounted"));
     let outside = ["--data-journal-dir", "fast"];
     let founder = [("HIGHWATER_CLUSTER_FIRST_VOTERS", "7@127.0.0.1:7400")];
-    let serve = |args: &[&str]| {
-        let mut node = Serving::start(configured.serve(args, &founder));
-        node.said("gRPC");
-        let (code, _, said) = node.stop();
-        assert_eq!(code, Some(0), "{said:?}");
-    };
+    let serve = |args: &[&str]| stop(&mut Node::run_by(&mut configured.serve(args, &founder)).process);
     let refuse = |args: &[&str], expected: &str| {
         let output = configured.run(args, &founder);
         assert!(!output.status.success() && stderr(&output).contains(expected), "{}", stderr(&output));
@@ -314,20 +263,19 @@ fn with_log_format_json_every_line_is_json() {
     let configured = Configured::new(MINIMAL);
     let args = ["--log-format=json", "--insecure", "--listen-http=0.0.0.0:0"];
     let args = [&args[..], &["--cluster-first-voters", "7@127.0.0.1:7400"]].concat();
-    let mut node = Serving::start(configured.serve(&args, &[]));
-    let message = |line: String| {
+    let mut node = Process::capture(&mut configured.serve(&args, &[])).expect("the binary runs");
+    let warning = |node: &Process| node.stderr().contains("insecure: ").then_some(());
+    node.wait_for("the node warns that it is insecure", warning).expect("the node starts");
+    stop(&mut node);
+    let message = |line: &str| {
         let entry: serde_json::Value =
-            serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line}"));
+            serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
         entry["message"].as_str().unwrap_or_default().to_owned()
     };
-    let mut messages = Vec::new();
-    while !messages.iter().any(|message: &String| message.starts_with("insecure: ")) {
-        let line = node.stderr.next().unwrap_or_else(|| panic!("the node ended after {messages:?}"));
-        messages.push(message(line.expect("UTF-8")));
-    }
-    assert!(messages.iter().any(|message| message == "the node is running"), "{messages:?}");
-    let (code, stdout, rest) = node.stop();
-    let rest: Vec<String> = rest.into_iter().map(message).collect();
-    assert!(rest.iter().any(|message| message == "stopped"), "{rest:?}");
-    assert_eq!((code, stdout), (Some(0), Vec::new()));
+    let messages: Vec<String> = node.stderr().lines().map(message).collect();
+    let warned = messages.iter().position(|message| message.starts_with("insecure: ")).expect("a warning");
+    let (before, after) = messages.split_at(warned);
+    assert!(before.iter().any(|message| message == "the node is running"), "{messages:?}");
+    assert!(after.iter().any(|message| message == "stopped"), "{messages:?}");
+    assert_eq!(node.stdout(), "");
 }

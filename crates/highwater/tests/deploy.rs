@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-const BINARY: &str = env!("CARGO_BIN_EXE_highwater");
+use highwater_harness::{installed, require};
+
+use crate::support::BINARY;
 
 /// Maximum exposure level accepted from `systemd-analyze security`, in tenths.
 const EXPOSURE_MAX: &str = "15";
@@ -107,16 +109,13 @@ fn the_unit_allows_the_call_that_finds_cached_pages() {
 
 #[test]
 fn systemd_accepts_the_unit_and_rates_it_as_hardened() {
-    if Command::new("systemd-analyze").arg("--version").output().is_err() {
-        println!("skipped: systemd-analyze is not installed");
-        return;
-    }
+    require!(installed("systemd-analyze", "systemd"));
     let unit = read("highwater.service");
-    let installed = "/usr/local/bin/highwater";
-    assert!(unit.contains(&format!("ExecStart={installed} serve --config /etc/highwater/highwater.toml\n")));
+    let usual = "/usr/local/bin/highwater";
+    assert!(unit.contains(&format!("ExecStart={usual} serve --config /etc/highwater/highwater.toml\n")));
     let folder = tempfile::tempdir().expect("a temporary folder");
     let path = folder.path().join("highwater.service");
-    std::fs::write(&path, unit.replace(installed, BINARY)).expect("the unit is written");
+    std::fs::write(&path, unit.replace(usual, BINARY)).expect("the unit is written");
     for args in [&["verify", "--man=no"][..], &["security", "--offline=yes", "--threshold", EXPOSURE_MAX]] {
         let output = Command::new("systemd-analyze").args(args).arg(&path).output().expect("it runs");
         let said = [text(&output.stdout), text(&output.stderr)].concat();

@@ -5,12 +5,12 @@
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Command, Stdio};
 
-use highwater_launcher::NodeProcess;
+use highwater_harness::{Folder, Process, run_to_end, wait_for, wait_for_some};
 use highwater_storage::directory::locked_by;
 
-use crate::support::{BINARY, Cluster, run_nodes, text, wait_for};
+use crate::support::{BINARY, Cluster, run_nodes, text};
 
 /// Sends SIGINT, like Ctrl-C.
 fn interrupt(pid: u32) {
@@ -18,19 +18,10 @@ fn interrupt(pid: u32) {
     rustix::process::kill_process(pid, rustix::process::Signal::INT).expect("it is there");
 }
 
-fn ended(mut exit_status: impl FnMut() -> std::io::Result<Option<ExitStatus>>) -> ExitStatus {
-    let mut status = None;
-    wait_for("the process ends", || {
-        status = exit_status().expect("it can be waited for");
-        status.is_some()
-    });
-    status.expect("it ended")
-}
-
 #[test]
 fn a_killed_node_restarts_and_ctrl_c_ends_even_paused_nodes() {
     let mut cluster = Cluster::start();
-    let shown = std::fs::read_to_string(cluster.data.with_file_name("dev.log")).expect("the output of `dev`");
+    let shown = cluster.parent.stdout();
     assert!(shown.contains("| kcat -P -b 127.0.0.1:"), "no command for Kafka clients: {shown}");
     let first = cluster.pid_of(2).expect("node 2 runs");
     assert_eq!(cluster.play("kill", 2), format!("killed node 2 (process {first})\n"));
@@ -56,8 +47,7 @@ fn a_killed_node_restarts_and_ctrl_c_ends_even_paused_nodes() {
     cluster.play("pause", 1);
     cluster.play("resume", 1);
     cluster.play("pause", 3);
-    interrupt(cluster.parent.id());
-    assert!(ended(|| cluster.parent.exit_status()).success());
+    assert!(cluster.parent.stop("INT").expect("`dev` ends").success());
     cluster.wait_until_none_runs();
     let late = cluster.command("start", 2);
     assert!(text(&late.stderr).contains("is not running"), "{}", text(&late.stderr));
@@ -65,27 +55,19 @@ fn a_killed_node_restarts_and_ctrl_c_ends_even_paused_nodes() {
 
 #[test]
 fn a_secure_cluster_serves_only_those_with_a_profile_also_after_a_restart() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let (data, log) = (folder.path().join("secure"), folder.path().join("dev.log"));
+    let folder = Folder::new();
+    let data = folder.path().join("secure");
     let run = |arguments: &[&str], variable: (&str, &str)| {
         Command::new(BINARY).args(arguments).env(variable.0, variable.1).output().expect("it runs")
     };
     for is_new in [true, false] {
-        // Delete the output of the first run.
-        let _ = std::fs::remove_file(&log);
         let mut command = Command::new(BINARY);
         command.args(["dev", "--secure", "--port", "0", "--data"]).arg(&data);
-        let mut dev = NodeProcess::start(&mut command, &log).expect("the binary runs");
-        let read = || std::fs::read_to_string(&log).unwrap_or_default();
-        wait_for("the node is ready", || {
-            assert!(dev.exit_status().expect("it can be watched").is_none(), "`dev` ended:\n{}", read());
-            read().contains("runs 1 node")
-        });
-        let text_of_dev = read();
-        let profile =
-            text_of_dev.lines().find_map(|line| line.trim().strip_prefix("export HIGHWATER_PROFILE="));
-        let profile = profile.expect("it names the profile");
-        let admin = ("HIGHWATER_PROFILE", profile);
+        let mut dev = Process::capture(&mut command).expect("the binary runs");
+        let named = |dev: &Process| dev.printed_after("export HIGHWATER_PROFILE=");
+        dev.wait_until_printed("runs 1 node").expect("the node starts");
+        let profile = dev.wait_for("`dev` names the profile", named).expect("the node runs");
+        let admin = ("HIGHWATER_PROFILE", profile.as_str());
         if is_new {
             let created = run(&["topic", "create", "greetings"], admin);
             assert!(created.status.success(), "{}", text(&created.stderr));
@@ -96,8 +78,7 @@ fn a_secure_cluster_serves_only_those_with_a_profile_also_after_a_restart() {
         let layout: serde_json::Value = serde_json::from_str(&layout).expect("JSON");
         let stranger = run(&["topic", "list"], ("HIGHWATER_SERVER", &format!("127.0.0.1:{}", layout["port"])));
         assert!(!stranger.status.success(), "a stranger sees {}", text(&stranger.stdout));
-        interrupt(dev.id());
-        assert!(ended(|| dev.exit_status()).success());
+        assert!(dev.stop("INT").expect("`dev` ends").success());
     }
 }
 
@@ -110,16 +91,15 @@ fn killing_dev_ends_all_nodes_and_the_next_run_continues_the_cluster() {
 
     let identity = || std::fs::read(cluster.data.join("node-3/identity")).expect("born");
     let before = identity();
-    let other = Command::new(BINARY).args(["dev", "--nodes", "5", "--data"]).arg(&cluster.data).output();
-    let other = text(&other.expect("the binary runs").stderr);
+    let other = run_to_end(Command::new(BINARY).args(["dev", "--nodes", "5", "--data"]).arg(&cluster.data));
+    let other = text(&other.expect("it is refused").stderr);
     assert!(other.contains("holds a cluster of 3 nodes"), "{other}");
     cluster.parent = run_nodes(&cluster.data, &[]);
     assert_eq!(identity(), before);
-    let twice = Command::new(BINARY).args(["dev", "--nodes", "3", "--data"]).arg(&cluster.data).output();
-    let twice = text(&twice.expect("the binary runs").stderr);
+    let twice = run_to_end(Command::new(BINARY).args(["dev", "--nodes", "3", "--data"]).arg(&cluster.data));
+    let twice = text(&twice.expect("it is refused").stderr);
     assert!(twice.contains("already running"), "{twice}");
-    interrupt(cluster.parent.id());
-    assert!(ended(|| cluster.parent.exit_status()).success());
+    assert!(cluster.parent.stop("INT").expect("`dev` ends").success());
     cluster.wait_until_none_runs();
 }
 
@@ -159,7 +139,7 @@ fn an_interrupted_tour_ends_its_nodes_and_deletes_its_files() {
     let nodes: Vec<PathBuf> = (1..=3).map(|node| inside.path().join(format!("node-{node}"))).collect();
     let pids: Vec<u32> = nodes.iter().map(|node| locked_by(node).expect("it runs")).collect();
     interrupt(process.id());
-    assert!(!ended(|| process.try_wait()).success());
+    assert!(!wait_for_some("the tour ends", || process.try_wait().expect("it is a child")).success());
     stdout.read_to_string(&mut line).expect("the rest");
     assert!(is_empty(folder.path()), "{line}");
     for pid in pids {

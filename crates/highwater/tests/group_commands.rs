@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
 use highwater_client::{Client, OffsetCommit, TopicPartition};
+use highwater_harness::wait_for;
 use highwater_types::{Offset, PartitionIndex};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::support::node::{Node, started, stderr};
-use crate::support::waiting::wait_for;
 
 /// Commits offsets for a group without members.
 fn commit(node: &Node, group: &str, offsets: &[(&str, u32, i64)]) {

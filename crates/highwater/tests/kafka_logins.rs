@@ -3,13 +3,13 @@
 //! machines without Java or Kafka's jars.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::node;
-use crate::support::node::{Node, stderr};
+use highwater_harness::{kafka_jars, program, require, wait_for};
+
+use crate::support::node::{BINARY, Node, stderr};
 use crate::support::secure_cluster::SecureCluster;
-use crate::support::waiting::wait_for;
 
 /// The program sends a single record, so fully optimizing its code would cost more than it saves.
 const JVM_OPTIONS: [&str; 3] = ["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
@@ -28,19 +28,6 @@ const TOKEN: &str = concat!(
     "eHAiOjI1MjQ2MDgwMDB9.",
     "CASwfz_mbSATVnrvko6cGhzx58H1kZlY71vbHSs4czFRIvAFuxfu6hSTkY7M_r4J7eY_xrqrU3Bc-j54xXdwAA",
 );
-
-/// Returns the directory of Kafka's jars, or the reason for skipping the test.
-fn jars() -> Result<PathBuf, String> {
-    if Command::new("java").arg("-version").output().is_err() {
-        return Err("java is not installed".to_owned());
-    }
-    let jars = match std::env::var_os("HIGHWATER_KAFKA_LIB") {
-        Some(jars) => PathBuf::from(jars),
-        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/kafka-lib"),
-    };
-    let missing = || format!("no Kafka jars in {}: tests/kafka/fetch-jars.sh fetches them", jars.display());
-    if jars.is_dir() { Ok(jars) } else { Err(missing()) }
-}
 
 /// Returns a command that runs a class of Kafka. The class and its arguments still have to be added.
 fn java(jars: &Path) -> Command {
@@ -73,12 +60,8 @@ fn pem(profile: &str, name: &str) -> String {
 }
 
 #[test]
-#[allow(clippy::print_stdout, reason = "a test may print why it is skipped")]
 fn kafkas_client_logs_in_with_each_mechanism_and_is_told_which_topic_it_may_not_write() {
-    let jars = match jars() {
-        Ok(jars) => jars,
-        Err(reason) => return println!("skipped: {reason}"),
-    };
+    let jars = require!(kafka_jars());
     let cluster = SecureCluster::start(1);
     cluster.admin(&["cluster", "status", "--wait", "healthy", "--timeout", "90s"]);
     for topic in ["orders", "salaries"] {
@@ -120,12 +103,8 @@ fn kafkas_client_logs_in_with_each_mechanism_and_is_told_which_topic_it_may_not_
 }
 
 #[test]
-#[allow(clippy::print_stdout, reason = "a test may print why it is skipped")]
 fn kafkas_tools_log_in_with_a_certificate_and_kafkas_client_with_a_token() {
-    let jars = match jars() {
-        Ok(jars) => jars,
-        Err(reason) => return println!("skipped: {reason}"),
-    };
+    let jars = require!(kafka_jars());
     let mut cluster = SecureCluster::prepare(1);
     let folder = cluster.folder.path().to_owned();
     let write = |name: &str, text: &str| {
@@ -185,14 +164,10 @@ fn kafkas_tools_log_in_with_a_certificate_and_kafkas_client_with_a_token() {
 }
 
 #[test]
-#[allow(clippy::print_stdout, reason = "a test may print why it is skipped")]
 fn kafkas_console_share_consumer_takes_the_messages_of_a_queue() {
-    let jars = match jars() {
-        Ok(jars) => jars,
-        Err(reason) => return println!("skipped: {reason}"),
-    };
+    let jars = require!(kafka_jars());
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let mut dev = node::program(env!("CARGO_BIN_EXE_highwater"));
+    let mut dev = program(BINARY);
     dev.args(["dev", "--port", "0", "--data"]).arg(folder.path().join("data"));
     let node = Node::run_by(&mut dev);
     node.stdout(&["queue", "create", "jobs"]);

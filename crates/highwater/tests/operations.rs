@@ -4,15 +4,14 @@
 mod load;
 mod self_care;
 
-use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use highwater_launcher::NodeProcess;
+use highwater_harness::{Machines, Process, wait_for};
 use serde_json::Value;
 
 use load::Load;
 
-use crate::support::{BINARY, Cluster, text, wait_for};
+use crate::support::{BINARY, Cluster, text};
 
 const TIMEOUT: &str = "120s";
 
@@ -58,15 +57,8 @@ impl Shell {
 }
 
 /// Starts a node that joins the cluster run by `dev`.
-fn start_fourth_node(data: &Path, first_port: u64, seeds: &str) -> NodeProcess {
-    let mut command = Command::new(BINARY);
-    command
-        .args(["serve", "--node-id", "4", "--cluster-seeds", seeds, "--data-dir"])
-        .arg(data.join("node-4"))
-        .args(["--listen-grpc", &format!("127.0.0.1:{}", first_port + 30)])
-        .args(["--listen-peer", &format!("127.0.0.1:{}", first_port + 31)])
-        .args(["--listen-http", &format!("127.0.0.1:{}", first_port + 32)]);
-    NodeProcess::start(&mut command, data.join("node-4.log")).expect("the binary runs")
+fn start_fourth_node(machines: &Machines, seeds: &str) -> Process {
+    machines.start(4, machines.serve(BINARY, 4).args(["--cluster-seeds", seeds])).expect("the binary runs")
 }
 
 fn first_port(cluster: &Cluster) -> u64 {
@@ -77,7 +69,6 @@ fn first_port(cluster: &Cluster) -> u64 {
 #[test]
 fn no_record_is_lost_through_a_kill_maintenance_moves_and_a_removal() {
     let mut cluster = Cluster::start();
-    let port = first_port(&cluster);
     let shell = Shell::of(&cluster);
     let servers = shell.servers.clone();
     shell.ok("topic create orders --partitions 6 --replication-factor 3");
@@ -122,7 +113,8 @@ fn no_record_is_lost_through_a_kill_maintenance_moves_and_a_removal() {
     shell.ok("cluster set balance.enable=false");
     shell.ok("topic create brief --partitions 1 --replication-factor 3");
     shell.ok("topic delete brief");
-    let _fourth = start_fourth_node(&cluster.data, port, &servers);
+    let machines = Machines::new(4);
+    let _fourth = start_fourth_node(&machines, &servers);
     wait_for("node 4 is in the cluster", || shell.of_node(4, "uptime_ms").is_some());
     let file = cluster.data.join("plan.json");
     let plan = shell.ok(&format!("reassign plan --balance --file {}", file.display()));

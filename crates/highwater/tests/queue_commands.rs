@@ -5,11 +5,11 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use highwater_client::{Client, QueueMessage, QueueWorkerConfig};
+use highwater_harness::wait_for;
 use serde_json::Value;
 
 use crate::support::node::{Node, started, stderr};
 use crate::support::slow_link;
-use crate::support::waiting::wait_for;
 
 fn json(node: &Node, args: &[&str]) -> Value {
     serde_json::from_str(&node.stdout(&[args, &["--output", "json"]].concat())).expect("JSON")

@@ -8,10 +8,10 @@ use std::process::Output;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use highwater_harness::program;
 
-use crate::support::node::{BINARY, program, stderr};
+use crate::support::node::{BINARY, stderr};
 use crate::support::secure_cluster::SecureCluster;
-use crate::support::waiting::wait_for;
 
 const NODES: u8 = 2;
 const PASSWORD: &str = "marked-password";
@@ -130,8 +130,7 @@ fn no_command_and_no_node_prints_a_secret() {
     let mut output = commands.output;
 
     for (_, node) in &mut cluster.nodes {
-        node.signal("TERM").expect("it runs");
-        wait_for("the node stops", || node.exit_status().expect("known").is_some());
+        node.stop("TERM").expect("the node stops");
     }
     let mut commands = Commands { cluster: &cluster, output: Vec::new() };
     for node in 1..=NODES {

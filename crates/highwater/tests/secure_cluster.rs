@@ -6,11 +6,12 @@ use std::io::BufRead as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
+use highwater_harness::{PATIENCE, Process, program, wait_for};
+
 use crate::support::node;
 use crate::support::node::stderr;
 use crate::support::secure_cluster::SecureCluster;
 use crate::support::slow_link;
-use crate::support::waiting::wait_for;
 
 /// Returns the lines of all private keys in a configuration.
 fn key_lines(configuration: &str) -> Vec<&str> {
@@ -281,7 +282,7 @@ fn prepare_never_overwrites_a_clusters_secrets() {
 fn the_keys_of_an_identity_provider_are_fetched_through_the_proxy_in_the_environment() {
     let proxy = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let cluster = SecureCluster::prepare(1);
-    let mut serve = node::program(node::BINARY);
+    let mut serve = program(node::BINARY);
     serve.args(["serve", "--oidc-issuer", "https://127.0.0.1:1", "--oidc-audience", "highwater", "--config"]);
     // Any file with a certificate will do, because the proxy never answers.
     serve.arg(cluster.file("node-1.toml")).env("HIGHWATER_OIDC_CA", cluster.file("admin.toml"));
@@ -289,11 +290,11 @@ fn the_keys_of_an_identity_provider_are_fetched_through_the_proxy_in_the_environ
     for name in ["ALL_PROXY", "all_proxy", "NO_PROXY", "no_proxy"] {
         serve.env_remove(name);
     }
-    let _node = highwater_launcher::NodeProcess::start(&mut serve, cluster.log(1)).expect("the binary runs");
+    let _node = Process::start(&mut serve, &cluster.log(1)).expect("the binary runs");
     let (sender, request) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         sender.send(std::io::BufReader::new(proxy.accept().expect("a client").0).lines().next())
     });
-    let request = request.recv_timeout(Duration::from_secs(60)).expect("the node uses the proxy");
+    let request = request.recv_timeout(PATIENCE).expect("the node uses the proxy");
     assert_eq!(request.expect("a request").expect("text"), "CONNECT 127.0.0.1:1 HTTP/1.1");
 }

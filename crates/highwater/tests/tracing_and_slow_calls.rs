@@ -4,8 +4,8 @@ use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
+use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
@@ -21,9 +21,6 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status};
 
 use crate::support::node::{BINARY, Node};
-
-/// Timeout for receiving a span.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A trace collector that forwards the requests it receives.
 struct Collector(mpsc::UnboundedSender<ExportTraceServiceRequest>);
@@ -110,12 +107,12 @@ async fn calls_are_spans_of_the_callers_trace_and_are_exported_before_the_node_s
             }
         }
     };
-    let span: Span = tokio::time::timeout(PATIENCE, sent).await.expect("the span is sent");
+    let span: Span = soon("the span is sent", sent).await;
     assert_eq!(span.name, "highwater.v1.AdminService/DeleteTopic");
     assert_eq!((span.kind(), hex(&span.parent_span_id).as_str()), (SpanKind::Server, PARENT));
     assert_eq!(text(&span.attributes, "topic"), Some("nowhere"));
     assert_eq!(text(&span.attributes, "code"), Some("UNKNOWN_TOPIC_OR_PARTITION"));
-    assert!(node.wait_until_ended().success());
+    assert!(node.process.wait_until_ended().expect("the node stops").success());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,8 +10,10 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-/// The program under test.
-const BINARY: &str = env!("CARGO_BIN_EXE_highwater");
+use highwater_harness::{Folder, Process};
+
+use crate::support::node::{BINARY, Node};
+
 /// Marks the end of a command's output.
 const MARK: &str = "--- typed ---";
 
@@ -32,51 +34,23 @@ fn blocks<'a>(text: &'a str, language: &str) -> Vec<&'a str> {
     text.split(&opening).skip(1).map(|rest| rest.split("```").next().expect("a first part")).collect()
 }
 
-/// A `highwater dev` process with its nodes, killed on drop.
-struct Nodes {
-    process: Child,
-    addresses: Vec<String>,
+/// Returns a command that runs `highwater dev` in `folder`, on free ports.
+fn dev(folder: &Path) -> Command {
+    let mut command = Command::new(BINARY);
+    command.args(["dev", "--port", "0"]).current_dir(folder);
+    command
 }
 
-impl Nodes {
-    fn start(folder: &Path, arguments: &[&str]) -> Self {
-        let mut process = Command::new(BINARY)
-            .args(["dev", "--port", "0"])
-            .args(arguments)
-            .current_dir(folder)
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("the binary runs");
-        let stdout = BufReader::new(process.stdout.take().expect("stdout is piped"));
-        let serving = stdout.lines().map_while(Result::ok).take_while(|line| !line.starts_with("Try"));
-        let address = |line: String| {
-            line.split_whitespace().find(|word| word.starts_with("127.0.0.1:")).map(str::to_owned)
-        };
-        let addresses: Vec<String> = serving.filter_map(address).collect();
-        assert!(!addresses.is_empty(), "the nodes serve");
-        Self { process, addresses }
-    }
-
-    /// Replaces the default addresses in `text` with the addresses of these nodes.
-    fn readdress(&self, text: &str) -> String {
-        let usual = ["127.0.0.1:7400", "127.0.0.1:7410", "127.0.0.1:7420"];
-        usual.iter().zip(&self.addresses).fold(text.to_owned(), |text, (usual, ours)| text.replace(usual, ours))
-    }
-
-    /// Stops the nodes with Ctrl-C and waits until the process has exited.
-    fn stop(mut self) {
-        let interrupted = Command::new("kill").args(["-INT", &self.process.id().to_string()]).status();
-        assert!(interrupted.expect("kill runs").success());
-        self.process.wait().expect("it is a child");
-    }
+/// Returns the address of each node from the output of `dev --nodes`.
+fn addresses(printed: &str) -> Vec<&str> {
+    let serving = printed.lines().take_while(|line| !line.starts_with("Try"));
+    serving.filter_map(|line| line.split_whitespace().find(|word| word.starts_with("127.0.0.1:"))).collect()
 }
 
-impl Drop for Nodes {
-    fn drop(&mut self) {
-        // Ignore errors, because the process may already have exited.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+/// Replaces the default addresses in `text` with those of the running nodes.
+fn readdress(text: &str, addresses: &[&str]) -> String {
+    let usual = ["127.0.0.1:7400", "127.0.0.1:7410", "127.0.0.1:7420"];
+    usual.iter().zip(addresses).fold(text.to_owned(), |text, (usual, ours)| text.replace(usual, ours))
 }
 
 /// A shell that runs commands one after another.
@@ -171,10 +145,10 @@ fn matches(expected: &[String], found: &[String]) -> bool {
 
 #[test]
 fn the_guides_commands_print_what_it_says() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = Folder::new();
     let guide = document("docs/guide.md");
-    let nodes = Nodes::start(folder.path(), &[]);
-    let mut terminal = Terminal::open(folder.path(), &nodes.addresses[0]);
+    let mut node = Node::run_by(&mut dev(folder.path()));
+    let mut terminal = Terminal::open(folder.path(), &node.address);
     let headings = [
         "Write and read",
         "Keys, headers and timestamps",
@@ -191,7 +165,7 @@ fn the_guides_commands_print_what_it_says() {
     for block in blocks(section(&document("docs/queues.md"), "## In a minute"), "console") {
         terminal.type_console(block);
     }
-    nodes.stop();
+    node.process.stop("INT").expect("the node stops");
     for block in blocks(section(&guide, "## Look at the files"), "console") {
         terminal.type_console(block);
     }
@@ -199,9 +173,12 @@ fn the_guides_commands_print_what_it_says() {
 
 #[test]
 fn the_readmes_first_record_and_the_guides_cluster_work_as_typed() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let nodes = Nodes::start(folder.path(), &["--nodes", "3"]);
-    let mut terminal = Terminal::open(folder.path(), &nodes.addresses[0]);
+    let folder = Folder::new();
+    let mut nodes = Process::capture(dev(folder.path()).args(["--nodes", "3"])).expect("the binary runs");
+    nodes.wait_until_printed("\nTry").expect("the nodes start");
+    let greeting = nodes.stdout();
+    let addresses = addresses(&greeting);
+    let mut terminal = Terminal::open(folder.path(), addresses[0]);
     let readme = document("README.md");
     let first =
         blocks(&readme, "sh").into_iter().find(|block| block.contains("highwater produce")).expect("a block");
@@ -213,6 +190,6 @@ fn the_readmes_first_record_and_the_guides_cluster_work_as_typed() {
     }
     assert_eq!(printed, "hello, log");
     for block in blocks(section(&document("docs/guide.md"), "## A cluster on this machine"), "console") {
-        terminal.type_console(&nodes.readdress(block));
+        terminal.type_console(&readdress(block, &addresses));
     }
 }

@@ -2,10 +2,10 @@
 
 use std::process::Stdio;
 
+use highwater_harness::wait_for;
 use serde_json::Value;
 
 use crate::support::node::{Node, started, stderr};
-use crate::support::waiting::wait_for;
 
 fn measured(node: &Node, args: &str) -> Value {
     let args: Vec<&str> = args.split(' ').chain(["--output", "json"]).collect();

@@ -3,10 +3,10 @@
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
+use highwater_harness::wait_for;
 use serde_json::Value;
 
 use crate::support::node::{started, stderr};
-use crate::support::waiting::wait_for;
 
 #[test]
 fn a_topic_reads_as_the_same_table_before_and_after_compaction() {

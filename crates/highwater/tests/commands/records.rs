@@ -3,8 +3,9 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
 
+use highwater_harness::wait_for;
+
 use crate::support::node::{started, stderr};
-use crate::support::waiting::wait_for;
 
 #[test]
 fn keys_and_values_round_trip_through_a_separator() {

@@ -3,10 +3,13 @@
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
+use highwater_harness::{installed, require};
+
 use crate::support::node::{BINARY, started, stderr};
 
 #[test]
 fn on_a_terminal_topic_delete_asks_and_the_topic_can_be_brought_back() {
+    require!(installed("script", "bsdutils"));
     let (_folder, node) = started();
     node.stdout(&["topic", "create", "t"]);
     assert!(node.feed(&["produce", "t"], b"one\ntwo\n").status.success());
@@ -16,7 +19,7 @@ fn on_a_terminal_topic_delete_asks_and_the_topic_can_be_brought_back() {
         terminal.args(["--quiet", "--command", r#""$BINARY" topic delete t"#, "/dev/null"]);
         terminal.env("BINARY", BINARY).env("HIGHWATER_SERVER", &node.address);
         let mut terminal =
-            terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("util-linux has it");
+            terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it is installed");
         let mut keyboard = terminal.stdin.take().expect("stdin is piped");
         keyboard.write_all(answer).expect("it reads");
         String::from_utf8(terminal.wait_with_output().expect("it ends").stdout).expect("text")

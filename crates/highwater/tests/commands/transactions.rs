@@ -3,10 +3,10 @@
 use std::io::Write as _;
 use std::process::Stdio;
 
+use highwater_harness::wait_for;
 use serde_json::{Value, json};
 
 use crate::support::node::{started, stderr};
-use crate::support::waiting::wait_for;
 
 const READ: &[&str] = &["consume", "t", "--from", "earliest", "--until-end"];
 

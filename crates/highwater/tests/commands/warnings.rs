@@ -3,8 +3,9 @@
 use std::io::Write as _;
 use std::process::Stdio;
 
+use highwater_harness::wait_for;
+
 use crate::support::node::{Node, started, stderr};
-use crate::support::waiting::wait_for;
 
 fn times_logged(node: &Node, warning: &str) -> usize {
     node.process.log_tail(usize::MAX).matches(warning).count()

@@ -1,21 +1,20 @@
 //! Tests that a cluster of real processes looks after itself. Each node has a file system of its own, which needs root.
 #![allow(clippy::print_stdout, reason = "the output shows what the cluster has done")]
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
-use highwater_launcher::{NodeProcess, free_address};
+use highwater_harness::{Machines, Process, skip_outside_ci, wait_for};
 
 use crate::operations::load::Load;
 use crate::operations::{Shell, TIMEOUT};
-use crate::support::{BINARY, wait_for};
+use crate::support::BINARY;
 
 /// A file system in memory, unmounted on drop.
 struct Disk(PathBuf);
 
 impl Disk {
     fn mount(path: PathBuf) -> Option<Self> {
-        std::fs::create_dir(&path).expect("a mount point");
         let mounted =
             Command::new("mount").args(["-t", "tmpfs", "-o", "size=800m", "tmpfs"]).arg(&path).output();
         mounted.is_ok_and(|output| output.status.success()).then(|| Self(path))
@@ -36,34 +35,25 @@ impl Drop for Disk {
     }
 }
 
-fn start(id: usize, disk: &Path, addresses: &[String]) -> NodeProcess {
-    let voters: Vec<String> = (1..=3).zip(addresses).map(|(id, address)| format!("{id}@{address}")).collect();
-    let mut command = Command::new(BINARY);
-    command.args(["serve", "--node-id", &id.to_string(), "--listen-grpc", &addresses[id - 1]]);
-    command
-        .args(["--listen-peer", "127.0.0.1:0", "--listen-http", "127.0.0.1:0", "--data-dir"])
-        .arg(disk.join("data"));
+fn start(machines: &Machines, id: usize) -> Process {
+    let mut command = machines.serve(BINARY, id);
     match id {
-        1..=3 => command.args(["--cluster-first-voters", &voters.join(",")]),
-        _ => command.args(["--cluster-seeds", &addresses[..3].join(",")]),
+        1..=3 => command.args(["--cluster-first-voters", &machines.voters(1..=3)]),
+        _ => command.args(["--cluster-seeds", &machines.servers(1..=3)]),
     };
-    NodeProcess::start(command.env_remove("HIGHWATER_BINARY"), disk.with_extension("log"))
-        .expect("the binary runs")
+    machines.start(id, &mut command).expect("the binary runs")
 }
 
 #[test]
 fn three_nodes_grow_to_five_one_dies_one_disk_fills_and_the_cluster_ends_healthy_and_balanced() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let disks: Option<Vec<Disk>> =
-        (1..=5).map(|id| Disk::mount(folder.path().join(format!("node-{id}")))).collect();
+    let machines = Machines::new(5);
+    let disks: Option<Vec<Disk>> = machines.ids().map(|id| Disk::mount(machines.disk(id))).collect();
     let Some(disks) = disks else {
-        assert!(std::env::var_os("CI").is_none(), "this test must not be skipped in CI");
-        return println!("SKIPPED: only root can mount file systems");
+        return skip_outside_ci("no file system can be mounted: run the test as root");
     };
-    let addresses: Vec<String> = (1..=5).map(|_| free_address().expect("a port").to_string()).collect();
-    let start = |id: usize| start(id, &disks[id - 1].0, &addresses);
-    let mut nodes: Vec<NodeProcess> = (1..=3).map(start).collect();
-    let shell = Shell { servers: addresses.join(",") };
+    let start = |id: usize| start(&machines, id);
+    let mut nodes: Vec<Process> = (1..=3).map(start).collect();
+    let shell = Shell { servers: machines.servers(1..=5) };
     shell.wait_until_healthy();
     shell.ok("cluster set balance.delay.ms=2s balance.dead.node.ms=8s");
     shell.ok("topic create orders --partitions 10");
@@ -106,7 +96,7 @@ fn three_nodes_grow_to_five_one_dies_one_disk_fills_and_the_cluster_ends_healthy
         nodes[1].kill().expect("killed");
         disks[1].fill();
         nodes[1] = start(2);
-        let second = Shell { servers: addresses[1].clone() };
+        let second = Shell { servers: machines.grpc(2) };
         wait_for("node 2 starts on its full disk", || second.run("node list").status.success());
     }
     load.settle();

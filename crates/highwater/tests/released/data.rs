@@ -4,13 +4,13 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use highwater_harness::{program, wait_for};
 use serde_json::Value;
 
 use crate::released::queues_and_access::{
     QUEUES, assert_lists_hold, assert_queues_hold, assert_share_group_holds,
 };
-use crate::support::node::{BINARY, Node, program, stderr};
-use crate::support::waiting::wait_for;
+use crate::support::node::{BINARY, Node, stderr};
 
 const READ_ALL: [&str; 5] = ["--from", "earliest", "--until-end", "--format", "json"];
 

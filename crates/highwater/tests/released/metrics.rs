@@ -2,13 +2,12 @@
 //! them.
 
 use std::collections::BTreeSet;
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
+
+use highwater_harness::{HttpRequest, wait_for};
 
 use crate::released::classic_groups;
 use crate::support::node::{started, stderr};
 use crate::support::released::assert_released_facts_hold;
-use crate::support::waiting::wait_for;
 
 #[test]
 fn released_metrics_keep_their_names_types_and_labels() {
@@ -41,11 +40,8 @@ fn released_metrics_keep_their_names_types_and_labels() {
 }
 
 pub(super) fn page(address: &str) -> String {
-    let mut stream = TcpStream::connect(address).expect("the node listens for HTTP");
-    write!(stream, "GET /metrics HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n")
-        .expect("it takes a request");
-    let mut page = String::new();
-    stream.read_to_string(&mut page).expect("it answers");
-    assert!(page.starts_with("HTTP/1.1 200"), "{page}");
-    page
+    let response = HttpRequest::get("/metrics").send_blocking(address.parse().expect("an address"));
+    let response = response.expect("the node responds");
+    assert_eq!(response.status, 200, "{}", response.body);
+    response.body
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use highwater_harness::program;
 use serde_json::Value;
 
-use crate::support::node::{BINARY, Node, program, started, stderr};
+use crate::support::node::{BINARY, Node, started, stderr};
 use crate::support::released::assert_released_facts_hold;
 
 /// Commands to run, in an order in which each one has data to show.

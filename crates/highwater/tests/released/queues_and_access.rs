@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::path::Path;
 
 use highwater_client::Client;
+use highwater_harness::wait_for;
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, RequestGroup,
@@ -13,7 +14,6 @@ use serde_json::Value;
 
 use crate::released::kafka_call::call;
 use crate::support::node::{Node, stderr};
-use crate::support::waiting::wait_for;
 
 /// Topics that store the messages of the queues.
 pub(crate) const QUEUES: [&str; 3] = ["emails", "failed", "reminders"];

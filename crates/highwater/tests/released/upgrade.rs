@@ -1,7 +1,8 @@
 //! Tests rolling upgrades from released builds to this build, with released clients running throughout.
 
 use std::collections::BTreeSet;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::Write as _;
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Output, Stdio};
@@ -10,13 +11,12 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use highwater_client::{Client, ClientError, ProducerRecord, TransactionConfig};
-use highwater_launcher::{NodeProcess, free_address};
+use highwater_harness::{Machines, Process, free_address, program, require, wait_for};
 use serde_json::Value;
 
 use crate::released::classic_groups::{self, Joined};
 use crate::released::metrics;
-use crate::support::node::{BINARY, program, stderr};
-use crate::support::waiting::wait_for;
+use crate::support::node::{BINARY, stderr};
 
 const NODES: usize = 3;
 /// Feature level of version 0.1.0, which has neither queues nor a listener for Kafka's clients.
@@ -31,19 +31,21 @@ const TAKE: &[&str] = &["queue", "take", "emails"];
 /// Time between two numbers that a producing program gets. `queue put` has no rate limit of its own.
 const NUMBER_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Returns the binaries built by `tests/released/build`.
-fn released_binaries() -> Vec<PathBuf> {
+/// Returns the binaries built by `tests/released/build`, or the reason for skipping the test.
+fn released_binaries() -> Result<Vec<PathBuf>, String> {
     let beside = Path::new(BINARY).ancestors().nth(2).expect("the target directory").join("released");
     let states = std::fs::read_dir(beside).into_iter().flatten().map(|state| state.expect("a state").path());
-    states.map(|state| state.join("highwater")).filter(|binary| binary.exists()).collect()
+    let binaries: Vec<PathBuf> =
+        states.map(|state| state.join("highwater")).filter(|binary| binary.exists()).collect();
+    if binaries.is_empty() {
+        return Err("no released version is built: tests/released/build builds them".to_owned());
+    }
+    Ok(binaries)
 }
 
 #[test]
 fn a_cluster_is_upgraded_node_by_node_while_released_programs_produce_and_consume() {
-    let binaries = released_binaries();
-    if binaries.is_empty() {
-        eprintln!("skipped: tests/released/build has built no released node");
-    }
+    let binaries = require!(released_binaries());
     for released in binaries {
         eprintln!("from {}", released.display());
         upgrade(&released);
@@ -52,10 +54,7 @@ fn a_cluster_is_upgraded_node_by_node_while_released_programs_produce_and_consum
 
 #[test]
 fn a_cluster_with_a_held_feature_level_goes_back_after_its_last_node_was_upgraded() {
-    let binaries = released_binaries();
-    if binaries.is_empty() {
-        eprintln!("skipped: tests/released/build has built no released node");
-    }
+    let binaries = require!(released_binaries());
     // Version 0.2.0 lacks six of this build's levels, so it would refuse the data without the hold.
     for released in binaries.iter().filter(|path| !path.ends_with("b874332/highwater")) {
         eprintln!("back to {}", released.display());
@@ -64,29 +63,29 @@ fn a_cluster_with_a_held_feature_level_goes_back_after_its_last_node_was_upgrade
 }
 
 fn upgrade_and_go_back(released: &Path) {
-    let machines = Machines::new();
-    let mut nodes: Vec<NodeProcess> = (0..NODES).map(|node| machines.start(released, node)).collect();
-    machines.wait_until_healthy();
-    let level = machines.feature_level();
-    machines.stdout(&["topic", "create", "orders", "--partitions", "3", "--replication-factor", "3"]);
-    machines.produce_numbers("orders", 0..100, &[]);
+    let cluster = Cluster::new();
+    let mut nodes: Vec<Process> = (1..=NODES).map(|node| cluster.start(released, node)).collect();
+    cluster.wait_until_healthy();
+    let level = cluster.feature_level();
+    cluster.stdout(&["topic", "create", "orders", "--partitions", "3", "--replication-factor", "3"]);
+    cluster.produce_numbers("orders", 0..100, &[]);
 
-    machines.restart_each(&mut nodes, Path::new(BINARY), Some(level));
-    machines.produce_numbers("orders", 100..200, &[]);
-    machines.stdout(&["consume", "orders", "--group", "billing", "--from", "earliest", "--count", "150"]);
-    machines.stdout(&["topic", "create", "large", "--partitions", "1", "--replication-factor", "3"]);
+    cluster.restart_each(&mut nodes, Path::new(BINARY), Some(level));
+    cluster.produce_numbers("orders", 100..200, &[]);
+    cluster.stdout(&["consume", "orders", "--group", "billing", "--from", "earliest", "--count", "150"]);
+    cluster.stdout(&["topic", "create", "large", "--partitions", "1", "--replication-factor", "3"]);
     if level <= SECOND_RELEASE_LEVEL {
-        check_journal_is_not_compressed(&machines, 0);
+        check_journal_is_not_compressed(&cluster, 1);
     } else {
-        produce_large_records(&machines);
+        produce_large_records(&cluster);
     }
-    machines.assert_level_is_held(level);
+    cluster.assert_level_is_held(level);
 
-    machines.restart_each(&mut nodes, released, None);
-    machines.produce_numbers("orders", 200..300, &[]);
-    assert_eq!(machines.numbers("orders"), (0..300).collect::<Vec<u64>>());
-    assert_eq!(machines.stdout(&["consume", "large", "--until-end"]).lines().count(), 20);
-    let billing = machines.stdout(&["group", "describe", "billing", "--output", "json"]);
+    cluster.restart_each(&mut nodes, released, None);
+    cluster.produce_numbers("orders", 200..300, &[]);
+    assert_eq!(cluster.numbers("orders"), (0..300).collect::<Vec<u64>>());
+    assert_eq!(cluster.stdout(&["consume", "large", "--until-end"]).lines().count(), 20);
+    let billing = cluster.stdout(&["group", "describe", "billing", "--output", "json"]);
     let billing: Value = serde_json::from_str(&billing).expect("JSON");
     let partitions = billing["partitions"].as_array().expect("partitions").iter();
     assert_eq!(partitions.filter_map(|partition| partition["committed_offset"].as_u64()).sum::<u64>(), 150);
@@ -94,149 +93,149 @@ fn upgrade_and_go_back(released: &Path) {
 
 #[test]
 fn a_new_cluster_starts_at_the_held_level_admits_nodes_with_a_lower_one_and_rises_when_released() {
-    let (machines, binary) = (Machines::new(), Path::new(BINARY));
+    let (cluster, binary) = (Cluster::new(), Path::new(BINARY));
     let holds = [SECOND_RELEASE_LEVEL, FIRST_RELEASE_LEVEL, SECOND_RELEASE_LEVEL];
-    let mut nodes: Vec<NodeProcess> =
-        (0..NODES).map(|node| machines.start_with_hold(binary, node, Some(holds[node]))).collect();
-    machines.wait_until_healthy();
-    machines.assert_level_is_held(SECOND_RELEASE_LEVEL);
+    let mut nodes: Vec<Process> =
+        (1..=NODES).map(|node| cluster.start_with_hold(binary, node, Some(holds[node - 1]))).collect();
+    cluster.wait_until_healthy();
+    cluster.assert_level_is_held(SECOND_RELEASE_LEVEL);
 
-    machines.restart_each(&mut nodes, binary, None);
-    wait_for("the level rises", || machines.feature_level() > SECOND_RELEASE_LEVEL);
+    cluster.restart_each(&mut nodes, binary, None);
+    wait_for("the level rises", || cluster.feature_level() > SECOND_RELEASE_LEVEL);
 }
 
 fn upgrade(released: &Path) {
-    let machines = Machines::new();
-    let mut nodes: Vec<NodeProcess> = (0..NODES).map(|node| machines.start(released, node)).collect();
-    machines.wait_until_healthy();
-    machines.stdout(&["topic", "create", "orders", "--partitions", "4", "--replication-factor", "3"]);
-    machines.stdout(&["topic", "create", "large", "--partitions", "1", "--replication-factor", "3"]);
+    let cluster = Cluster::new();
+    let mut nodes: Vec<Process> = (1..=NODES).map(|node| cluster.start(released, node)).collect();
+    cluster.wait_until_healthy();
+    cluster.stdout(&["topic", "create", "orders", "--partitions", "4", "--replication-factor", "3"]);
+    cluster.stdout(&["topic", "create", "large", "--partitions", "1", "--replication-factor", "3"]);
 
-    let level = machines.feature_level();
+    let level = cluster.feature_level();
     let is_first_release = level == FIRST_RELEASE_LEVEL;
 
     if !is_first_release {
-        fill_table(&machines);
+        fill_table(&cluster);
     }
 
-    let producer = Producing::start(released, PRODUCE, &machines.servers());
-    let mut consumer = Consuming::start(released, CONSUME, &machines.servers());
+    let producer = Producing::start(released, PRODUCE, &cluster.servers());
+    let consumer = Consuming::start(released, CONSUME, &cluster.servers());
     let queue_load = (!is_first_release).then(|| {
-        machines.stdout(&["queue", "create", "emails"]);
-        let sender = Producing::start(released, PUT, &machines.servers());
-        let mut worker = Consuming::start(released, TAKE, &machines.servers());
+        cluster.stdout(&["queue", "create", "emails"]);
+        let sender = Producing::start(released, PUT, &cluster.servers());
+        let worker = Consuming::start(released, TAKE, &cluster.servers());
         worker.wait_for(&BTreeSet::from([0]));
         (sender, worker)
     });
     // Wait until the consumer reads records before restarting any node. A client from a released build exits if
     // the first node that it contacts is still starting.
     consumer.wait_for(&BTreeSet::from([0]));
-    for node in 0..NODES {
-        drop(nodes.remove(node));
-        nodes.insert(node, machines.start(Path::new(BINARY), node));
-        machines.wait_until_healthy();
-        if node < NODES - 1 {
-            check_mixed_cluster(&machines, node, level);
+    for node in 1..=NODES {
+        drop(nodes.remove(node - 1));
+        nodes.insert(node - 1, cluster.start(Path::new(BINARY), node));
+        cluster.wait_until_healthy();
+        if node < NODES {
+            check_mixed_cluster(&cluster, node, level);
         }
     }
     let produced = producer.finish();
     assert!(produced > 0);
 
     let all: Vec<u64> = (0..produced).collect();
-    let stored = machines.numbers("orders");
+    let stored = cluster.numbers("orders");
     assert!(stored == all, "{produced} were acknowledged, {} are stored", stored.len());
     consumer.wait_for(&all.into_iter().collect());
 
     if let Some((sender, worker)) = queue_load {
         // The released `queue take` exits if its node dies while it finishes a message, so start it again.
         let printed = worker.stop();
-        let mut worker = Consuming { printed, ..Consuming::start(released, TAKE, &machines.servers()) };
+        let worker = Consuming { printed, ..Consuming::start(released, TAKE, &cluster.servers()) };
         worker.wait_for(&(0..sender.finish()).collect());
     }
 
     wait_for("the cluster uses what all of its nodes support", || {
-        let status = machines.status();
+        let status = cluster.status();
         let supported =
             status["nodes"].as_array().expect("nodes").iter().map(|node| &node["feature_level_supported"]);
         supported.into_iter().all(|level| *level == status["feature_level"])
     });
     wait_for("Kafka's classic groups work", || {
-        classic_groups::join(&machines.kafka(0)) == Some(Joined::Accepted)
+        classic_groups::join(&cluster.kafka(1)) == Some(Joined::Accepted)
     });
 
     if is_first_release {
-        fill_table(&machines);
+        fill_table(&cluster);
     }
-    read_compacted_table(released, &machines);
-    read_transactions(released, &machines);
+    read_compacted_table(released, &cluster);
+    read_transactions(released, &cluster);
 }
 
 /// `node` has just been upgraded, and the nodes after it have not.
-fn check_mixed_cluster(machines: &Machines, node: usize, level: u64) {
+fn check_mixed_cluster(cluster: &Cluster, node: usize, level: u64) {
     let is_first_release = level == FIRST_RELEASE_LEVEL;
-    let status = machines.status();
+    let status = cluster.status();
     let versions =
         status["nodes"].as_array().expect("nodes").iter().map(|node| node["server_version"].as_str());
     assert_eq!(versions.collect::<BTreeSet<_>>().len(), 2, "the status tells the builds apart");
     if level <= SECOND_RELEASE_LEVEL {
-        let refused = machines.run(&["produce", "orders", "--atomic"], &machines.grpc(node));
+        let refused = cluster.run(&["produce", "orders", "--atomic"], &cluster.machines.grpc(node));
         assert!(stderr(&refused).contains("finish the upgrade"), "{}", stderr(&refused));
-        check_journal_is_not_compressed(machines, node);
+        check_journal_is_not_compressed(cluster, node);
     } else {
-        check_transaction_commits(machines, node);
+        check_transaction_commits(cluster, node);
     }
     // Old nodes do not know every call that a new one makes for a new queue.
     if !is_first_release {
-        let create = machines.run(&["queue", "create", &format!("new-{node}")], &machines.grpc(node));
+        let create = cluster.run(&["queue", "create", &format!("new-{node}")], &cluster.machines.grpc(node));
         assert!(create.status.success(), "{}", String::from_utf8_lossy(&create.stderr));
     }
     if is_first_release {
         // The new node must reject classic groups, because nodes running the released version could not
         // decode the log entries of such groups.
-        wait_for("the new node coordinates groups", || match classic_groups::join(&machines.kafka(node)) {
+        wait_for("the new node coordinates groups", || match classic_groups::join(&cluster.kafka(node)) {
             None => false,
             Some(joined) => {
                 assert_eq!(joined, Joined::Unsupported);
                 true
             }
         });
-        machines.wait_until_healthy();
+        cluster.wait_until_healthy();
     }
 }
 
 /// The topic has a partition for each node, so that leaders of both builds can take part.
-fn check_transaction_commits(machines: &Machines, node: usize) {
+fn check_transaction_commits(cluster: &Cluster, node: usize) {
     let topic = format!("mixed-{node}");
-    machines.stdout(&["topic", "create", &topic, "--partitions", "3"]);
-    machines.produce_numbers(&topic, 0..30, &["--atomic"]);
-    wait_for("the transaction is visible", || machines.numbers(&topic).into_iter().eq(0..30_u64));
+    cluster.stdout(&["topic", "create", &topic, "--partitions", "3"]);
+    cluster.produce_numbers(&topic, 0..30, &["--atomic"]);
+    wait_for("the transaction is visible", || cluster.numbers(&topic).into_iter().eq(0..30_u64));
 }
 
-fn produce_large_records(machines: &Machines) {
-    let lines = machines.folder.path().join("large.txt");
+fn produce_large_records(cluster: &Cluster) {
+    let lines = cluster.machines.file("large.txt");
     std::fs::write(&lines, format!("{}\n", "x".repeat(300_000)).repeat(20)).expect("the folder exists");
-    machines.stdout(&["produce", "large", &lines.display().to_string()]);
+    cluster.stdout(&["produce", "large", &lines.display().to_string()]);
 }
 
 /// The node may still go back to the released build, which could not read such a journal.
-fn check_journal_is_not_compressed(machines: &Machines, node: usize) {
-    produce_large_records(machines);
-    assert!(metrics::page(&machines.http(node)).contains("\nhighwater_journal_saved_bytes_total 0\n"));
+fn check_journal_is_not_compressed(cluster: &Cluster, node: usize) {
+    produce_large_records(cluster);
+    assert!(metrics::page(&cluster.machines.http(node)).contains("\nhighwater_journal_saved_bytes_total 0\n"));
 }
 
-fn fill_table(machines: &Machines) {
-    let lines = machines.folder.path().join("table.txt");
+fn fill_table(cluster: &Cluster) {
+    let lines = cluster.machines.file("table.txt");
     std::fs::write(&lines, "x:1\na:2\nx:3\nb:4\nx:5\n").expect("the folder exists");
-    machines.stdout(&["topic", "create", "table", "--partitions", "1", "--config", "cleanup.policy=compact"]);
-    machines.stdout(&["produce", "table", "-K", ":", &lines.display().to_string()]);
+    cluster.stdout(&["topic", "create", "table", "--partitions", "1", "--config", "cleanup.policy=compact"]);
+    cluster.stdout(&["produce", "table", "-K", ":", &lines.display().to_string()]);
 }
 
-fn read_compacted_table(released: &Path, machines: &Machines) {
+fn read_compacted_table(released: &Path, cluster: &Cluster) {
     wait_for("every node knows the feature level", || {
-        machines.run(&["topic", "compact", "table"], &machines.servers()).status.success()
+        cluster.run(&["topic", "compact", "table"], &cluster.servers()).status.success()
     });
     let read = program(released)
-        .args(["consume", "table", "--from", "earliest", "--until-end", "--server", &machines.servers()])
+        .args(["consume", "table", "--from", "earliest", "--until-end", "--server", &cluster.servers()])
         .output();
     assert_eq!(
         read.expect("the binary runs").stdout,
@@ -246,12 +245,12 @@ fn read_compacted_table(released: &Path, machines: &Machines) {
 }
 
 /// A client before version 0.3.0 knows nothing of transactions, so the nodes must hide aborted records and markers.
-fn read_transactions(released: &Path, machines: &Machines) {
-    machines.stdout(&["topic", "create", "atomic", "--partitions", "1"]);
+fn read_transactions(released: &Path, cluster: &Cluster) {
+    cluster.stdout(&["topic", "create", "atomic", "--partitions", "1"]);
     tokio::runtime::Runtime::new()
         .expect("a runtime")
         .block_on(async {
-            let client = Client::connect([machines.grpc(0)])?;
+            let client = Client::connect([cluster.machines.grpc(1)])?;
             let mut producer = client.transactional_producer(TransactionConfig::new("upgraded")).await?;
             for number in 0..5 {
                 let mut transaction = producer.begin().await?;
@@ -262,78 +261,54 @@ fn read_transactions(released: &Path, machines: &Machines) {
         })
         .expect("all nodes have transactions");
     let read = program(released)
-        .args(["consume", "atomic", "--from", "earliest", "--until-end", "--server", &machines.servers()])
+        .args(["consume", "atomic", "--from", "earliest", "--until-end", "--server", &cluster.servers()])
         .output();
     assert_eq!(read.expect("the binary runs").stdout, b"1\n3\n");
-    let mut member =
-        Consuming::start(released, &["consume", "atomic", "--group", "auditors"], &machines.servers());
+    let member = Consuming::start(released, &["consume", "atomic", "--group", "auditors"], &cluster.servers());
     member.wait_for(&BTreeSet::from([3]));
     assert_eq!(member.stop(), BTreeSet::from([1, 3]));
 }
 
-/// Addresses and data directories of the nodes, regardless of which build runs them.
-struct Machines {
-    folder: tempfile::TempDir,
-    ports: Vec<u16>,
+/// The nodes, regardless of which build runs them.
+struct Cluster {
+    machines: Machines,
+    kafka: [SocketAddr; NODES],
 }
 
-impl Machines {
+impl Cluster {
     fn new() -> Self {
-        let ports = (0..NODES * 4).map(|_| free_address().expect("a free port").port()).collect();
-        Self { folder: tempfile::tempdir().expect("a temporary folder"), ports }
-    }
-
-    fn grpc(&self, node: usize) -> String {
-        format!("127.0.0.1:{}", self.ports[node])
+        Self { machines: Machines::new(NODES), kafka: [(); NODES].map(|()| free_address()) }
     }
 
     fn kafka(&self, node: usize) -> String {
-        format!("127.0.0.1:{}", self.ports[2 * NODES + node])
-    }
-
-    fn http(&self, node: usize) -> String {
-        format!("127.0.0.1:{}", self.ports[3 * NODES + node])
+        self.kafka[node - 1].to_string()
     }
 
     fn servers(&self) -> String {
-        (0..NODES).map(|node| self.grpc(node)).collect::<Vec<_>>().join(",")
+        self.machines.servers(1..=NODES)
     }
 
-    fn start(&self, binary: &Path, node: usize) -> NodeProcess {
+    fn start(&self, binary: &Path, node: usize) -> Process {
         self.start_with_hold(binary, node, None)
     }
 
-    fn start_with_hold(&self, binary: &Path, node: usize, level_max: Option<u64>) -> NodeProcess {
-        let id = node + 1;
-        let voters: Vec<String> = (0..NODES).map(|node| format!("{}@{}", node + 1, self.grpc(node))).collect();
-        let peer = format!("127.0.0.1:{}", self.ports[NODES + node]);
-        let mut command = program(binary);
-        command.args(["serve", "--node-id", &id.to_string(), "--cluster-first-voters", &voters.join(",")]);
-        command.args([
-            "--listen-grpc",
-            &self.grpc(node),
-            "--listen-peer",
-            &peer,
-            "--listen-http",
-            &self.http(node),
-        ]);
+    fn start_with_hold(&self, binary: &Path, node: usize, level_max: Option<u64>) -> Process {
+        let mut command = self.machines.serve(binary, node);
+        command.args(["--cluster-first-voters", &self.machines.voters(1..=NODES)]);
         if binary == Path::new(BINARY) {
             command.args(["--listen-kafka", &self.kafka(node)]);
         }
         if let Some(level) = level_max {
             command.args(["--cluster-feature-level-max", &level.to_string()]);
         }
-        let data = self.folder.path().join(format!("node-{id}"));
-        command.arg("--data-dir").arg(&data);
-        NodeProcess::start(&mut command, data.with_extension("log")).expect("the binary runs")
+        self.machines.start(node, &mut command).expect("the binary runs")
     }
 
     /// Restarts one node at a time. The first is killed and the others stop cleanly, so that `binary` has to read
     /// both a journal and a final checkpoint.
-    fn restart_each(&self, nodes: &mut [NodeProcess], binary: &Path, level_max: Option<u64>) {
-        for (node, process) in nodes.iter_mut().enumerate() {
-            process.signal(if node == 0 { "KILL" } else { "TERM" }).expect("the node runs");
-            wait_for("the node ends", || process.exit_status().expect("the node can be watched").is_some());
+    fn restart_each(&self, nodes: &mut [Process], binary: &Path, level_max: Option<u64>) {
+        for (node, process) in (1..).zip(nodes) {
+            process.stop(if node == 1 { "KILL" } else { "TERM" }).expect("the node ends");
             *process = self.start_with_hold(binary, node, level_max);
             self.wait_until_healthy();
         }
@@ -354,7 +329,7 @@ impl Machines {
 
     /// Each number is also its record's key, which spreads the records over the partitions.
     fn produce_numbers(&self, topic: &str, numbers: Range<u64>, options: &[&str]) {
-        let file = self.folder.path().join("numbers.txt").display().to_string();
+        let file = self.machines.file("numbers.txt").display().to_string();
         let lines: Vec<String> = numbers.map(|number| format!("{number}:{number}\n")).collect();
         std::fs::write(&file, lines.concat()).expect("the folder exists");
         self.stdout(&[&["produce", topic, "-K", ":", file.as_str()][..], options].concat());
@@ -372,11 +347,11 @@ impl Machines {
     /// another node may still be starting and would reject commands.
     fn wait_until_healthy(&self) {
         let is_well = |node| {
-            let output = self.run(&["cluster", "status", "--output", "json"], &self.grpc(node));
+            let output = self.run(&["cluster", "status", "--output", "json"], &self.machines.grpc(node));
             let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
             status["is_healthy"] == true && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == NODES)
         };
-        wait_for("all nodes are there and well", || (0..NODES).all(is_well));
+        wait_for("all nodes are there and well", || (1..=NODES).all(is_well));
     }
 
     /// Returns the cluster's status, whether it is healthy at this moment or not.
@@ -398,17 +373,6 @@ impl Machines {
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(output.status.success(), "{args:?}: {text}{}", String::from_utf8_lossy(&output.stderr));
         text
-    }
-}
-
-/// A process that is killed on drop.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // Ignore errors, because the process may already have exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 
@@ -447,41 +411,32 @@ impl Producing {
 
 /// A `consume --group` or `queue take` process from a released build.
 struct Consuming {
-    process: Running,
-    lines: mpsc::Receiver<u64>,
+    process: Process,
+    /// The numbers that an earlier process has printed.
     printed: BTreeSet<u64>,
 }
 
 impl Consuming {
     fn start(binary: &Path, args: &[&str], servers: &str) -> Self {
-        let mut process = Command::new(binary)
-            .args(args)
-            .args(["--server", servers])
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("the binary runs");
-        let stdout = BufReader::new(process.stdout.take().expect("stdout is piped"));
-        let (seen, lines) = mpsc::channel();
-        std::thread::spawn(move || {
-            for line in stdout.lines().map_while(Result::ok) {
-                // Ignore errors, because the test may already have ended.
-                let _ = seen.send(line.parse().expect("a number"));
-            }
-        });
-        Self { process: Running(process), lines, printed: BTreeSet::new() }
+        let process = Process::capture(Command::new(binary).args(args).args(["--server", servers]));
+        Self { process: process.expect("the binary runs"), printed: BTreeSet::new() }
+    }
+
+    /// Returns all numbers that were printed so far. The last line may be unfinished.
+    fn numbers(&self) -> BTreeSet<u64> {
+        let stdout = self.process.stdout();
+        let lines = stdout.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n'));
+        lines.map(|line| line.parse::<u64>().expect("a number")).chain(self.printed.iter().copied()).collect()
     }
 
     /// Kills the process and returns all numbers that it has printed.
-    fn stop(self) -> BTreeSet<u64> {
-        drop(self.process);
-        self.printed.into_iter().chain(self.lines).collect()
+    fn stop(mut self) -> BTreeSet<u64> {
+        self.process.kill().expect("killed");
+        self.numbers()
     }
 
     /// Waits until the process has printed all numbers in `all`.
-    fn wait_for(&mut self, all: &BTreeSet<u64>) {
-        wait_for("the group has every record", || {
-            self.printed.extend(self.lines.try_iter());
-            self.printed.is_superset(all)
-        });
+    fn wait_for(&self, all: &BTreeSet<u64>) {
+        wait_for("the group has every record", || self.numbers().is_superset(all));
     }
 }

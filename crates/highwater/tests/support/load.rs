@@ -7,11 +7,10 @@ use std::time::{Duration, Instant};
 
 use highwater_checker::{History, ReadBatch, Reader, RecordId, Violation};
 use highwater_client::{Client, ClientConfig, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition};
+use highwater_harness::wait_for;
 use highwater_types::PartitionIndex;
 use tokio::runtime::Runtime;
 use tokio::task::{JoinHandle, JoinSet};
-
-use super::waiting::wait_for;
 
 const TOPIC: &str = "orders";
 pub(crate) const PARTITIONS: u32 = 3;

@@ -5,15 +5,12 @@ pub(crate) mod node;
 pub(crate) mod released;
 pub(crate) mod secure_cluster;
 pub(crate) mod slow_link;
-pub(crate) mod waiting;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use highwater_launcher::NodeProcess;
+use highwater_harness::{Folder, Process, wait_for};
 use highwater_storage::directory::locked_by;
-
-pub(crate) use waiting::wait_for;
 
 /// The program under test.
 pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_highwater");
@@ -21,14 +18,14 @@ pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_highwater");
 /// A cluster in a temporary directory, stopped on drop.
 pub(crate) struct Cluster {
     /// The `dev --nodes` process. Its nodes exit with it.
-    pub(crate) parent: NodeProcess,
+    pub(crate) parent: Process,
     pub(crate) data: PathBuf,
-    _folder: tempfile::TempDir,
+    _folder: Folder,
 }
 
 impl Cluster {
     pub(crate) fn start() -> Self {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = Folder::new();
         // This path is too long for a Unix socket. `dev` must work anyway.
         let data = folder.path().join("a-long-name-".repeat(12));
         let parent = run_nodes(&data, &["--port", "0"]);
@@ -60,20 +57,13 @@ impl Cluster {
 }
 
 /// Starts the nodes of a cluster and waits until they are ready.
-pub(crate) fn run_nodes(data: &Path, more: &[&str]) -> NodeProcess {
-    let log = data.with_file_name("dev.log");
-    // Delete the output of an earlier `dev` process, if any.
-    let _ = std::fs::remove_file(&log);
+pub(crate) fn run_nodes(data: &Path, more: &[&str]) -> Process {
     let mut command = Command::new(BINARY);
     command.args(["dev", "--nodes", "3", "--data"]).arg(data).args(more);
     // `dev` must not pass these variables on to its nodes.
     command.env("HIGHWATER_NODE_ID", "77").env("HIGHWATER_NO_SUCH_SETTING", "1");
-    let mut parent = NodeProcess::start(&mut command, &log).expect("the binary runs");
-    wait_for("the nodes are ready", || {
-        let text = std::fs::read_to_string(&log).unwrap_or_default();
-        assert!(parent.exit_status().expect("it can be watched").is_none(), "`dev` ended:\n{text}");
-        text.contains("runs 3 nodes")
-    });
+    let mut parent = Process::capture(&mut command).expect("the binary runs");
+    parent.wait_until_printed("runs 3 nodes").expect("the nodes start");
     parent
 }
 

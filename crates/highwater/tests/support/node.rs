@@ -1,42 +1,22 @@
 //! Starts a node for a test, and runs commands against it.
 
-#![allow(clippy::print_stderr, reason = "a failed test shows the node's log")]
-
-use std::ffi::OsStr;
 use std::io::Write as _;
 use std::path::Path;
-use std::process::{Command, ExitStatus, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Output, Stdio};
 
-use highwater_launcher::NodeProcess;
-use tempfile::TempPath;
+use highwater_harness::Process;
 
-/// The program under test.
-pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_highwater");
-/// Timeout for a node to start or stop.
-const TIMEOUT: Duration = Duration::from_secs(120);
-
-/// Returns a command without inherited `HIGHWATER_*` variables. `serve` rejects variables that do not
-/// correspond to a setting.
-pub(crate) fn program(binary: impl AsRef<OsStr>) -> Command {
-    let mut command = Command::new(binary);
-    let settings = std::env::vars_os()
-        .map(|(name, _)| name)
-        .filter(|name| name.as_encoded_bytes().starts_with(b"HIGHWATER_"));
-    settings.for_each(|name| _ = command.env_remove(name));
-    command
-}
+pub(crate) use super::BINARY;
 
 /// A running node, killed on drop.
 pub(crate) struct Node {
-    pub(crate) process: NodeProcess,
+    pub(crate) process: Process,
     /// Address of the gRPC listener, as `host:port`.
     pub(crate) address: String,
     /// Address of the HTTP listener, as `host:port`.
     pub(crate) http: String,
     /// Address of the Kafka listener, as `host:port`. Empty if there is none.
     pub(crate) kafka: String,
-    _log: TempPath,
 }
 
 impl Node {
@@ -49,41 +29,17 @@ impl Node {
 
     /// Starts a node with the given command, and waits until it prints its addresses.
     pub(crate) fn run_by(command: &mut Command) -> Self {
-        let log = tempfile::NamedTempFile::new().expect("a temporary file").into_temp_path();
-        let mut process = NodeProcess::start(command, log.to_path_buf()).expect("the binary runs");
-        let deadline = Instant::now() + TIMEOUT;
-        let (address, http, kafka) = loop {
-            let text = std::fs::read_to_string(&log).unwrap_or_default();
-            if let (Some(grpc), Some(url)) = (value_of(&text, "gRPC"), value_of(&text, "HTTP")) {
-                let http = url.trim_start_matches("http://").split('/').next().expect("an address");
-                let kafka = value_of(&text, "Kafka").unwrap_or_default();
-                break (grpc.to_owned(), http.to_owned(), kafka.to_owned());
-            }
-            let ended = process.exit_status().expect("the node can be watched");
-            assert!(
-                ended.is_none() && Instant::now() < deadline,
-                "the node does not start ({ended:?}):\n{text}"
-            );
-            std::thread::sleep(Duration::from_millis(5));
-        };
-        Self { process, address, http, kafka, _log: log }
+        let mut process = Process::capture(command).expect("the binary runs");
+        let addresses = |process: &Process| process.printed_after("gRPC").zip(process.printed_after("HTTP"));
+        let (address, url) = process.wait_for("the node prints its addresses", addresses).expect("it starts");
+        let http = url.trim_start_matches("http://").split('/').next().expect("an address").to_owned();
+        let kafka = process.printed_after("Kafka").unwrap_or_default();
+        Self { process, address, http, kafka }
     }
 
     /// Returns the gRPC port.
     pub(crate) fn port(&self) -> String {
         self.address.rsplit(':').next().expect("host:port").to_owned()
-    }
-
-    /// Waits until the node exits.
-    pub(crate) fn wait_until_ended(&mut self) -> ExitStatus {
-        let deadline = Instant::now() + TIMEOUT;
-        loop {
-            if let Some(status) = self.process.exit_status().expect("the node can be watched") {
-                return status;
-            }
-            assert!(Instant::now() < deadline, "the node does not end:\n{}", self.process.log_tail(40));
-            std::thread::sleep(Duration::from_millis(5));
-        }
     }
 
     /// Returns a command that connects to this node.
@@ -118,20 +74,6 @@ impl Node {
         let _ = child.stdin.take().expect("stdin is piped").write_all(input);
         child.wait_with_output().expect("the binary ends")
     }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!("the end of the node's log:\n{}", self.process.log_tail(40));
-        }
-    }
-}
-
-/// Returns the rest of the line that starts with `label`. Ignores incomplete lines.
-fn value_of<'a>(text: &'a str, label: &str) -> Option<&'a str> {
-    let mut lines = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));
-    lines.find_map(|line| line.trim().strip_prefix(label)).map(str::trim)
 }
 
 /// Returns a command's stderr as text.

@@ -6,10 +6,9 @@ use std::process::{Command, Output};
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
 
-use highwater_launcher::NodeProcess;
+use highwater_harness::{Folder, Process, program, run_to_end, wait_for};
 
-use super::node::{BINARY, program, stderr};
-use super::waiting::wait_for;
+use super::node::{BINARY, stderr};
 
 const NODES_MAX: u8 = 10;
 static CLUSTERS: AtomicU8 = AtomicU8::new(0);
@@ -17,10 +16,10 @@ static CLUSTERS: AtomicU8 = AtomicU8::new(0);
 /// The prepared files and the running nodes. Each node has its own loopback address, so that all nodes can use the
 /// default ports.
 pub(crate) struct SecureCluster {
-    pub(crate) folder: tempfile::TempDir,
+    pub(crate) nodes: Vec<(u8, Process)>,
+    pub(crate) folder: Folder,
     /// Number of the cluster within this process. Determines the nodes' addresses.
     number: u8,
-    pub(crate) nodes: Vec<(u8, NodeProcess)>,
 }
 
 impl SecureCluster {
@@ -32,7 +31,7 @@ impl SecureCluster {
     }
 
     pub(crate) fn prepare(nodes: u8) -> Self {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = Folder::new();
         let cluster = Self { folder, number: CLUSTERS.fetch_add(1, Relaxed), nodes: Vec::new() };
         let hosts: Vec<String> = (1..=nodes).map(|node| cluster.host(node)).collect();
         let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
@@ -46,15 +45,14 @@ impl SecureCluster {
     pub(crate) fn run_node(&mut self, node: u8, configuration: &Path) {
         if let Some(running) = self.nodes.iter().position(|(running, _)| *running == node) {
             let (_, mut process) = self.nodes.remove(running);
-            process.signal("TERM").expect("it runs");
-            wait_for("the node stops", || process.exit_status().expect("known").is_some());
+            process.stop("TERM").expect("the node stops");
         }
         // All nodes run on the same machine, so each needs its own data directory.
         let data = self.folder.path().join(format!("data-{node}"));
         let mut command = Command::new(BINARY);
         command.args(["serve", "--config"]).arg(configuration);
         command.arg("--data-dir").arg(data);
-        let process = NodeProcess::start(&mut command, self.log(node)).expect("the binary runs");
+        let process = Process::start(&mut command, &self.log(node)).expect("the binary runs");
         self.nodes.push((node, process));
     }
 
@@ -74,11 +72,11 @@ impl SecureCluster {
 
     pub(crate) fn run(&self, profile: Option<&Path>, arguments: &[&str]) -> Output {
         let mut command = program(BINARY);
-        command.args(arguments).current_dir(self.folder.path()).stdin(std::process::Stdio::null());
+        command.args(arguments).current_dir(self.folder.path());
         if let Some(profile) = profile {
             command.env("HIGHWATER_PROFILE", profile);
         }
-        command.output().expect("the binary runs")
+        run_to_end(&mut command).expect("the command ends")
     }
 
     /// Runs a command that must succeed, and returns its output.
