@@ -8,8 +8,7 @@ mod events;
 mod java_program;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +16,6 @@ use highwater_checker::Violation;
 use highwater_client::v1::OffsetPlace;
 use highwater_client::{Client, ConsumerConfig, StartPosition};
 use highwater_crash::TestError;
-use highwater_crash::command::run;
 use highwater_types::{Offset, PartitionIndex};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -69,20 +67,6 @@ pub struct KafkaStats {
     pub acknowledged: usize,
     /// Distinct records received by the group.
     pub received: usize,
-}
-
-/// Returns the directory with Kafka's jars, or the reason why Kafka's programs cannot run.
-///
-/// # Errors
-/// Returns an error if Java or the jars are missing.
-pub fn jars() -> Result<PathBuf, String> {
-    run(Command::new("java").arg("-version")).map_err(|_| "java is not installed".to_owned())?;
-    let jars = match std::env::var_os("HIGHWATER_KAFKA_LIB") {
-        Some(jars) => PathBuf::from(jars),
-        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/kafka-lib"),
-    };
-    let hint = || format!("no Kafka jars in {}: tests/kafka/fetch-jars.sh fetches them", jars.display());
-    if jars.is_dir() { Ok(jars) } else { Err(hint()) }
 }
 
 impl KafkaClients {

@@ -116,7 +116,7 @@ impl Arguments {
     }
 
     fn plan(&self) -> Plan {
-        let seed = self.seed.unwrap_or_else(rand::random);
+        let seed = self.seed.unwrap_or_else(highwater_harness::random_seed);
         let has_tls = self.tls.unwrap_or(!seed.is_multiple_of(2));
         Plan {
             seed,

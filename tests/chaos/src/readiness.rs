@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use highwater_crash::TestError;
+use highwater_harness::HttpRequest;
 use highwater_tls::{ClientTls, PemSource};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -45,12 +45,7 @@ impl ReadinessProbe {
 }
 
 async fn ask(tls: &ClientTls, node: SocketAddr) -> io::Result<bool> {
-    const OK: &[u8] = b"HTTP/1.1 200";
-    let mut stream = tls.connect(TcpStream::connect(node).await?, &node.ip().to_string()).await?;
-    let request = format!("GET /readyz HTTP/1.1\r\nHost: {node}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    stream.flush().await?;
-    let mut answer = [0; OK.len()];
-    stream.read_exact(&mut answer).await?;
-    Ok(answer == OK)
+    let host = node.ip().to_string();
+    let stream = tls.connect(TcpStream::connect(node).await?, &host).await?;
+    Ok(HttpRequest::get("/readyz").send_over(stream, &host).await?.status == 200)
 }

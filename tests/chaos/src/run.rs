@@ -10,6 +10,7 @@ use highwater_checker::Violation;
 use highwater_crash::TestError;
 use highwater_crash::binary::binary;
 use highwater_crash::faults::requirements;
+use highwater_harness::kafka_jars;
 use highwater_transaction_load::{Leaders, TransactionLoad};
 use highwater_types::Offset;
 use tokio::time::Instant;
@@ -19,7 +20,7 @@ use crate::compacted_topic::{self, CompactedTopic};
 use crate::consumers::{self, Consumers};
 use crate::faults;
 use crate::group::Group;
-use crate::kafka_clients::{self, KafkaClients, KafkaStats};
+use crate::kafka_clients::{KafkaClients, KafkaStats};
 use crate::producers::Producers;
 use crate::queue::{self, Publishers, QueueState};
 use crate::recreated_topic::RecreatedTopic;
@@ -101,7 +102,7 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
     let queue = group.queue();
     let (pipe, interval) = (group.pipe()?, plan.message_interval);
     let publishers = Publishers::start(&producer_clients, &clients, (&queue, &state), pipe, interval)?;
-    let kafka = match kafka_clients::jars() {
+    let kafka = match kafka_jars() {
         Ok(jars) => {
             let (servers, client) = (Cluster::kafka_servers(), clients.of_all()?);
             let started = KafkaClients::start(&jars, directory, &servers, &kafka_login, &client, START_TIMEOUT);

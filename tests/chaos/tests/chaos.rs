@@ -1,37 +1,37 @@
 //! The short chaos test, which runs on every change. For the long one, use `cargo run --release -p
 //! highwater-chaos`.
 //!
-//! The test requires root. If root privileges or a tool is missing, the test prints the reason and is
-//! skipped. If `CI` is set, it fails instead.
+//! The test requires root. If root privileges or a tool is missing, it is skipped. If `CI` is set, it fails
+//! instead.
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 use std::process::Command;
 
 use highwater_chaos::requirements;
+use highwater_harness::{kafka_jars, seed, skip, skip_outside_ci};
 
 #[test]
 fn faults_under_load_break_no_promise() {
     if let Err(reason) = requirements::for_all_faults() {
-        assert!(std::env::var_os("CI").is_none(), "this test must not be skipped in CI: {reason}");
-        println!("SKIPPED: {reason}");
-        return;
+        return skip_outside_ci(&reason);
     }
+    if let Err(reason) = kafka_jars() {
+        skip(&format!("Kafka's clients take no part: {reason}"));
+    }
+    let seed = seed();
     // Use half of the normal load, so that the consumer group can catch up in time after each fault. The
     // clients and nodes are debug builds and share the machine with other tests.
-    run("--rate 50 --messages 10 --no-transactions");
+    run(seed, "--rate 50 --messages 10 --no-transactions");
     // That load already keeps two cores busy, so most transactions beside it would time out.
-    run("--rate 5 --messages 2 --tls false --faults kill,isolate,pause");
+    run(seed, "--rate 5 --messages 2 --tls false --faults kill,isolate,pause");
     // These faults last longer. With a light load, the clients have little to catch up on afterwards.
     let faults = "hung-disk,no-dial-out,no-dial-in,large-packets,year-ahead,old-copy";
-    run(&format!("--rate 10 --messages 2 --tls false --no-transactions --faults {faults}"));
+    run(seed, &format!("--rate 10 --messages 2 --tls false --no-transactions --faults {faults}"));
 }
 
-fn run(options: &str) {
+fn run(seed: u64, options: &str) {
     let mut chaos = Command::new(env!("CARGO_BIN_EXE_highwater-chaos"));
-    chaos.arg("--short").args(options.split(' '));
-    if let Ok(seed) = std::env::var("HIGHWATER_SEED") {
-        chaos.args(["--seed", &seed]);
-    }
+    chaos.args(["--short", "--seed", &seed.to_string()]).args(options.split(' '));
     let output = chaos.output().unwrap();
     println!("{}", String::from_utf8_lossy(&output.stdout));
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

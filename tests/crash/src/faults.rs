@@ -1,8 +1,7 @@
 //! Tests a real node with one fault at a time: a full disk, a failed sync, an unusable data directory,
 //! thousands of topics, a clock jump, or a signal.
 //!
-//! [`requirements`] checks whether the machine supports a fault. If not, the test prints the reason and is
-//! skipped.
+//! [`requirements`] checks whether the machine supports a fault. If not, the test is skipped.
 
 pub mod clock_jump;
 pub mod failed_sync;
@@ -14,15 +13,10 @@ pub mod remount;
 pub mod requirements;
 
 use std::process::{ExitStatus, Output};
-use std::time::Duration;
 
 use highwater_client::Client;
-use tokio::time::Instant;
 
 use crate::TestError;
-
-/// How long a test waits for a condition.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns an error with the message from `broken` if `is_kept` is false.
 fn check(is_kept: bool, broken: impl FnOnce() -> String) -> Result<(), TestError> {
@@ -45,20 +39,6 @@ fn check_contains(text: &str, parts: &[&str]) -> Result<(), TestError> {
 /// Returns the standard output of a command, followed by its standard error.
 fn printed(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
-}
-
-/// Waits until a condition is true. `what` completes the error message "timed out waiting until …".
-async fn wait_until<F, Fut>(what: &str, mut condition: F) -> Result<(), TestError>
-where
-    F: FnMut() -> Fut,
-    Fut: Future<Output = Result<bool, TestError>>,
-{
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !condition().await? {
-        check(Instant::now() < deadline, || format!("timed out waiting until {what}"))?;
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    Ok(())
 }
 
 /// Returns the log start offset and the high watermark of partition 0 of a topic.

@@ -37,14 +37,12 @@ pub enum TestError {
         /// Output of the command.
         output: String,
     },
-    /// The node did not respond in time after starting.
-    #[error("the node did not answer within {seconds} s; its log:\n{log}")]
-    NotReady {
-        /// Timeout in seconds.
-        seconds: u64,
-        /// Last lines of the node's log file.
-        log: String,
-    },
+    /// A node could not be run, ended too early, or did not respond or end in time.
+    #[error(transparent)]
+    Process(#[from] highwater_harness::ProcessError),
+    /// A condition was not met in time.
+    #[error("BROKEN PROMISE: {0}")]
+    TimedOut(#[from] highwater_harness::TimedOut),
     /// A client call failed although the node was running.
     #[error(transparent)]
     Client(#[from] highwater_client::ClientError),

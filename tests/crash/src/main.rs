@@ -58,7 +58,7 @@ type Failure = Box<dyn std::error::Error>;
 #[allow(clippy::print_stdout, reason = "a program for the terminal")]
 async fn main() -> Result<(), Failure> {
     let arguments = Arguments::parse();
-    let seed = arguments.seed.unwrap_or_else(rand::random);
+    let seed = arguments.seed.unwrap_or_else(highwater_harness::random_seed);
     println!("seed {seed}");
     if arguments.kills > 0 {
         let directory = tempfile::tempdir()?;

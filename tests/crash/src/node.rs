@@ -7,20 +7,17 @@ use std::process::{Command, ExitStatus, Output};
 use std::time::Duration;
 
 use highwater_client::Client;
-use highwater_launcher::{NodeProcess, free_address, log_tail};
-use tokio::time::{Instant, sleep, timeout};
+use highwater_harness::{LOG_LINES, Process, ProcessError, Wait, free_address};
+use highwater_launcher::log_tail;
+use tokio::time::timeout;
 
 use crate::TestError;
 use crate::binary::binary;
 use crate::command::{run, run_with_input};
 
-/// Timeout for a node to start and respond, or to exit.
-const NODE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for one request to a starting node.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Maximum number of log lines quoted in an error.
-const LOG_LINES: usize = 40;
 
 /// Launch settings of a node, apart from its environment.
 pub struct Launch {
@@ -38,20 +35,17 @@ pub struct Node {
     log: PathBuf,
     launch: Launch,
     environment: Vec<(OsString, OsString)>,
-    process: Option<NodeProcess>,
+    process: Option<Process>,
 }
 
 impl Node {
     /// Creates a node without starting it. The node runs `highwater dev` on a free port, and its log file is
     /// next to the `data` directory.
-    ///
-    /// # Errors
-    /// Returns an error if no port is free.
-    pub fn new(data: PathBuf) -> Result<Self, TestError> {
-        let grpc = free_address().map_err(TestError::io("finding a free port"))?;
+    pub fn new(data: PathBuf) -> Self {
+        let grpc = free_address();
         let flags = ["dev", "--grpc-port", &grpc.port().to_string(), "--http-port", "0", "--data"];
         let arguments = flags.into_iter().map(OsString::from).chain([data.clone().into()]).collect();
-        Ok(Self::with_launch(data, Launch { wrapper: Vec::new(), arguments, address: grpc.to_string() }))
+        Self::with_launch(data, Launch { wrapper: Vec::new(), arguments, address: grpc.to_string() })
     }
 
     /// Creates a node with the given launch settings, without starting it.
@@ -90,21 +84,21 @@ impl Node {
     /// # Errors
     /// Returns an error if the node exits or does not respond in time.
     pub async fn start(&mut self) -> Result<Client, TestError> {
+        const RESPONDS: &str = "the node responds";
         self.spawn()?;
         let client = Client::connect([self.address()])?;
         let admin = client.admin();
-        let deadline = Instant::now() + NODE_TIMEOUT;
+        let wait = Wait::new(RESPONDS).every(POLL_INTERVAL);
         loop {
             // Leave the exit status for `wait_until_ended`.
-            let status = self.process.as_mut().map(NodeProcess::exit_status).transpose();
-            let has_ended = status.map_err(TestError::io("watching the node"))?.flatten().is_some();
-            if has_ended || Instant::now() > deadline {
-                return Err(TestError::NotReady { seconds: NODE_TIMEOUT.as_secs(), log: self.log_tail() });
+            if let Some(status) = self.exit_status()? {
+                let what = RESPONDS.to_owned();
+                return Err(ProcessError::Ended { what, status, log: self.log_tail() }.into());
             }
             if matches!(timeout(ANSWER_TIMEOUT, admin.describe_cluster()).await, Ok(Ok(_))) {
                 return Ok(client);
             }
-            sleep(POLL_INTERVAL).await;
+            wait.pause().await.map_err(|source| ProcessError::TimedOut { source, log: self.log_tail() })?;
         }
     }
 
@@ -117,9 +111,7 @@ impl Node {
         let mut command = Command::new(line.next().unwrap_or_default());
         command.args(line).args(&self.launch.arguments);
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
-        let process =
-            NodeProcess::start(&mut command, &self.log).map_err(TestError::io("starting the node"))?;
-        self.process = Some(process);
+        self.process = Some(Process::start(&mut command, &self.log)?);
         Ok(())
     }
 
@@ -146,7 +138,7 @@ impl Node {
     /// # Errors
     /// Returns an error if the node is not running.
     pub fn process_id(&self) -> Result<u32, TestError> {
-        self.running().map(NodeProcess::id)
+        Ok(self.running()?.id())
     }
 
     /// Sends a signal to the process. `name` is the signal's name without the `SIG` prefix, such as `TERM`.
@@ -157,8 +149,13 @@ impl Node {
         self.running()?.signal(name).map_err(TestError::io("signalling the node"))
     }
 
-    fn running(&self) -> Result<&NodeProcess, TestError> {
+    fn running(&self) -> Result<&Process, TestError> {
         self.process.as_ref().ok_or_else(|| TestError::Broken("the node is not running".to_owned()))
+    }
+
+    fn exit_status(&mut self) -> Result<Option<ExitStatus>, TestError> {
+        let Some(process) = &mut self.process else { return Ok(None) };
+        process.exit_status().map_err(TestError::io("watching the node"))
     }
 
     /// Returns the exit status if the process has exited on its own since the previous call.
@@ -166,8 +163,7 @@ impl Node {
     /// # Errors
     /// Returns an error if the process cannot be monitored.
     pub fn take_exit_status(&mut self) -> Result<Option<ExitStatus>, TestError> {
-        let Some(process) = &mut self.process else { return Ok(None) };
-        let status = process.exit_status().map_err(TestError::io("watching the node"))?;
+        let status = self.exit_status()?;
         if status.is_some() {
             self.process = None;
         }
@@ -179,16 +175,13 @@ impl Node {
     /// # Errors
     /// Returns an error if the process does not exit in time.
     pub async fn wait_until_ended(&mut self) -> Result<ExitStatus, TestError> {
-        let deadline = Instant::now() + NODE_TIMEOUT;
+        let wait = Wait::new("the node ends").every(POLL_INTERVAL);
         loop {
             self.running()?;
             if let Some(status) = self.take_exit_status()? {
                 return Ok(status);
             }
-            if Instant::now() > deadline {
-                return Err(TestError::Broken(format!("the node did not end:\n{}", self.log_tail())));
-            }
-            sleep(POLL_INTERVAL).await;
+            wait.pause().await.map_err(|source| ProcessError::TimedOut { source, log: self.log_tail() })?;
         }
     }
 

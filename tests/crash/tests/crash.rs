@@ -3,30 +3,24 @@
 #![allow(clippy::print_stdout)]
 
 use highwater_crash::crashes::{killed_under_load, power_cut_under_load};
-use highwater_crash::loop_disk::LoopDisk;
+use highwater_crash::faults::requirements;
+use highwater_harness::{Folder, require, seed};
 
-use crate::support::{promise_kept, seed};
+use crate::support::promise_kept;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fifty_kills_under_load_lose_no_acked_record() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = Folder::new();
     let summary = promise_kept(killed_under_load(directory.path(), 50, seed()).await);
-    println!(
-        "{summary:?}
-"
-    );
+    println!("{summary:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn power_cuts_under_load_lose_no_acked_record_of_a_durable_topic() {
     const CUTS: u32 = 10;
-    let directory = tempfile::tempdir().unwrap();
-    let disk = LoopDisk::create(directory.path(), CUTS);
-    let disk = require!(disk.map_err(|error| format!("no loop mounts here: {error}")));
+    let directory = Folder::new();
+    let disk = require!(requirements::loop_disk_for_cuts(directory.path(), CUTS));
     let summary =
         promise_kept(power_cut_under_load(&disk, &directory.path().join("node.log"), CUTS, seed()).await);
-    println!(
-        "{summary:?}
-"
-    );
+    println!("{summary:?}");
 }

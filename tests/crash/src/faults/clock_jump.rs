@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use highwater_client::{
     Client, ClientError, ConsumerConfig, ProducerConfig, ProducerRecord, Record, StartPosition,
 };
+use highwater_harness::Wait;
 use highwater_types::{Clock as _, ErrorCode, PartitionIndex, SystemClock};
 
-use super::{bounds, check, check_contains, check_exit, printed, wait_until};
+use super::{bounds, check, check_contains, check_exit, printed};
 use crate::TestError;
 use crate::node::Node;
 use crate::producers::Producers;
@@ -101,10 +102,10 @@ async fn wait_for_retention(client: &Client, times: u32) -> Result<(), TestError
     for _ in 0..times {
         let (before, _) = bounds(client, "passing").await?;
         write(client, "passing", SEVERAL_SEGMENTS).await?;
-        wait_until("retention deletes what is beyond its bytes", || async {
-            Ok(bounds(client, "passing").await?.0 > before)
-        })
-        .await?;
+        let wait = Wait::new("retention deletes what is beyond its bytes");
+        while bounds(client, "passing").await?.0 <= before {
+            wait.pause().await?;
+        }
     }
     Ok(())
 }
@@ -117,7 +118,7 @@ async fn wait_for_retention(client: &Client, times: u32) -> Result<(), TestError
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn clock_jumps_under_load(directory: &Path, library: &str, seed: u64) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"))?;
+    let mut node = Node::new(directory.join("node"));
     let clock = FakeClock::install(&mut node, library, directory.join("time"))?;
     let client = node.start().await?;
     let any_time = ("message.timestamp.after.max.ms", "9223372036854775807");
@@ -181,10 +182,11 @@ pub async fn clock_jumps_under_load(directory: &Path, library: &str, seed: u64) 
 }
 
 async fn check_status(node: &Node, words: &str) -> Result<(), TestError> {
-    wait_until("the status names the clock", || async {
-        Ok(printed(&node.command(&["cluster", "status"], "")?).contains(words))
-    })
-    .await
+    let wait = Wait::new("the status names the clock");
+    while !printed(&node.command(&["cluster", "status"], "")?).contains(words) {
+        wait.pause().await?;
+    }
+    Ok(())
 }
 
 /// Checks that the node rejects records from the future with a clear error. The node's clock is a year behind,

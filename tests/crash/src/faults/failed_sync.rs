@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use highwater_harness::Wait;
 use highwater_types::exit_code;
 
-use super::{check, check_contains, check_exit, wait_until};
+use super::{check, check_contains, check_exit};
 use crate::TestError;
 use crate::loop_disk::LoopDisk;
 use crate::node::Node;
@@ -41,12 +42,15 @@ impl FailingSyncs {
     /// Waits until strace is attached, or until the node has exited because of a failed sync.
     async fn wait_until_attached(&self, node: &Node) -> Result<(), TestError> {
         let status = format!("/proc/{}/status", node.process_id()?);
-        wait_until("strace is attached", || async {
+        let wait = Wait::new("strace is attached");
+        loop {
             let text = std::fs::read_to_string(&status).unwrap_or_default();
             let has = |line: &str| text.lines().any(|text| text.starts_with(line));
-            Ok(!has("TracerPid:\t0") || has("State:\tZ"))
-        })
-        .await
+            if !has("TracerPid:\t0") || has("State:\tZ") {
+                return Ok(());
+            }
+            wait.pause().await?;
+        }
     }
 }
 
@@ -70,7 +74,7 @@ pub async fn sync_fails_under_load(
     rounds: u32,
     seed: u64,
 ) -> Result<(), TestError> {
-    let mut node = Node::new(disk.mounted_at().join("node"))?;
+    let mut node = Node::new(disk.mounted_at().join("node"));
     node.set_log(log.to_owned());
     let client = node.start().await?;
     topics::create_all(&client).await?;

@@ -12,9 +12,10 @@ use highwater_client::v1::{AlterTopicConfigsRequest, DeleteRecordsPartition, Del
 use highwater_client::{
     Client, ClientError, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartPosition,
 };
+use highwater_harness::Wait;
 use highwater_types::{ErrorCode, PartitionIndex, limits};
 
-use super::{bounds, check, check_contains, check_exit, printed, wait_until};
+use super::{bounds, check, check_contains, check_exit, printed};
 use crate::TestError;
 use crate::command::run;
 use crate::loop_disk::LoopDisk;
@@ -158,7 +159,7 @@ async fn change_metadata(client: &Client, round: u32) -> Result<(), TestError> {
 /// Returns an error if a promise is broken.
 pub async fn full_and_freed(disk: &LoopDisk, log: &Path, seed: u64) -> Result<(), TestError> {
     let mount = disk.mounted_at();
-    let mut node = Node::new(mount.join("node"))?;
+    let mut node = Node::new(mount.join("node"));
     node.set_log(log.to_owned());
     let client = node.start().await?;
     topics::create_all(&client).await?;
@@ -230,11 +231,14 @@ async fn delete_all_records(client: &Client, topic: &str) -> Result<(), TestErro
         ..DeleteRecordsRequest::default()
     };
     client.admin().delete_records(request).await?;
-    wait_until("deleted records are gone", || async {
+    let wait = Wait::new("deleted records are gone");
+    loop {
         let (start, end) = bounds(client, topic).await?;
-        Ok(start == end)
-    })
-    .await
+        if start == end {
+            return Ok(());
+        }
+        wait.pause().await?;
+    }
 }
 
 /// Repeatedly kills the node while the disk is full to the last block. Each time, the node must either start
@@ -250,7 +254,7 @@ pub async fn killed_on_a_full_disk(
     seed: u64,
 ) -> Result<(), TestError> {
     let mount = disk.mounted_at();
-    let mut node = Node::new(mount.join("node"))?;
+    let mut node = Node::new(mount.join("node"));
     node.set_log(log.to_owned());
     let client = node.start().await?;
     topics::create_all(&client).await?;

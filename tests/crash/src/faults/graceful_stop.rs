@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::{check, check_exit, wait_until};
+use highwater_harness::Wait;
+
+use super::{check, check_exit};
 use crate::TestError;
 use crate::node::Node;
 use crate::producers::Producers;
@@ -19,7 +21,7 @@ const INTERRUPTED: i32 = 130;
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn stopped_under_load(directory: &Path, rounds: u32, seed: u64) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"))?;
+    let mut node = Node::new(directory.join("node"));
     let client = node.start().await?;
     topics::create_all(&client).await?;
     let producers = Producers::start(&node.address(), &topics::ALL, 0..4, seed)?;
@@ -47,7 +49,7 @@ pub async fn stopped_under_load(directory: &Path, rounds: u32, seed: u64) -> Res
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn second_interrupt(directory: &Path, seed: u64) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"))?;
+    let mut node = Node::new(directory.join("node"));
     let client = node.start().await?;
     topics::create_all(&client).await?;
     let producers = Producers::start(&node.address(), &topics::ALL, 0..4, seed)?;
@@ -79,18 +81,21 @@ async fn interrupt_twice(node: &Node, process: u32) -> Result<(), TestError> {
     let has = |line: &str, is: fn(&str) -> bool| {
         status().lines().any(|text| text.strip_prefix(line).is_some_and(|value| is(value.trim())))
     };
-    wait_until("strace is attached", || async { Ok(has("TracerPid:", |process| process != "0")) }).await?;
+    let wait = Wait::new("strace is attached");
+    while !has("TracerPid:", |process| process != "0") {
+        wait.pause().await?;
+    }
     node.signal("INT")?;
-    wait_until("the node says that it stops", || async { Ok(node.log_tail().contains("Ctrl-C again")) })
-        .await?;
+    let wait = Wait::new("the node says that it stops");
+    while !node.log_tail().contains("Ctrl-C again") {
+        wait.pause().await?;
+    }
     check(!has("State:", |state| state.starts_with('Z')), || "the stop did not hang".to_owned())?;
     // Two signals within 100 ms count as one, so the second signal might have to be repeated.
-    let ended = || has("State:", |state| state.starts_with('Z'));
-    wait_until("the node ends", || async {
-        if !ended() {
-            node.signal("INT")?;
-        }
-        Ok(ended())
-    })
-    .await
+    let wait = Wait::new("the node ends");
+    while !has("State:", |state| state.starts_with('Z')) {
+        node.signal("INT")?;
+        wait.pause().await?;
+    }
+    Ok(())
 }

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 
 use futures_util::{TryStreamExt as _, stream};
 use highwater_client::{Client, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition};
+use highwater_harness::Wait;
 use highwater_types::PartitionIndex;
 
-use super::{check, check_exit, wait_until};
+use super::{check, check_exit};
 use crate::TestError;
 use crate::command::run;
 use crate::node::Node;
@@ -75,7 +76,7 @@ pub async fn created_restarted_and_deleted(
     idle: Duration,
 ) -> Result<Cost, TestError> {
     let mut cost = Cost::default();
-    let mut node = Node::new(directory.join("node"))?;
+    let mut node = Node::new(directory.join("node"));
     let client = node.start().await?;
     let configs = [("file.delete.delay.ms", "0")];
     cost.created_in = for_all(count, |number| create(&client, number, &configs)).await?;
@@ -106,7 +107,10 @@ pub async fn created_restarted_and_deleted(
     let deleting = Instant::now();
     for_all(count, |number| delete(&client, number)).await?;
     check(client.admin().list_topics("", false).await?.is_empty(), || "a deleted topic is listed".to_owned())?;
-    wait_until("the data of deleted topics is gone", || async { Ok(topic_directories(&node)? == 0) }).await?;
+    let wait = Wait::new("the data of deleted topics is gone");
+    while topic_directories(&node)? > 0 {
+        wait.pause().await?;
+    }
     cost.deleted_in = deleting.elapsed();
     check_exit(node.stop().await?, 0, &node.log_tail())?;
     node.inspect()?;
@@ -122,7 +126,7 @@ pub async fn created_restarted_and_deleted(
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn with_few_open_files(directory: &Path, count: u32, files: u32) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"))?;
+    let mut node = Node::new(directory.join("node"));
     node.set_wrapper(["sh", "-c", &format!("ulimit -n {files} && exec \"$0\" \"$@\"")]);
     let client = node.start().await?;
     for_all(count, |number| create(&client, number, &[])).await?;

@@ -6,16 +6,18 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use highwater_harness::run_to_end;
+
 use super::{check, check_contains, check_exit, printed};
 use crate::TestError;
 use crate::binary::binary;
-use crate::command::{run, run_with_input};
+use crate::command::run;
 use crate::node::Node;
 
 /// Starts a node that must exit with code 1 and a message that contains all `parts`.
 fn refused(command: &mut Command, data: &Path, grpc_port: u16, parts: &[&str]) -> Result<(), TestError> {
     command.args(["dev", "--http-port", "0", "--grpc-port", &grpc_port.to_string(), "--data"]).arg(data);
-    let output = run_with_input(command, "")?;
+    let output = run_to_end(command)?;
     let text = printed(&output);
     check_exit(output.status, 1, &text)?;
     check_contains(&text, parts)?;
@@ -33,7 +35,7 @@ fn refused_on(data: &Path, parts: &[&str]) -> Result<(), TestError> {
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn second_process(directory: &Path) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"))?;
+    let mut node = Node::new(directory.join("node"));
     let client = node.start().await?;
     let process = format!("process {}", node.process_id()?);
     refused_on(node.data(), &["in use by", &process, "choose another directory"])?;
@@ -64,7 +66,7 @@ pub async fn unusable_directory(directory: &Path) -> Result<(), TestError> {
     let names: Vec<_> = fs::read_dir(&foreign).map_err(TestError::io("listing"))?.collect();
     check(names.len() == 1, || format!("the directory of another program was changed: {names:?}"))?;
 
-    let mut node = Node::new(directory.join("node"))?;
+    let mut node = Node::new(directory.join("node"));
     node.start().await?;
     check_exit(node.stop().await?, 0, &node.log_tail())?;
     let identity = node.data().join("identity");
@@ -104,7 +106,7 @@ pub fn port_in_use(directory: &Path) -> Result<(), TestError> {
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn not_permitted(directory: &Path) -> Result<(), TestError> {
-    let mut node = Node::new(directory.join("node"))?;
+    let mut node = Node::new(directory.join("node"));
     node.start().await?;
     check_exit(node.stop().await?, 0, &node.log_tail())?;
     // The other user needs access to the program and the directory.
@@ -149,7 +151,7 @@ impl Drop for ReadOnly {
 /// # Errors
 /// Returns an error if a promise is broken.
 pub async fn read_only_mount(directory: &Path) -> Result<Option<String>, TestError> {
-    let mut node = Node::new(directory.join("node"))?;
+    let mut node = Node::new(directory.join("node"));
     node.start().await?;
     check_exit(node.stop().await?, 0, &node.log_tail())?;
     match ReadOnly::mount(node.data()) {
