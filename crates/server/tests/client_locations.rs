@@ -17,7 +17,6 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 use tonic::transport::Endpoint;
 
-use crate::support;
 use crate::support::clusters::leader;
 use crate::support::kafka_client::KafkaClient;
 use crate::support::{TestNode, append, until_healthy, with_kafka};

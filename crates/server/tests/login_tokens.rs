@@ -21,7 +21,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request};
 
-use crate::support;
 use crate::support::amqp_client::{AmqpClient, with_amqp};
 use crate::support::identity_provider::IdentityProvider;
 use crate::support::kafka_client::KafkaClient;

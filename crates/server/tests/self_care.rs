@@ -15,7 +15,6 @@ use highwater_types::{ErrorCode, NodeId};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use crate::support;
 use crate::support::clusters::leader;
 use crate::support::{
     TestNode, append, bounds, busy_upkeep, describe, http_get, once_led, three_nodes, until_healthy, until_led,

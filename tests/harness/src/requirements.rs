@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, io, thread};
 
-/// Returns the value in an `Ok`. Otherwise calls [`skip`](crate::skip) with the error, and returns from the test.
+/// Returns the value in an `Ok`. Otherwise calls [`crate::skip`] with the error, and returns from the test.
 #[macro_export]
 macro_rules! require {
     ($requirement:expr) => {
