@@ -5,14 +5,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_client::v1::{self, NodeMode, plan_reassignment_request::Goal};
 use highwater_client::{Client, ProducerConfig, ProducerRecord};
+use highwater_harness::Wait;
 use highwater_types::NodeId;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::BenchError;
 
 /// Time limit for a mode change or a replica move.
 const TIMEOUT: Duration = Duration::from_secs(300);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to measure the maximum rate.
 const RATE_TIME: Duration = Duration::from_secs(5);
 /// Interval between checks of the elapsed time, in records.
@@ -81,17 +81,15 @@ pub async fn set_node_mode(client: &Client, node: usize, mode: NodeMode) -> Resu
     let node_id = NodeId(node as u64);
     let admin = client.admin();
     admin.set_node_mode(v1::SetNodeModeRequest { node_id: node_id.0, mode: mode.into() }).await?;
-    let deadline = Instant::now() + TIMEOUT;
+    let wait = Wait::within(TIMEOUT, &format!("node {node} is in mode {}", mode.as_str_name()));
     loop {
         let progress = admin.describe_node(node_id).await?.progress.unwrap_or_default();
         if progress.is_done {
             return Ok(());
         }
-        if Instant::now() > deadline {
-            let what = format!("mode {} of node {node}", mode.as_str_name());
-            return Err(not_done(what, format!("{progress:?}")));
-        }
-        sleep(POLL_INTERVAL).await;
+        wait.pause()
+            .await
+            .map_err(|source| BenchError::NotDone { source, waits_for: format!("{progress:?}") })?;
     }
 }
 
@@ -133,19 +131,14 @@ pub async fn move_replica(client: &Client, topic: &str) -> Result<ReplicaMove, B
     let planned = admin.plan_reassignment(goal).await?;
     let request = v1::ApplyReassignmentRequest { plan: planned.plan, validate_only: false };
     admin.apply_reassignment(request).await?;
-    let deadline = Instant::now() + TIMEOUT;
+    let wait = Wait::within(TIMEOUT, &format!("a replica of {topic} has moved"));
     loop {
         let listed = admin.list_reassignments().await?;
         let Some(under_way) = listed.reassignments.first() else { break };
-        if Instant::now() > deadline {
-            return Err(not_done(format!("a move of {topic}"), under_way.waits_for.clone()));
-        }
-        sleep(POLL_INTERVAL).await;
+        wait.pause()
+            .await
+            .map_err(|source| BenchError::NotDone { source, waits_for: under_way.waits_for.clone() })?;
     }
     let number = |node: u64| usize::try_from(node).unwrap_or(usize::MAX);
     Ok(ReplicaMove { from: number(*from), to: number(to), follower: number(*follower) })
-}
-
-fn not_done(what: String, waits_for: String) -> BenchError {
-    BenchError::NotDone { what, seconds: TIMEOUT.as_secs(), waits_for }
 }

@@ -15,9 +15,7 @@ mod samples;
 mod steady_load;
 mod unary_callers;
 
-use std::path::Path;
-
-use highwater_launcher::{NodeProcess, NotReady};
+use highwater_harness::{ProcessError, TimedOut};
 
 pub use cluster_admin::{ReplicaMove, create_topic, fill, max_produce_rate, move_replica, set_node_mode};
 pub use local_cluster::LocalCluster;
@@ -31,9 +29,6 @@ pub use samples::Samples;
 pub use steady_load::{LoadShape, Probe, Probes, SteadyLoad};
 pub use unary_callers::UnaryCallers;
 
-/// Maximum number of lines from a node's log that are quoted in an error.
-const LOG_LINES: usize = 10;
-
 /// Reason why a benchmark failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BenchError {
@@ -45,29 +40,14 @@ pub enum BenchError {
         /// Underlying I/O error.
         source: std::io::Error,
     },
-    /// A node did not become ready.
-    #[error("{reason}; its log ends with:\n{log}")]
-    NotReady {
-        /// Reason reported by the launcher.
-        reason: NotReady,
-        /// Last lines of the node's log file.
-        log: String,
-    },
-    /// A node did not stop in time.
-    #[error("the node did not stop within {seconds} s; its log is {log}")]
-    NotEnded {
-        /// Time limit in seconds.
-        seconds: u64,
-        /// Path of the node's log file.
-        log: String,
-    },
+    /// A node could not be run, did not become ready, or did not stop.
+    #[error(transparent)]
+    Process(#[from] ProcessError),
     /// The cluster did not finish an operation in time.
-    #[error("{what} was not done within {seconds} s; {waits_for}")]
+    #[error("{source}; {waits_for}")]
     NotDone {
-        /// Name of the operation.
-        what: String,
-        /// Time limit in seconds.
-        seconds: u64,
+        /// The operation and its time limit.
+        source: TimedOut,
         /// Last reported reason for the delay.
         waits_for: String,
     },
@@ -120,13 +100,5 @@ impl BenchError {
     pub fn io(doing: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let doing = doing.into();
         move |source| Self::Io { doing, source }
-    }
-
-    fn starting(binary: &Path) -> impl FnOnce(std::io::Error) -> Self {
-        Self::io(format!("starting {} (is it built?)", binary.display()))
-    }
-
-    fn not_ready(process: &NodeProcess) -> impl FnOnce(NotReady) -> Self {
-        |reason| Self::NotReady { reason, log: process.log_tail(LOG_LINES) }
     }
 }

@@ -2,26 +2,18 @@
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
-use highwater_launcher::{NodeAddresses, NodeProcess, free_address, serve_arguments};
-use tempfile::TempDir;
+use highwater_harness::{Machines, Process};
+use highwater_launcher::serve_arguments;
 
 use crate::{BenchError, NodeOptions, Usage};
-
-/// Time limit for a node to become ready.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Time limit for a node to stop.
-const STOP_TIMEOUT: Duration = Duration::from_secs(30);
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A running cluster. Dropping it kills the nodes and removes their data.
 pub struct LocalCluster {
     binary: PathBuf,
-    addresses: Vec<NodeAddresses>,
     /// Process of each node, or `None` if the node is not running.
-    processes: Vec<Option<NodeProcess>>,
-    directory: TempDir,
+    processes: Vec<Option<Process>>,
+    machines: Machines,
 }
 
 impl LocalCluster {
@@ -30,13 +22,10 @@ impl LocalCluster {
     /// # Errors
     /// Returns an error if a node cannot be started or does not become ready.
     pub fn start(options: &NodeOptions, count: usize) -> Result<Self, BenchError> {
-        let port = || free_address().map_err(BenchError::io("finding a free port"));
-        let addresses = || Ok(NodeAddresses { grpc: port()?, peer: port()?, http: port()?, kafka: None });
         let mut cluster = Self {
             binary: options.binary()?,
-            addresses: (0..count).map(|_| addresses()).collect::<Result<_, BenchError>>()?,
             processes: (0..count).map(|_| None).collect(),
-            directory: options.temporary_directory()?,
+            machines: Machines::in_folder(options.temporary_directory()?.into(), count),
         };
         for node in cluster.ids() {
             cluster.spawn(node)?;
@@ -49,12 +38,12 @@ impl LocalCluster {
 
     /// Returns the node numbers.
     pub fn ids(&self) -> std::ops::RangeInclusive<usize> {
-        1..=self.addresses.len()
+        self.machines.ids()
     }
 
     /// Returns the addresses that clients connect to.
     pub fn servers(&self) -> Vec<String> {
-        self.addresses.iter().map(|node| node.grpc.to_string()).collect()
+        self.ids().map(|node| self.machines.grpc(node)).collect()
     }
 
     /// Stops a node gracefully and waits until its process has exited.
@@ -64,14 +53,7 @@ impl LocalCluster {
     pub fn stop(&mut self, node: usize) -> Result<(), BenchError> {
         let Some(mut process) = self.processes[node - 1].take() else { return Ok(()) };
         process.close_input();
-        let started = Instant::now();
-        while process.exit_status().map_err(BenchError::io("watching a node"))?.is_none() {
-            if started.elapsed() > STOP_TIMEOUT {
-                let log = process.log().display().to_string();
-                return Err(BenchError::NotEnded { seconds: STOP_TIMEOUT.as_secs(), log });
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
+        process.wait_until_ended()?;
         Ok(())
     }
 
@@ -111,17 +93,15 @@ impl LocalCluster {
     }
 
     fn spawn(&mut self, node: usize) -> Result<(), BenchError> {
-        let data = self.directory.path().join(format!("node-{node}"));
         let mut command = Command::new(&self.binary);
-        command.args(serve_arguments(node, &data, &self.addresses));
-        let process = NodeProcess::start(&mut command, data.with_extension("log"));
-        self.processes[node - 1] = Some(process.map_err(BenchError::starting(&self.binary))?);
+        command.args(serve_arguments(node, &self.machines.data(node), self.machines.addresses()));
+        self.processes[node - 1] = Some(self.machines.start(node, &mut command)?);
         Ok(())
     }
 
     fn wait_until_ready(&mut self, node: usize) -> Result<(), BenchError> {
-        let http = self.addresses[node - 1].http;
+        let http = self.machines.addresses()[node - 1].http;
         let Some(process) = &mut self.processes[node - 1] else { return Err(BenchError::Gone) };
-        process.wait_until_ready(http, READY_TIMEOUT).map_err(BenchError::not_ready(process))
+        Ok(process.wait_until_ready(http)?)
     }
 }

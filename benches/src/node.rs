@@ -5,16 +5,13 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use highwater_launcher::{NodeProcess, free_address};
+use highwater_harness::{Process, free_address};
 
 use crate::{BenchError, Usage};
 
-/// Time limit for the node to become ready.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
-
 /// A running node. Dropping it kills the process.
 pub struct Node {
-    process: NodeProcess,
+    process: Process,
     grpc: SocketAddr,
     start_time: Duration,
 }
@@ -25,15 +22,13 @@ impl Node {
     /// # Errors
     /// Returns an error if the node cannot be started or does not become ready.
     pub fn start(binary: &Path, directory: &Path) -> Result<Self, BenchError> {
-        let port = || free_address().map_err(BenchError::io("finding a free port"));
-        let (grpc, http) = (port()?, port()?);
+        let (grpc, http) = (free_address(), free_address());
         let mut command = Command::new(binary);
         command.args(["dev", "--grpc-port", &grpc.port().to_string(), "--http-port", &http.port().to_string()]);
         command.arg("--data").arg(directory.join("data"));
         let started = Instant::now();
-        let mut process =
-            NodeProcess::start(&mut command, directory.join("log")).map_err(BenchError::starting(binary))?;
-        process.wait_until_ready(http, READY_TIMEOUT).map_err(BenchError::not_ready(&process))?;
+        let mut process = Process::start(&mut command, &directory.join("log"))?;
+        process.wait_until_ready(http)?;
         Ok(Self { process, grpc, start_time: started.elapsed() })
     }
 

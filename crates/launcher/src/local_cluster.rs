@@ -1,8 +1,7 @@
 //! Addresses and command-line arguments for a cluster of local nodes.
 
 use std::ffi::OsString;
-use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::SocketAddr;
 use std::path::Path;
 
 /// Listener addresses of one node.
@@ -54,32 +53,11 @@ pub fn serve_arguments(id: usize, data: &Path, nodes: &[NodeAddresses]) -> Vec<O
     arguments
 }
 
-/// Returns a free address on 127.0.0.1 for a node to listen on. For the next minute, the system gives its port to nobody
-/// who asks for any free one.
-///
-/// # Errors
-/// Returns an error if no port is free.
-pub fn free_address() -> io::Result<SocketAddr> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-    let _client = TcpStream::connect(listener.local_addr()?)?;
-    // The side that closes first stays in TIME_WAIT. That reserves its port, but does not hinder a listener with `SO_REUSEADDR`.
-    drop(listener.accept()?);
-    listener.local_addr()
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use std::net::Ipv4Addr;
 
-    #[test]
-    fn a_free_address_is_kept_for_its_node() {
-        let kept: Vec<_> = (0..50).map(|_| free_address().unwrap()).collect();
-        for _ in 0..2000 {
-            let other = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-            assert!(!kept.contains(&other.local_addr().unwrap()));
-        }
-        assert!(kept.iter().all(|address| TcpListener::bind(address).is_ok()));
-    }
+    use super::*;
 
     #[test]
     fn all_nodes_know_the_same_voters_and_each_knows_all_others() {

@@ -8,10 +8,11 @@ use highwater_benches::{
     BenchError, LoadShape, LocalCluster, MachineTime, NodeOptions, Quantiles, SteadyLoad, create_topic,
 };
 use highwater_client::{Client, OffsetCommit, OffsetCommitter, TopicPartition};
+use highwater_harness::until;
 use highwater_types::{Offset, PartitionIndex};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use crate::member::{MEMBERS_PER_CLIENT, Seen, join, read};
 
@@ -48,9 +49,10 @@ pub(crate) async fn measure(options: &NodeOptions, per_second: u32) -> Result<()
         stay.push(stays);
         tokio::spawn(read(consumer, member, Arc::clone(&seen), leave));
     }
-    while (0..MEMBERS as usize).any(|member| seen.owned_by(member).len() != 1) {
-        sleep(Duration::from_millis(50)).await;
-    }
+    until("each member owns a partition", || {
+        (0..MEMBERS as usize).all(|member| seen.owned_by(member).len() == 1)
+    })
+    .await;
 
     let shape = LoadShape {
         topic: LOAD.to_owned(),

@@ -9,8 +9,9 @@ use highwater_benches::{
     BenchError, LoadShape, LocalCluster, MachineTime, NodeOptions, Quantiles, SteadyLoad, create_topic,
 };
 use highwater_client::Client;
+use highwater_harness::until;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::member::{Seen, join, read};
 
@@ -26,8 +27,6 @@ const RECORDS_PER_SECOND: f64 = 1_000.0;
 const LEAVES: usize = 10;
 /// Time between changes to the group.
 const CALM: Duration = Duration::from_secs(3);
-/// Time limit for the group to assign all partitions.
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Session timeout that the nodes apply to group members. Printed with the results.
 const SESSION: Duration = Duration::from_secs(15);
 
@@ -49,7 +48,7 @@ pub(crate) async fn measure(options: &NodeOptions) -> Result<(), BenchError> {
         records_per_second: RECORDS_PER_SECOND,
     };
     let load = SteadyLoad::start(&client, shape)?;
-    settle(&seen).await?;
+    settle(&seen).await;
     sleep(CALM).await;
 
     let machine = MachineTime::now()?;
@@ -63,7 +62,7 @@ pub(crate) async fn measure(options: &NodeOptions) -> Result<(), BenchError> {
             let _ = leave.send(());
         }
         sleep(CALM).await;
-        settle(&seen).await?;
+        settle(&seen).await;
         // `taken` includes the partitions that the leaving member released. Subtract them to count only the
         // partitions taken from the remaining members.
         disturbed += seen.taken() - before - theirs.len() as u64;
@@ -78,7 +77,7 @@ pub(crate) async fn measure(options: &NodeOptions) -> Result<(), BenchError> {
         }
         *leave = Some(start(&client, MEMBERS + leaver, &seen)?);
         sleep(CALM).await;
-        settle(&seen).await?;
+        settle(&seen).await;
     }
     println!(
         "one of {MEMBERS} leaves, {LEAVES} times, {PARTITIONS} partitions, {RECORDS_PER_SECOND} records/s, machine {:.0}% busy",
@@ -118,7 +117,7 @@ async fn kill(cluster: &LocalCluster, client: &Client) -> Result<(), BenchError>
     let (_stays, leave) = oneshot::channel();
     tokio::spawn(read(consumer, 1, Arc::clone(&seen), leave));
     let shares = || seen.owned_by(0).len() == 5 && seen.owned_by(1).len() == 5;
-    until("both members share", shares).await?;
+    until("both members share", shares).await;
     sleep(CALM).await;
     let orphans = seen.owned_by(0);
     let began = Instant::now();
@@ -126,7 +125,7 @@ async fn kill(cluster: &LocalCluster, client: &Client) -> Result<(), BenchError>
     until("the other member reads all partitions", || {
         orphans.iter().all(|partition| first_of_another(&seen, *partition, 0, began).is_some())
     })
-    .await?;
+    .await;
     let waits = orphans.iter().filter_map(|partition| first_of_another(&seen, *partition, 0, began)).collect();
     println!(
         "a member is killed, session timeout {SESSION:?}: the other one reads its partitions after {}",
@@ -144,21 +143,8 @@ fn start(client: &Client, member: usize, seen: &Arc<Seen>) -> Result<oneshot::Se
 }
 
 /// Waits until every partition has an owner.
-async fn settle(seen: &Seen) -> Result<(), BenchError> {
-    until("every partition is owned", || seen.owned() == PARTITIONS as usize).await
-}
-
-async fn until(what: &str, mut holds: impl FnMut() -> bool) -> Result<(), BenchError> {
-    let waited = timeout(TIMEOUT, async {
-        while !holds() {
-            sleep(Duration::from_millis(10)).await;
-        }
-    });
-    waited.await.map_err(|_| BenchError::NotDone {
-        what: what.to_owned(),
-        seconds: TIMEOUT.as_secs(),
-        waits_for: "see the nodes' logs".to_owned(),
-    })
+async fn settle(seen: &Seen) {
+    until("every partition is owned", || seen.owned() == PARTITIONS as usize).await;
 }
 
 /// Returns the time from `since` until a member other than `member` received a batch from the partition.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use highwater_benches::{BenchError, LocalCluster, NodeOptions, create_topic};
 use highwater_client::{Client, GroupState, OffsetCommit, TopicPartition};
+use highwater_harness::Wait;
 use highwater_types::{Offset, PartitionIndex};
 use tokio::time::{Instant, sleep};
 
@@ -85,7 +86,7 @@ fn at(partition: u32) -> OffsetCommit {
 }
 
 async fn until_stable(client: &Client, crowd: u32) -> Result<Instant, BenchError> {
-    let began = Instant::now();
+    let wait = Wait::within(TIMEOUT, &format!("a group of {crowd} is stable"));
     loop {
         let listed = client.admin().list_groups(GROUP).await?;
         let is_stable = |group: &highwater_client::GroupSummary| {
@@ -94,13 +95,8 @@ async fn until_stable(client: &Client, crowd: u32) -> Result<Instant, BenchError
         if listed.groups.iter().any(is_stable) {
             return Ok(Instant::now());
         }
-        if began.elapsed() > TIMEOUT {
-            return Err(BenchError::NotDone {
-                what: format!("a group of {crowd}"),
-                seconds: TIMEOUT.as_secs(),
-                waits_for: format!("{:?}", listed.groups),
-            });
-        }
-        sleep(Duration::from_millis(20)).await;
+        wait.pause()
+            .await
+            .map_err(|source| BenchError::NotDone { source, waits_for: format!("{:?}", listed.groups) })?;
     }
 }
