@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import itertools
 import json
 import time
 from collections.abc import Iterator
@@ -27,11 +26,26 @@ OVERLOAD_FIGURES = ["records/s", "mean produce request", "elections", "peak memo
 
 
 def busy_partitions(servers: Servers, rounds: int) -> Iterator[str]:
+    clusters = warm_clusters(servers)
+    steady = measured(clusters, rounds, 100, "-rate=1000")
+    yield from sustained(clusters, rounds, [*WORKLOADS, MANY_PARTITIONS[0]], "json")
+    yield from latency("at 1,000 records/s over 100 partitions", ["to Kafka"], steady)
+
+
+def repeated_values(servers: Servers, rounds: int) -> Iterator[str]:
+    yield from sustained(warm_clusters(servers), rounds, WORKLOADS, "repeated")
+
+
+def warm_clusters(servers: Servers) -> list[Cluster]:
     clusters = [servers.highwater(3), warmed_up(servers.kafka(3))]
     # Full speed takes other paths through Kafka, which the JVM has to compile too.
     measured(clusters[1:], 2, 100, "-size=100", "-for=30s")
+    return clusters
+
+
+def sustained(clusters: list[Cluster], rounds: int, workloads: list[tuple[int, int]], content: str) -> Iterator[str]:
     yield heading("partitions", "values", "records/s", "to Kafka", "CPU time to Kafka")
-    for (partitions, size), content in itertools.product(WORKLOADS, CONTENTS):
+    for partitions, size in sorted(workloads):
         turns = measured(clusters, rounds, partitions, "-size", size, "-content", content, *SUSTAINED)
         yield rates(partitions, SIZES[size] + CONTENTS[content], turns)
 

@@ -33,7 +33,8 @@ def round_trip(servers: Servers, lengths: Lengths) -> Iterator[str]:
     with highwater_clusters(servers, DELAY_MS, lengths) as systems:
         round_trip_ms = measure_round_trip_ms(servers)
         yield f"A round trip between the nodes takes {round_trip_ms:.1f} ms. The client has no delay.\n"
-        yield heading("build", "partitions", "until the", "median", "in round trips", "99th percentile", "in round trips")
+        build = ["build"] if servers.baseline else []
+        yield heading(*build, "partitions", "until the", "median", "in round trips", "99th percentile", "in round trips")
         for partitions in PARTITIONS:
             topic = f"round-trip-{partitions}"
             turns: list[list[dict[str, dict[str, float]]]] = [[] for _ in systems]
@@ -43,9 +44,10 @@ def round_trip(servers: Servers, lengths: Lengths) -> Iterator[str]:
                 for place in order_of_turns(len(systems), number):
                     turns[place].append(turn(servers, systems[place], topic, seconds))
             for system, own in zip(systems, turns):
+                build = [system.name] if servers.baseline else []
                 for end in ENDS:
                     median_cells, p99_cells = (cells([one[end][name] for one in own], round_trip_ms) for name in ["p50", "p99"])
-                    yield row(system.name, partitions, end, *median_cells, *p99_cells)
+                    yield row(*build, partitions, end, *median_cells, *p99_cells)
 
 
 def turn(servers: Servers, system: LimitedCluster, topic: str, seconds: int) -> dict[str, dict[str, float]]:

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import json
+import re
+import socket
 import time
 from collections.abc import Callable, Iterator
 
 from .bucket import bucket
 from .bucket_requests import bucket_requests
-from .busy_partitions import bursts, busy_partitions, fanout, long_overload, overload
+from .busy_partitions import bursts, busy_partitions, fanout, long_overload, overload, repeated_values
 from .compaction import compaction
 from .direct_writes import direct_writes
-from .grpc_stubs import grpc_stubs
+from .grpc_stubs import CONFLUENT_KAFKA_VERSION, grpc_stubs
 from .lengths import Lengths
 from .limited_disks import limited_disks
 from .measurement import SIZES, Comparison, Turns, cluster_options, heading, latency, queue_load, rounded, row, warmed_up
@@ -20,13 +22,15 @@ from .node_replacement import node_replacement
 from .round_trip import round_trip
 from .servers import Cluster, Servers
 from .steady import steady
-from .tools import kafka_tools, load_generator
+from .tools import KAFKA_VERSION, NATS_VERSION, kafka_tools, load_generator
 from .transactions import transactions
 
 RUST, JAVA = "Highwater, fsync", "Highwater, fsync, Kafka's client"
 KAFKA, FLUSHING_KAFKA = "Kafka, acks=all", "Kafka, acks=all, flush.messages=1"
 CLIENTS = {JAVA: "Java", RUST: "Rust"}
 IDLE_QUEUES, SETTLE_SECONDS, IDLE_SECONDS = 5000, 20, 20
+# RabbitMQ is the machine's own, so `queues` asks it for its version.
+OTHER_SYSTEMS = f"Kafka {KAFKA_VERSION}, NATS {NATS_VERSION} and confluent-kafka {CONFLUENT_KAFKA_VERSION}"
 
 
 def kafka(servers: Servers, rounds: int) -> Iterator[str]:
@@ -71,6 +75,7 @@ def nats(servers: Servers, rounds: int) -> Iterator[str]:
 
 def queues(servers: Servers, rounds: int) -> Iterator[str]:
     clusters = [servers.highwater(3), servers.rabbitmq(3)]
+    yield f"The other system is RabbitMQ {amqp_server_version(clusters[1])}.\n"
     yield heading("messages", "published/s", "to RabbitMQ", "consumed/s", "to RabbitMQ", "CPU time to RabbitMQ")
     for size, name in SIZES.items():
         turns = Turns(clusters, lambda cluster: queue_load(cluster, "-size", size, "-messages=40000"), rounds)
@@ -78,6 +83,16 @@ def queues(servers: Servers, rounds: int) -> Iterator[str]:
         yield row(name, *rates, turns.ratio("cpu_us"))
     constant = Turns(clusters, lambda cluster: queue_load(cluster, "-rate=2000", "-seconds=5"), rounds, warm_ups=0)
     yield from latency("at 2,000 messages/s", ["to RabbitMQ"], constant)
+
+
+def amqp_server_version(cluster: Cluster) -> str:
+    """Reads the property `version` from the frame with which a server answers the protocol header."""
+    with socket.create_connection(("127.0.0.1", cluster.ports["amqp"][0]), timeout=10) as link, link.makefile("rb") as answer:
+        link.sendall(b"AMQP\x00\x00\x09\x01")
+        # A frame starts with its type, its channel, and four bytes of length.
+        payload = answer.read(int.from_bytes(answer.read(7)[3:]))
+    found = re.search(rb"\x07versionS.{4}([\d.]+)", payload, re.DOTALL)
+    return found[1].decode() if found else "of an unknown version"
 
 
 def idle_queues(servers: Servers, _rounds: int) -> Iterator[str]:
@@ -102,7 +117,7 @@ def tls(servers: Servers, rounds: int) -> Iterator[str]:
 
 
 TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
-    "busy-partitions": busy_partitions,
+    "busy-partitions": busy_partitions, "repeated-values": repeated_values,
     "bursts": bursts, "overload": overload, "long-overload": long_overload, "fanout": fanout,
     "kafka": kafka, "nats": nats, "queues": queues, "idle-queues": idle_queues, "tls": tls, "compaction": compaction,
     "transactions": transactions, "bucket": bucket, "bucket-requests": bucket_requests, "memory-limit": memory_limit,
