@@ -83,6 +83,7 @@ impl RaftGroup {
         if !matches!(stored.await, Ok(Ok(()))) {
             // The journal has failed or is closed. Stop the core, so that it cannot acknowledge these entries later.
             path.open = None;
+            self.shared.apply_retry.stop();
             let _ = self.core()?.shutdown().await;
             return Err(ConsensusError::Stopped.into());
         }

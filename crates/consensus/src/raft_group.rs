@@ -120,6 +120,13 @@ pub(crate) struct Shared {
     pub(crate) applied_term: watch::Receiver<Term>,
 }
 
+impl Drop for Shared {
+    /// The core stops when its last handle is dropped. That is no failure.
+    fn drop(&mut self) {
+        self.apply_retry.stop();
+    }
+}
+
 /// A leader that has contacted this replica.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HeardLeader {

@@ -38,7 +38,7 @@ impl StatusPublisher {
         let Self { raft, mut applied_term, status, id, failure, apply_retry, driver, changes, elections } =
             self;
         let mut server = raft.server_metrics();
-        let metrics = raft.metrics();
+        let mut metrics = raft.metrics();
         drop(raft);
         let mut led = None;
         loop {
@@ -61,12 +61,15 @@ impl StatusPublisher {
                 break;
             }
         }
+        // The state machine can end before the core has noticed. The core may then take that for an orderly stop, so only
+        // `apply_retry` knows whether somebody has asked for one.
+        while metrics.borrow_and_update().running_state.is_ok() && metrics.changed().await.is_ok() {}
         let ended = metrics.borrow_watched().running_state.clone();
         if let Err(fatal) = ended
-            && !matches!(fatal, openraft::errors::Fatal::Stopped)
             && !apply_retry.is_stopped()
         {
-            let reason = format!("the core of group {id} failed: {fatal}");
+            let cause = apply_retry.failure().map_or(fatal.to_string(), |error| error.to_string());
+            let reason = format!("the core of group {id} failed: {cause}");
             tracing::error!(
                 reason,
                 "a Raft group failed, so the node must end; its restart applies the group's log again"
