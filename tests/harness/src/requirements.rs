@@ -19,7 +19,7 @@ macro_rules! require {
 /// Reports that the calling test, or a part of it, does not run on this machine. `reason` says what is missing and how
 /// to get it. Must be called on the test's own thread, which has the name of the test.
 ///
-/// Writes the line `skipped: <test>: <reason>`, which `tests/programs` lists at the end of a run.
+/// Writes the line `skipped: <test>: <reason>`, which `tests/run` lists at the end of a run.
 pub fn skip(reason: &str) {
     let thread = thread::current();
     let test = thread.name().unwrap_or("a test");
