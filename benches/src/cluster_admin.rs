@@ -119,7 +119,7 @@ pub async fn move_replica(client: &Client, topic: &str) -> Result<ReplicaMove, B
         replicas.iter().copied().filter(|node| Some(*node) != partition.leader_node_id).collect();
     let free = status.nodes.iter().map(|node| node.node_id).find(|node| !replicas.contains(node));
     let ([from, follower, ..], Some(to)) = (&followers[..], free) else {
-        return Err(not_done(format!("a move of {topic}"), format!("its replicas are on nodes {replicas:?}")));
+        return Err(BenchError::NoMove { replicas });
     };
     let moved = replicas.iter().map(|node| if node == from { to } else { *node }).collect();
     let assignment = v1::PartitionAssignment {

@@ -51,6 +51,12 @@ pub enum BenchError {
         /// Last reported reason for the delay.
         waits_for: String,
     },
+    /// A follower can only move if the partition has another one, and a node has no replica.
+    #[error("no follower can move, because the replicas are on the nodes {replicas:?}")]
+    NoMove {
+        /// The nodes with a replica.
+        replicas: Vec<u64>,
+    },
     /// A file in `/proc` is not in the format used by Linux.
     #[error("{path} has an unknown format")]
     Proc {

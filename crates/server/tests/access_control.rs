@@ -534,7 +534,7 @@ async fn a_deny_rule_applies_to_a_user_who_logs_in_although_the_node_is_insecure
     amqp.open_channel(1).await;
     assert_eq!(amqp.consume("orders", 0).await, Err(403));
 
-    let request = HttpRequest::get("/v1/topics/orders").header("authorization", &header);
+    let request = HttpRequest::get("/v1/topics/orders").header("authorization", header);
     let answer = request.send(node.node.node.http_address()).await.expect("the node responds").body;
     assert!(answer.contains("user clerk has no right"), "{answer}");
 }

@@ -4,7 +4,7 @@ use highwater_storage::RestoreError;
 use highwater_types::{Offset, ProducerEpoch, ProducerId, TransactionNumber, mutant};
 use prost::Message;
 
-use super::{Entry, Open, TransactionState};
+use super::{Open, TransactionState};
 
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct TransactionsMessage {

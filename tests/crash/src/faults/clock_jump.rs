@@ -88,7 +88,7 @@ async fn read(client: &Client, topic: &str) -> Result<Vec<Record>, TestError> {
     let mut consumer = client.consumer(topic, &[PartitionIndex(0)], config).await?;
     let mut records = Vec::new();
     while (records.len() as i64) < end - start {
-        let batch = tokio::time::timeout(super::WAIT_TIMEOUT, consumer.next_batch()).await;
+        let batch = tokio::time::timeout(highwater_harness::PATIENCE, consumer.next_batch()).await;
         let batch = batch.map_err(|_| TestError::Broken(format!("{topic}: reading stopped")))??;
         records.extend(batch.into_iter().flat_map(|batch| batch.records));
     }

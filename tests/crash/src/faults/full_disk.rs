@@ -129,7 +129,7 @@ async fn read_fillers(client: &Client, acknowledged: u64) -> Result<(), TestErro
     let mut consumer = client.consumer(FILLER, &[PartitionIndex(0)], config).await?;
     let mut next = 0;
     while next < acknowledged {
-        let batch = tokio::time::timeout(super::WAIT_TIMEOUT, consumer.next_batch()).await;
+        let batch = tokio::time::timeout(highwater_harness::PATIENCE, consumer.next_batch()).await;
         let batch = batch
             .map_err(|_| TestError::Broken(format!("no more records at filler {next} of {acknowledged}")))??;
         for record in batch.into_iter().flat_map(|batch| batch.records) {

@@ -165,7 +165,7 @@ async fn read_back(client: &Client, number: u32) -> Result<(), TestError> {
     let mut consumer = client.consumer(&name(number), &[PartitionIndex(0)], config).await?;
     let mut next = 0;
     while next < RECORDS {
-        let batch = tokio::time::timeout(super::WAIT_TIMEOUT, consumer.next_batch()).await;
+        let batch = tokio::time::timeout(highwater_harness::PATIENCE, consumer.next_batch()).await;
         let batch =
             batch.map_err(|_| TestError::Broken(format!("{} has only {next} records", name(number))))??;
         for record in batch.into_iter().flat_map(|batch| batch.records) {
