@@ -52,11 +52,12 @@ pub(super) async fn open(
     };
     let is_born = blocking_in_place(|| DataDirectory::exists(&*disk, root))?;
     let journal = blocking_in_place(|| JournalPlace::of_setting(root, journal_dir.as_deref()))?;
+    // Opening the directory checks this too, but a node that cannot start must neither ask to join a cluster nor give
+    // up its reserve of disk space.
+    blocking_in_place(|| journal.check(&*disk, root))?;
     let NewDirectory { options, confirm } = if is_born || config.founds_by_itself() {
         NewDirectory { options: DirectoryOptions::new(config.node, None), confirm: None }
     } else {
-        // Opening the directory checks this too, but a node that cannot start must not ask to join a cluster.
-        blocking_in_place(|| journal.check(&*disk, root))?;
         join.wait(config, channels).await
     };
     let mut recovery = Recovery {
