@@ -1,7 +1,8 @@
 //! Tests replicas with corrupt segments. Such a replica keeps voting and following, never returns a corrupt
 //! batch, and restores its segments byte for byte with batches from other replicas.
 
-use highwater_consensus::RepairError;
+use bytes::Bytes;
+use highwater_consensus::{Proposal, RepairError};
 use highwater_harness::until;
 use highwater_storage::disk::{Disk as _, SimDisk};
 use highwater_types::{NodeId, Offset};
@@ -147,9 +148,9 @@ async fn batches_that_are_damaged_on_all_replicas_are_given_to_nobody() {
     assert_eq!(cluster.produce(leader, BATCHES).await.unwrap(), Offset(BATCHES as i64), "writes go on");
 }
 
-#[tokio::test]
-async fn a_follower_waits_for_the_repair_of_damaged_batches_on_its_leader() {
-    let cluster = Cluster::new(55);
+/// Returns a cluster, its leader, and a follower that needs a damaged batch of that leader.
+async fn waiting_for_repair(seed: u64) -> (Cluster, NodeId, NodeId) {
+    let cluster = Cluster::new(seed);
     cluster.start_all(&NODES).await;
     let leader = cluster.leader().await;
     let late = other_than(leader);
@@ -162,9 +163,29 @@ async fn a_follower_waits_for_the_repair_of_damaged_batches_on_its_leader() {
     disk.flip_bit(&file, 20_000, 5).unwrap();
     cluster.start(late).await;
     until("the damage is found", || damaged(&cluster, leader) == 1).await;
+    (cluster, leader, late)
+}
+
+#[tokio::test]
+async fn a_follower_waits_for_the_repair_of_damaged_batches_on_its_leader() {
+    let (cluster, leader, late) = waiting_for_repair(55).await;
     assert!(cluster.group(leader).status().is_leader, "a damaged batch ends no leader");
     assert_eq!(repair(&cluster, leader).await.unwrap(), 1);
     until("the replica has the values", || cluster.values(late) == expected(0..BATCHES)).await;
+}
+
+#[tokio::test]
+async fn a_former_leader_purges_its_log_although_a_read_has_waited_for_a_repair() {
+    let (cluster, former, late) = waiting_for_repair(58).await;
+    let successor = NODES.into_iter().find(|node| ![former, late].contains(node)).unwrap();
+    cluster.group(former).transfer_leader(successor).await.unwrap();
+    let leader = cluster.leader_among(|node| node != former).await;
+    let log_start = Bytes::copy_from_slice(&(BATCHES - 50).to_le_bytes());
+    let moved = cluster.group(leader).propose(Proposal::Control(log_start)).await.unwrap();
+    let log = cluster.group(former).log().clone();
+    until("the new log start is applied", || log.applied_id() >= Some(moved.id)).await;
+    cluster.host(former).checkpoint().await.unwrap();
+    until("the log is purged", || log.bounds().0.is_some()).await;
 }
 
 #[tokio::test]

@@ -179,6 +179,11 @@ impl RaftLogReader<Types> for LogStore {
             match self.log.load_entries(from, below, bytes_max).await {
                 Err(error) if is_damaged_segment(&error) && !self.apply_retry.is_stopped() => {
                     sleep(REPAIR_POLL_INTERVAL).await;
+                    // A purge waits for the read of a closed stream, and the core waits for the purge.
+                    // An open stream takes the empty result for a heartbeat, and reads again.
+                    if self.log.purge_point().is_some() {
+                        return Ok(Vec::new());
+                    }
                 }
                 // The entries were purged or truncated while the read waited for a thread.
                 Err(_) if self.bounds(&(start..end)) != (from, below) => {}
