@@ -1,6 +1,7 @@
 //! Tests what a series of small batches costs, and that followers still store and apply all of it.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_consensus::{NodeProcess, PeerReply, PeerRequest, VoteRequest};
@@ -115,4 +116,16 @@ async fn a_follower_that_has_campaigned_after_a_series_still_honors_later_leases
     let reply =
         cluster.host(follower).receive(from, cluster.member(follower).incarnation, group_id(), request).await;
     assert!(matches!(&reply, Ok(PeerReply::Vote(reply)) if !reply.is_granted), "{reply:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_stops_during_a_series_lets_go_of_its_log_at_once() {
+    let (cluster, leader) = parked().await;
+    write(&cluster, leader, 0..10, ms(10)).await;
+    let log = cluster.group(leader).log().clone();
+    cluster.host(leader).stop_group(group_id()).await;
+    sleep(ms(1)).await;
+    let holders = Arc::strong_count(&log);
+    sleep(Duration::from_secs(20)).await;
+    assert_eq!(Arc::strong_count(&log), holders);
 }
