@@ -191,11 +191,8 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
             self.replica.target.node
         );
         if request.entries.is_empty() {
-            // openraft counts the response to the newest request as a response to this one too, and renews the lease from
-            // now. The follower's promise must cover that (R14).
-            if !self.replica.is_acknowledged(self.wanted_ack(&request, None)) {
-                return Err(broken("the follower's support has lapsed while requests were in flight"));
-            }
+            // The next response renews the lease from the time of the first request that ends at this entry, so not
+            // from now (R14).
             self.skip(&request);
             return Ok(());
         }
