@@ -95,7 +95,7 @@ pub(super) async fn stand(
     // every election fails, even on an idle machine. Such failures must not increase the delays.
     let is_possible = now >= since + lease(group.id()) && has_majority;
     // Attempts that fail at once cause hardly any load, and must not keep other groups waiting. A replica that has not
-    // heard from a leader since it started has no lease to wait for, so even its first attempt sends requests.
+    // heard from a leader since it started has only its core's initial lease, which has usually ended by now.
     let asks_for_votes = is_possible || (has_majority && group.shared.heard_leader.lock().is_none());
     let campaign_until = campaign_until.or(asks_for_votes.then(|| now + CAMPAIGN_TIME_MAX));
     ActiveGroup { stood_at: Some(now), campaign_until, elections: elections + u32::from(is_possible), ..state }
