@@ -7,7 +7,7 @@ use std::path::Path;
 use highwater_records::{Batch, BatchHeader, Compression, split_batches};
 use highwater_storage::disk::SimDisk;
 use highwater_storage::segment::{
-    Damage, SegmentBatches, SegmentError, SegmentManifest, SegmentedLog, verify_partition,
+    Damage, SegmentBatches, SegmentError, SegmentManifest, SegmentRecord, SegmentedLog, verify_partition,
 };
 use highwater_types::{Offset, TimestampMs};
 
@@ -167,6 +167,62 @@ fn a_missing_log_file_is_reported_and_a_missing_index_is_rebuilt() {
             assert!(bed.disk.exists(&file).expect("a lookup"));
         }
         bed.disk.rename(aside, &file).expect("the file as it was");
+    }
+}
+
+/// Returns a log whose active segment is empty, and has lost its file.
+fn without_file_of_empty_segment() -> (Bed, Model, SegmentManifest) {
+    let (bed, _, model, manifest) = sealed_and_active();
+    let log = bed.open(&manifest).expect("an open");
+    // The reservation moves to a new segment.
+    log.reserve(100).expect("a reservation");
+    assert!(log.seal_active().expect("a roll"));
+    let manifest = checkpoint(&log);
+    let last = manifest.segments.last().expect("a segment");
+    assert_eq!((last.size, last.sealed), (0, false));
+    let file = Path::new(DIR).join(format!("{:020}.log", last.base_offset));
+    bed.disk.remove_file(&file).expect("a removal");
+    (bed, model, manifest)
+}
+
+#[test]
+fn a_log_continues_without_the_file_of_an_empty_segment() {
+    let (bed, mut model, manifest) = without_file_of_empty_segment();
+    let log = bed.open(&manifest).expect("an open");
+    fill(&log, &mut model, &mut Rng::new(1), 3);
+    assert_same(&bed.open(&checkpoint(&log)).expect("an open after the appends"), &model);
+    assert!(!log.is_damaged(), "no record was lost");
+}
+
+#[test]
+fn retention_spares_the_segment_that_takes_the_place_of_a_lost_empty_one() {
+    let (bed, mut model, manifest) = without_file_of_empty_segment();
+    let log = bed.open(&manifest).expect("an open");
+    log.detach_before(model.next_offset).expect("retention");
+    model.batches.clear();
+    fill(&log, &mut model, &mut Rng::new(1), 3);
+    let work = log.checkpoint();
+    work.sync().expect("a sync");
+    log.delete_detached(work.mark()).expect("a deletion");
+    assert_same(&bed.open(&work.manifest).expect("an open after retention"), &model);
+}
+
+#[test]
+fn an_empty_sealed_segment_in_the_manifest_of_an_earlier_release_is_ignored() {
+    for is_last in [false, true] {
+        let (bed, _, mut model, mut manifest) = sealed_and_active();
+        let place = manifest.segments.len() - usize::from(!is_last);
+        let before = &mut manifest.segments[place - 1];
+        before.sealed = true;
+        let at = before.next_offset;
+        let empty =
+            SegmentRecord { base_offset: at, next_offset: at, sealed: true, ..SegmentRecord::default() };
+        manifest.segments.insert(place, empty);
+        let log = bed.open(&manifest).expect("an open");
+        let findings = verify_partition(&bed.disk, DIR.as_ref(), Some(&manifest));
+        assert!(findings.is_empty(), "{findings:?}");
+        fill(&log, &mut model, &mut Rng::new(1), 3);
+        assert_same(&bed.open(&checkpoint(&log)).expect("an open after the appends"), &model);
     }
 }
 
