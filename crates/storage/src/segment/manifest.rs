@@ -53,6 +53,13 @@ impl SegmentManifest {
         Offset(self.segments.first().map_or(self.next_offset, |segment| segment.base_offset))
     }
 
+    /// Returns the segments, except for empty sealed ones. Earlier releases list these after the loss of an empty file,
+    /// with the same base offset as the next segment.
+    pub(crate) fn needed_segments(&self) -> impl Iterator<Item = &SegmentRecord> {
+        let is_empty = |record: &SegmentRecord| record.size == 0 && record.base_offset == record.next_offset;
+        self.segments.iter().filter(move |record| !(record.sealed && is_empty(record)))
+    }
+
     /// Returns the Raft index and term of the last batch ever appended.
     #[must_use]
     pub fn last_entry(&self) -> Option<(RaftIndex, Term)> {

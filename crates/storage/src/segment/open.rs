@@ -1,9 +1,9 @@
 //! Opens a log as described by a checkpoint's manifest. This takes O(segments) time and reads no batches.
 //!
-//! If the file of a listed segment is missing, the segment is treated as corrupt. Segment files that the
-//! manifest does not list are removed. The log does not need them: either they are newer than the checkpoint
-//! and the journal has their batches, or retention had already removed them from the log. The exception is
-//! batches to which the journal only points: they stay until the start has copied them (R28).
+//! If the file of a listed segment is missing, the segment is treated as corrupt, or dropped if it is empty.
+//! Segment files that the manifest does not list are removed. The log does not need them: either they are newer
+//! than the checkpoint and the journal has their batches, or retention had already removed them from the log. The
+//! exception is batches to which the journal only points: they stay until the start has copied them (R28).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -62,6 +62,7 @@ impl SegmentedLog {
     ) -> Result<Self, SegmentError> {
         let (mut extents, runs) = check_manifest(&dir, manifest)?;
         let names = list(&*disk, &dir)?;
+        drop_empty_without_file(&mut extents, &names);
         let mut found = Vec::new();
         for (place, extent) in extents.iter_mut().enumerate() {
             match check_file(&*disk, &dir, &names, extent) {
@@ -113,8 +114,9 @@ impl SegmentedLog {
         maps: Arc<MapBudget>,
         manifest: &SegmentManifest,
     ) -> Result<Self, SegmentError> {
-        let (extents, runs) = check_manifest(&dir, manifest)?;
+        let (mut extents, runs) = check_manifest(&dir, manifest)?;
         let names = list(&*disk, &dir)?;
+        drop_empty_without_file(&mut extents, &names);
         for extent in &extents {
             check_file(&*disk, &dir, &names, extent)?;
         }
@@ -150,7 +152,7 @@ impl SegmentedLog {
         (extents, runs): (Vec<Extent>, RunTable),
     ) -> Self {
         let mut published = Published::new(runs);
-        let index_entries = manifest.segments.iter().map(|record| record.index_entries);
+        let index_entries = manifest.needed_segments().map(|record| record.index_entries);
         published.segments = extents
             .into_iter()
             .zip(index_entries)
@@ -170,7 +172,7 @@ impl SegmentedLog {
     }
 }
 
-/// Converts the manifest to extents and runs, and checks that they are consistent.
+/// Converts the manifest's needed segments to extents and runs, and checks that they are consistent.
 pub(crate) fn check_manifest(
     dir: &Path,
     manifest: &SegmentManifest,
@@ -186,7 +188,7 @@ pub(crate) fn check_manifest(
     }
     let runs =
         RunTable::from_records(&manifest.runs, next_offset, manifest.last_entry()).map_err(contradiction)?;
-    let extents: Vec<Extent> = manifest.segments.iter().map(|record| record.to_extent()).collect();
+    let extents: Vec<Extent> = manifest.needed_segments().map(|record| record.to_extent()).collect();
     let mut at = manifest.start_offset();
     let mut runs_seen = 0;
     for (number, extent) in extents.iter().enumerate() {
@@ -194,8 +196,8 @@ pub(crate) fn check_manifest(
         if !extent.is_consistent() || extent.base != at {
             return Err(contradiction("segments do not follow each other"));
         }
-        if !last && (!extent.sealed || extent.size == 0) {
-            return Err(contradiction("a segment before the last is not sealed or is empty"));
+        if !last && !extent.sealed {
+            return Err(contradiction("a segment before the last is not sealed"));
         }
         at = extent.next;
         let own = runs.runs_in(extent.base);
@@ -215,6 +217,12 @@ pub(crate) fn check_manifest(
         return Err(contradiction("a run has no segment"));
     }
     Ok((extents, runs))
+}
+
+/// Drops the active segment if it is empty and its file is missing. If it were sealed as corrupt, the next segment
+/// would get the same base offset, and with it the same file name.
+fn drop_empty_without_file(extents: &mut Vec<Extent>, names: &BTreeSet<String>) {
+    extents.pop_if(|last| last.size == 0 && !names.contains(&file_name(last.base, LOG)));
 }
 
 /// Truncates a segment's file, unless it is shorter. The journal has all later batches.

@@ -70,7 +70,7 @@ pub fn verify_partition(disk: &Arc<dyn Disk>, dir: &Path, manifest: Option<&Segm
     };
     match manifest.map(|manifest| check_manifest(dir, manifest)) {
         Some(Ok((extents, runs))) => {
-            let records = manifest.map_or(&[][..], |manifest| &manifest.segments);
+            let records = manifest.into_iter().flat_map(SegmentManifest::needed_segments);
             for (extent, record) in extents.iter().zip(records) {
                 let own = runs.runs_in(extent.base);
                 check.segment(extent.base, Some((extent, record.index_entries)), own);
