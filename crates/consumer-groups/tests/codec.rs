@@ -11,8 +11,9 @@ use highwater_consumer_groups::share::{EpochStart, Lease, LeaseId, LedgerChange,
 use highwater_consumer_groups::{
     Assignor, CommitRequest, Committer, Epoch, GroupChange, GroupName, GroupRecord, GroupTimeouts,
     GroupsConfig, GroupsError, GroupsState, HeartbeatRequest, InstanceId, JoinRequest, Leave, LeaveRequest,
-    MemberId, OffsetCommit, PartitionSet, Subscription, TopicsChange,
+    MemberDescription, MemberId, OffsetCommit, PartitionSet, Subscription, TopicsChange,
 };
+use highwater_types::limits::GROUP_MEMBERS_MAX;
 use highwater_types::{LeaderEpoch, Offset, TimestampMs, TopicName};
 
 use crate::support::cluster::Cluster;
@@ -404,6 +405,30 @@ fn records_that_contradict_the_state_are_refused_and_change_nothing() {
     let mut replica = state.clone();
     assert!(replica.apply(&records[0]).is_err(), "the group goes back to epoch 0");
     assert_eq!(replica, state);
+}
+
+#[test]
+fn a_member_that_is_refused_by_a_full_group_leaves_no_instance_id() {
+    let (mut state, _) = busy_group();
+    let name = GroupName::new("g").unwrap();
+    let group = state.group(&name).unwrap();
+    let present = group.members().len();
+    let template = group.members().next().unwrap().description.clone();
+    let static_member = |number: usize| GroupRecord {
+        group: name.clone(),
+        change: GroupChange::Member(MemberDescription {
+            member: MemberId::new(&format!("member-{number}")).unwrap(),
+            instance: Some(InstanceId::new(&format!("instance-{number}")).unwrap()),
+            ..template.clone()
+        }),
+    };
+    for number in present..GROUP_MEMBERS_MAX {
+        state.apply(&static_member(number)).unwrap();
+    }
+    let full = state.clone();
+    assert!(state.apply(&static_member(GROUP_MEMBERS_MAX)).is_err());
+    // A failing `assert_eq!` would print all members twice.
+    assert!(state == full, "the refused member has changed the group");
 }
 
 #[test]
