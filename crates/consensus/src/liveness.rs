@@ -271,6 +271,9 @@ impl Liveness {
 
 #[cfg(test)]
 mod tests {
+    use std::thread;
+
+    use tokio::runtime::Builder;
     use tokio::time::advance;
 
     use super::*;
@@ -301,6 +304,31 @@ mod tests {
             advance(Duration::from_millis(1)).await;
         }
         assert!(counted_on && follower.support_for(L).is_none());
+    }
+
+    #[test]
+    fn a_promise_lasts_its_full_time_after_a_wait_for_the_lock() {
+        let runtime =
+            Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
+        let _clock = runtime.enter();
+        let (leader, follower) = (Liveness::new(L, ProcessEpoch(1)), Liveness::new(F, ProcessEpoch(1)));
+        exchange(&leader, &follower);
+        let ping = leader.ping(F);
+        thread::scope(|scope| {
+            let reader = follower.peers.read();
+            scope.spawn(|| {
+                let _clock = runtime.enter();
+                follower.receive_ping(L, ping).expect("taken");
+            });
+            // The lock turns further readers away as soon as a writer waits for it.
+            while follower.peers.try_read().is_some() {
+                thread::yield_now();
+            }
+            runtime.block_on(advance(SUPPORT / 2));
+            drop(reader);
+        });
+        runtime.block_on(advance(SUPPORT * 3 / 4));
+        assert_eq!(follower.support_for(L), Some(ProcessEpoch(1)));
     }
 
     #[tokio::test(start_paused = true)]
