@@ -77,6 +77,12 @@ class Programs:
                 opened.basic_ack(delivery.delivery_tag)
 
 
+def enable_backup(nodes):
+    """Returns after the first point. The cluster takes it by itself, and would otherwise upload parts of later writes."""
+    nodes.run("cluster set backup.enable=true")
+    nodes.run("backup create")
+
+
 def test_three_nodes_lose_all_their_disks_under_load(bucket, start):
     nodes = start(*[bucket.url] * 3)
     nodes.run("cluster set backup.enable=true")
@@ -186,7 +192,7 @@ def test_a_recovered_cluster_needs_its_old_folder_while_a_tiered_topic_can_be_un
 
 def test_a_restored_topic_that_is_deleted_during_its_copy_still_needs_its_source(directory, start):
     source, nodes = start(directory.url), start(directory.url)
-    source.run("cluster set backup.enable=true")
+    enable_backup(source)
     source.run("topic create t")
     write(source, "t", ["old"])
     source.run("backup create")
@@ -314,7 +320,7 @@ def test_a_topic_of_another_cluster_keeps_its_retention_and_takes_new_transactio
 def test_verify_finds_and_repairs_damage_and_a_full_point_fills_a_new_bucket(directory, start):
     nodes = start(directory.url)
     assert "backup is off" in nodes.attempt("backup create").stderr
-    nodes.run("cluster set backup.enable=true")
+    enable_backup(nodes)
     nodes.run("topic create t --config segment.bytes=64KiB")
     write(nodes, "t", values(0, 1000))
     nodes.run("backup create")
@@ -427,19 +433,21 @@ def test_a_point_that_may_have_torn_a_transaction_is_restored_only_by_its_number
     nodes = with_torn_point(directory, start)
     assert "transactions may be torn" in nodes.attempt("topic restore t --as copy").stderr
     assert "copy" not in nodes.run("topic list")
+    # Once `careful` is restored, it writes points of its own into the bucket.
+    restore = f"backup restore --yes --from {nodes.status()['cluster_id']}"
     nodes.destroy()
     careful, daring = start(directory.url), start(directory.url)
     refused = daring.attempt("backup restore --yes")
     assert refused.returncode != 0 and daring.json("topic list") == []
     consistent, newest = re.findall(r"--point \d+ --at \d+", refused.stderr)
-    careful.run(f"backup restore --yes {consistent}")
+    careful.run(f"{restore} {consistent}")
     assert read(careful, "t") == ["whole"] * 3
-    assert daring.json(f"backup restore --yes {newest}")["stale_partitions"] == 1
+    assert daring.json(f"{restore} {newest}")["stale_partitions"] == 1
 
 
 def test_an_idle_cluster_uploads_only_its_points_even_after_a_restart(directory, start):
     nodes = start(directory.url)
-    nodes.run("cluster set backup.enable=true")
+    enable_backup(nodes)
     nodes.run(f"topic create cold {TIERED}")
     write(nodes, "cold", ["a"])
     wait_until_cold(nodes)

@@ -207,7 +207,7 @@ def test_a_wrong_address_or_key_is_named_at_the_start(s3, start):
     ]:
         nodes = start(url, **variables)
         wait_for("the log names it", lambda: cause in nodes.programs[0].log.read_text())
-        assert cause in nodes.backup()["problems"][0]
+        wait_for("the status names it first", lambda: cause in str(nodes.backup()["problems"][:1]))
         nodes.destroy()
     refused = nodes.attempt(f"serve --check --node-id 1 --data-dir data --storage-url s3://{':'.join(KEYS.values())}@bucket")
     assert "must not contain a key" in refused.stderr and "of-the-test" not in refused.stdout + refused.stderr

@@ -7,7 +7,7 @@ from browser import CHROMIUM, Console, chromium
 from nodes import dev
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def node(tmp_path_factory):
     with dev(tmp_path_factory.mktemp("node")) as running:
         yield running
