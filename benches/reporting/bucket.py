@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from statistics import median
 
-from bucket_clusters import KEYS, Minio, Nodes, wait_for
-from tool_runs.program import Unavailable
+from backup.bucket_clusters import KEYS, Minio, BucketCluster
+from harness import Unavailable, wait_for
 
 from .measurement import Turns, heading, kafka_load, rounded, row, spread
 from .servers import Cluster, Servers
@@ -23,7 +23,7 @@ RECORDS_PER_GIB = 1 << 20
 LARGE_GIB = 10
 IDLE_PARTITIONS, IDLE_SECONDS = 1000, 20
 
-Start = Callable[[int, bool], Nodes]
+Start = Callable[[int, bool], BucketCluster]
 
 
 def bucket(servers: Servers, rounds: int) -> Iterator[str]:
@@ -42,11 +42,11 @@ def new_bucket(servers: Servers) -> Iterator[tuple[Minio, Start]]:
         minio = Minio(folder)
         cleanup.callback(minio.stop)
 
-        def start(count: int, has_bucket: bool) -> Nodes:
-            nodes = Nodes(servers.programs / "highwater", folder / str(next(numbers)), [minio.url * has_bucket] * count)
+        def start(count: int, has_bucket: bool) -> BucketCluster:
+            urls = [minio.url * has_bucket] * count
+            nodes = BucketCluster(folder / str(next(numbers)), urls, binary=servers.programs / "highwater")
             cleanup.callback(nodes.destroy)
-            nodes.wait_until_healthy()
-            return nodes
+            return cleanup.enter_context(nodes)
 
         yield minio, start
     shutil.rmtree(folder)
@@ -102,7 +102,7 @@ def cold_records(minio: Minio, start: Start, rounds: int) -> Iterator[str]:
         yield row(f"{what}, with {LARGE_GIB} GiB", f"{rounded(ours)} s", "1 GiB", spread(ratios))
 
 
-def reading(minio: Minio, nodes: Nodes, rounds: int) -> Iterator[str]:
+def reading(minio: Minio, nodes: BucketCluster, rounds: int) -> Iterator[str]:
     urls = [f"http://127.0.0.1:{minio.port}/{file.relative_to(minio.root.parent)}" for file in minio.objects("*.records")]
     signed = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", ":".join(KEYS.values()), "-Hx-amz-content-sha256:UNSIGNED-PAYLOAD"]
 
@@ -138,8 +138,8 @@ def idle(minio: Minio, start: Start, rounds: int) -> Iterator[str]:
     yield row("one of their points", f"{rounded(1000 * (ours - theirs) / rounds)} ms of CPU time, {uploads} other uploads", "", "")
 
 
-def measured(nodes: Nodes) -> Cluster:
-    return Cluster([program.pid for program in nodes.programs], nodes.ports)
+def measured(nodes: BucketCluster) -> Cluster:
+    return Cluster(nodes.pids(), nodes.ports)
 
 
 def timed(work: Callable[[], object]) -> float:

@@ -7,8 +7,9 @@ import uuid
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
-from bucket_clusters import Nodes, wait_for
-from counting_bucket import CountingBucket
+from backup.bucket_clusters import BucketCluster
+from backup.counting_bucket import CountingBucket
+from harness import wait_for
 
 from .measurement import heading, row
 from .servers import Servers
@@ -25,7 +26,7 @@ def bucket_requests(servers: Servers, rounds: int) -> Iterator[str]:
         nodes.run(f"topic create load --partitions {PARTITIONS} --replication-factor 1")
         # With this many keys, each partition gets some.
         lines = "".join(f"{key}:value\n" for key in range(20 * PARTITIONS))
-        costs = mean_requests(bucket, nodes, points, lambda: nodes.run("produce load -K :", lines))
+        costs = mean_requests(bucket, nodes, points, lambda: nodes.run("produce load -K :", input=lines))
         yield row(f"{PARTITIONS:,} slowly written partitions", *costs)
     for objects in 5_000, 50_000:
         with backed_up(servers) as (bucket, nodes):
@@ -36,19 +37,19 @@ def bucket_requests(servers: Servers, rounds: int) -> Iterator[str]:
 
 
 @contextmanager
-def backed_up(servers: Servers) -> Iterator[tuple[CountingBucket, Nodes]]:
+def backed_up(servers: Servers) -> Iterator[tuple[CountingBucket, BucketCluster]]:
     folder = servers.folder / "bucket-requests"
     with CountingBucket() as bucket, ExitStack() as cleanup:
         cleanup.callback(bucket.shutdown)
-        nodes = Nodes(servers.programs / "highwater", folder, [bucket.url] * 3, HIGHWATER_MAINTENANCE_INTERVAL="300ms")
+        nodes = BucketCluster(folder, [bucket.url] * 3, {"HIGHWATER_MAINTENANCE_INTERVAL": "300ms"}, servers.programs / "highwater")
         cleanup.callback(nodes.destroy)
-        nodes.wait_until_healthy()
+        cleanup.enter_context(nodes)
         nodes.run("cluster set backup.enable=true backup.retention.ms=0")
         yield bucket, nodes
     shutil.rmtree(folder)
 
 
-def mean_requests(bucket: CountingBucket, nodes: Nodes, points: int, write: Callable[[], object]) -> list[str]:
+def mean_requests(bucket: CountingBucket, nodes: BucketCluster, points: int, write: Callable[[], object]) -> list[str]:
     def take(count: int) -> None:
         for _ in range(count):
             write()

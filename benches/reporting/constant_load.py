@@ -28,7 +28,7 @@ class ConstantLoad:
         output = self._program.output
         known = output.read_text().count("\n")
         self._program.write_line("")
-        self._servers.wait("the figures of the load", lambda: output.read_text().count("\n") > known, poll_seconds=0.01)
+        self._servers.wait("the load prints its figures", lambda: output.read_text().count("\n") > known, poll_seconds=0.01)
         figures: dict[str, float] = json.loads(output.read_text().splitlines()[-1])
         return figures
 

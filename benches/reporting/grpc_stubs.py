@@ -9,7 +9,7 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from tool_runs.program import install, installed
+from harness import install, installed
 
 from .measurement import heading, order_of_turns, rounded, row, spread, wait_until_quiet
 from .servers import Servers

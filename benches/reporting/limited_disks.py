@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from statistics import mean, median
 from typing import TypeVar
 
+from harness import skipped
+
 from .lengths import Lengths
 from .loop_disks import DiskLimits, DisksUnavailable, LoopDisk, limited, loop_disks, signals_deferred
 from .measurement import Turns, heading, kafka_load, rounded, row, spread, wait_until_quiet
@@ -61,7 +63,7 @@ def skipped_without_disks(table: Callable[[Servers, Options], Iterator[str]]) ->
         try:
             yield from table(servers, options)
         except DisksUnavailable as reason:
-            yield f"Skipped: {reason}"
+            yield skipped(table.__name__, reason)
 
     return lines
 

@@ -11,7 +11,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tool_runs.program import Failure, Unavailable
+from harness import Failure, Unavailable
 
 from .tools import run
 

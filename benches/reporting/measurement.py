@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from statistics import median
 
-from tool_runs.program import Failure
+from harness import Failure
 
 from .servers import Cluster, Servers, joined
 from .tools import load_generator, run

@@ -9,7 +9,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tool_runs.program import Unavailable
+from harness import Unavailable
 
 MOUNT = Path("/sys/fs/cgroup")
 ADVICE = "With cgroup v1, run as root. With v2, start the report with `systemd-run --user --scope -p Delegate=yes`."

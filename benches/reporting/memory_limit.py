@@ -15,7 +15,7 @@ from http.client import HTTPException
 from threading import Event
 from urllib.request import urlopen
 
-from tool_runs.program import Failure, Unavailable
+from harness import Failure, Unavailable, skipped
 
 from .frozen_clients import FETCH_BYTES, amqp_consume, grpc_fetch, has_records, kafka_fetch
 from .measurement import heading, kafka_load, rounded, row
@@ -43,7 +43,7 @@ def memory_limit(servers: Servers, _rounds: int) -> Iterator[str]:
         try:
             cgroup = undo.enter_context(memory_cgroup(LIMIT_BYTES))
         except Unavailable as reason:
-            yield f"Skipped: {reason}"
+            yield skipped("memory_limit", reason)
             return
         undo.callback(servers.stop)
         node = LimitedNode(servers.highwater_services(NODES, cgroup.launcher()), cgroup)

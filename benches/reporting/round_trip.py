@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterator
 from statistics import median
 
-from tool_runs.program import Failure
+from harness import Failure
 
 from .lengths import Lengths
 from .limited_disks import DIGITS, LIMITS, VALUE_BYTES, LimitedCluster, highwater_clusters, skipped_without_disks

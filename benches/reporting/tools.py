@@ -8,7 +8,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from tool_runs.program import CACHE, Failure, Unavailable, install
+from harness import CACHE, Failure, Unavailable, install
 
 BENCHES = Path(__file__).resolve().parents[1]
 TOOLS = CACHE / "benches"

@@ -1,4 +1,4 @@
-//! What the simulated bucket and a directory have in common. `tests/backup` runs against a real S3 server.
+//! What the simulated bucket and a directory have in common. `tests/e2e/backup` uses a real S3 server.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;

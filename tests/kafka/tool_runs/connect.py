@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from .program import free_ports
+from harness import free_ports
+
 from .stage import Stage, absent, call, require_once
 
 CONNECTORS = "org.apache.kafka.connect.file.FileStream"
@@ -24,7 +25,7 @@ def run(stage: Stage, exactly_once: bool = False) -> str:
         stage.start_java(
             f"worker-{port}",
             "org.apache.kafka.connect.cli.ConnectDistributed",
-            stage.write_settings(f"worker-{port}.properties", worker_settings(stage.cluster.kafka, group, port) | guarantee),
+            stage.write_settings(f"worker-{port}.properties", worker_settings(stage.kafka, group, port) | guarantee),
         )
         for port in ports
     ]
@@ -52,9 +53,9 @@ def run(stage: Stage, exactly_once: bool = False) -> str:
             lambda line: print(line, file=file),
             missing,
             [
-                lambda: stage.cluster.kill_leader(topic),
-                stage.cluster.start_killed_node,
-                lambda: stage.cluster.compact(f"{group}-(configs|offsets|status)"),
+                lambda: stage.kill_leader(topic),
+                stage.start_killed_node,
+                lambda: stage.compact(f"{group}-(configs|offsets|status)"),
                 kill_source,
                 lambda: workers[0].start(),
             ],

@@ -11,8 +11,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from harness import Failure, free_ports, install
+
 from .connect import worker_settings
-from .program import Failure, free_ports, install
 from .stage import HERE, Stage, call, maven_jars
 
 TOPIC = "shop.public.customers"
@@ -26,7 +27,7 @@ def run(stage: Stage) -> str:
     database_port, port = free_ports(2)
     with postgres(stage, database_port) as sql:
         sql("CREATE TABLE customers (id integer PRIMARY KEY, address text); INSERT INTO customers VALUES (-1, 'from the snapshot')")
-        settings = worker_settings(stage.cluster.kafka, "debezium", port) | {"plugin.path": plugins}
+        settings = worker_settings(stage.kafka, "debezium", port) | {"plugin.path": plugins}
         main_class = "org.apache.kafka.connect.cli.ConnectDistributed"
         worker = stage.start_java("worker", main_class, stage.write_settings("worker.properties", settings))
         url = f"http://127.0.0.1:{port}/connectors/shop/config"
@@ -43,14 +44,14 @@ def run(stage: Stage) -> str:
             found = sorted(f"{event['id']}|{event['address']}" if event else "a deletion" for event in events)
             return None if found == rows else f"{len(found)} values for {len(rows)} rows, differing in {set(found) ^ set(rows)}"
 
-        stage.feed(stage.lines, change, lambda _: difference(list(stage.cluster.latest(TOPIC).items())), [
-            lambda: stage.cluster.kill_leader(TOPIC),
-            lambda: stage.cluster.compact(f"{TOPIC}|debezium-.*"),
-            stage.cluster.start_killed_node,
+        stage.feed(stage.lines, change, lambda _: difference(list(stage.latest(TOPIC).items())), [
+            lambda: stage.kill_leader(TOPIC),
+            lambda: stage.compact(f"{TOPIC}|debezium-.*"),
+            stage.start_killed_node,
             worker.kill,
             worker.start,
         ])
-        stage.cluster.compact(TOPIC)
+        stage.compact(TOPIC)
         records = stage.cluster.records(TOPIC)
         if problem := difference(records):
             raise Failure(f"after the pass: {problem}")

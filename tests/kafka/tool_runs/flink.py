@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .stage import HERE, Stage, absent, maven_jars, require_once
+from .stage import HERE, Stage, absent, keyed, maven_jars, require_once
 
 INPUT, OUTPUT = "flink-input", "flink-output"
 
@@ -14,11 +14,11 @@ def run(stage: Stage) -> str:
     for topic in [INPUT, OUTPUT]:
         stage.cluster.create_topic(topic, partitions=4)
     checkpoints = stage.folder / "checkpoints"
-    job = stage.start_java("flink", "FlinkCopy", stage.cluster.kafka, checkpoints, INPUT, OUTPUT, classes=classes, jars=jars)
+    job = stage.start_java("flink", "FlinkCopy", stage.kafka, checkpoints, INPUT, OUTPUT, classes=classes, jars=jars)
     producer = stage.start_producer(INPUT)
-    stage.feed(stage.lines, producer.send, lambda lines: absent(lines, stage.cluster.latest(OUTPUT)), [
-        lambda: stage.cluster.kill_leader(OUTPUT),
-        stage.cluster.start_killed_node,
+    stage.feed(stage.lines, keyed(producer), lambda lines: absent(lines, stage.latest(OUTPUT)), [
+        lambda: stage.kill_leader(OUTPUT),
+        stage.start_killed_node,
         job.kill,
         job.start,
     ])

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from .program import Failure, Program, free_ports
-from .stage import Stage, absent
+from harness import Failure, Program, free_ports
+
+from .stage import Stage, absent, keyed
 
 TOPIC, GROUP, PARTITIONS = "orders", "billing", 4
 # Any id will do.
@@ -25,19 +26,19 @@ def run(stage: Stage) -> str:
     mirror_maker = stage.start_java(
         "mirror-maker",
         "org.apache.kafka.connect.mirror.MirrorMaker",
-        stage.write_settings("mirror-maker.properties", mirror_settings(kafka, stage.cluster.kafka)),
+        stage.write_settings("mirror-maker.properties", mirror_settings(kafka, stage.kafka)),
     )
 
     def missing(lines: Sequence[str]) -> str | None:
-        return absent(lines, stage.cluster.latest(TOPIC))
+        return absent(lines, stage.latest(TOPIC))
 
     stage.feed(
         stage.lines,
-        producer.send,
+        keyed(producer),
         missing,
         [
-            lambda: stage.cluster.kill_leader(TOPIC),
-            stage.cluster.start_killed_node,
+            lambda: stage.kill_leader(TOPIC),
+            stage.start_killed_node,
             mirror_maker.kill,
             mirror_maker.start,
         ],
@@ -47,12 +48,12 @@ def run(stage: Stage) -> str:
     billing.stop()
     stage.wait_until(lambda: offsets_behind(stage))
     for line in LATE:
-        producer.send(line)
+        keyed(producer)(line)
     stage.wait_until(lambda: missing(LATE))
     producer.finish()
     mirror_maker.stop()
 
-    moved = consume(stage, "billing-on-highwater", stage.cluster.kafka, "--max-messages", len(LATE), "--timeout-ms", 60_000)
+    moved = consume(stage, "billing-on-highwater", stage.kafka, "--max-messages", len(LATE), "--timeout-ms", 60_000)
     moved.finish()
     received = printed(moved)
     if sorted(received) != sorted(LATE):

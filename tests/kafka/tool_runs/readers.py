@@ -10,7 +10,8 @@ import re
 import sys
 from pathlib import Path
 
-from .program import Failure, installed
+from harness import Failure, installed
+
 from .stage import HERE, Stage
 
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
@@ -26,15 +27,17 @@ def run(stage: Stage) -> str:
     keys, topics = "".join(BATCHES), [fill(stage, codec) for codec in CODECS]
     survivors = [offset for offset, key in enumerate(keys) if keys.rindex(key) == offset]
     expected = [f"{topic} {start} {at} {keys[at]}" for topic in topics for start in range(len(keys)) for at in survivors if at >= start]
-    arguments = [stage.cluster.kafka.split(",")[0], len(keys), ",".join(topics)]
-    programs = [stage.start(name, [*command, *arguments], stage.folder / f"{name}.txt") for name, command in commands().items()]
+    arguments = [stage.cluster.address("kafka"), len(keys), ",".join(topics)]
+    programs = [
+        stage.start(name, [*command, *arguments], output=stage.folder / f"{name}.txt") for name, command in commands().items()
+    ]
     programs.append(stage.start_java("java", str(SOURCES / "Read.java"), *arguments, output=stage.folder / "java.txt"))
     for program in programs:
         program.finish()
         if [line for line in program.output.read_text().splitlines() if line.startswith("gaps-")] != expected:
             raise Failure(f"{program.name} has read other records than those at {survivors}: see {program.output}")
 
-    files = ",".join(str(file) for topic in topics for file in stage.cluster.history_files(topic))
+    files = ",".join(str(file) for topic in topics for file in history_files(stage, topic))
     dump = stage.start_java("dump", "kafka.tools.DumpLogSegments", "--print-data-log", "--files", files)
     dump.finish()
     text = dump.output.read_text()
@@ -42,6 +45,12 @@ def run(stage: Stage) -> str:
     if not is_complete or "isvalid: false" in text or set(re.findall(r"compresscodec: (\w+)", text)) != set(CODECS):
         raise Failure(f"kafka-dump-log shows other batches: see {dump.output}")
     return f"{len(programs)} clients read {len(expected)} records each"
+
+
+def history_files(stage: Stage, topic: str) -> list[Path]:
+    """Returns the compacted files of a topic's first partition on one node."""
+    topic_id = stage.cluster.json("topic describe", topic)["topic_id"]
+    return sorted(next(stage.folder.glob(f"**/{topic_id}/0/history")).glob("*.log"))
 
 
 def fill(stage: Stage, codec: str) -> str:

@@ -1,10 +1,11 @@
-"""What the run of one tool needs: a folder, programs, and lines that pass through the tool while programs are killed."""
+"""What the run of one tool needs: programs, and lines that pass through the tool while programs are killed."""
 
 from __future__ import annotations
 
 import functools
 import http.client
 import json
+import re
 import time
 import urllib.error
 import urllib.request
@@ -13,35 +14,24 @@ from collections.abc import Callable, Container, Sequence
 from pathlib import Path
 from typing import Any
 
-from .cluster import Cluster
-from .program import PATIENCE_SECONDS, Failure, Program, install, installed
+from harness import ROOT, Cluster, Failure, NotYet, Program, install, installed, wait_for
+from harness.waiting import HTTP
 
 HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[2]
 # Low enough for tools that wait until a line is stored before they read the next one.
 LINES_PER_SECOND = 50
-# The programs listen on this machine, so a proxy for the Internet does not apply.
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 class Stage:
-    """The run of one tool. Its programs end with it."""
+    """The run of one tool, on a cluster of its own. Its programs end with the cluster."""
 
-    def __init__(self, folder: Path, cluster: Cluster, seconds: int) -> None:
-        folder.mkdir()
-        self.folder = folder
+    def __init__(self, cluster: Cluster, seconds: int) -> None:
         self.cluster = cluster
+        self.folder = cluster.folder
+        self.kafka = cluster.addresses("kafka")
+        self.start = cluster.clients.start
         self.lines = [f"line {number}" for number in range(seconds * LINES_PER_SECOND)]
         self._seconds = seconds
-        self._programs: list[Program] = []
-
-    def start(
-        self, name: str, command: Sequence[object], output: Path | None = None, environment: dict[str, str] | None = None
-    ) -> Program:
-        """Starts a program. `name` must be unique within the run."""
-        program = Program(name, command, self.folder, environment or {}, output)
-        self._programs.append(program)
-        return program
 
     def start_java(
         self, name: str, main_class: str, *arguments: object, classes: Path | None = None, output: Path | None = None,
@@ -54,12 +44,11 @@ class Stage:
             "-Xmx512m", "-XX:+UseSerialGC", f"-Djava.io.tmpdir={self.folder}",
             f"-Dlog4j2.configurationFile={HERE / 'log4j2.properties'}", "-cp", path,
         ]
-        return self.start(name, ["java", *options, main_class, *arguments], output)
+        return self.start(name, ["java", *options, main_class, *arguments], output=output)
 
     def start_producer(self, topic: str) -> Program:
         """Starts a producer that writes the lines which it is sent to a topic on Highwater."""
-        command = [self.cluster.binary, "produce", topic, "--quiet", "--key-separator", "\\t"]
-        return self.start("producer", command, environment=self.cluster.environment)
+        return self.start("producer", self.cluster.command("produce", topic, "--quiet", "--key-separator", "\\t"))
 
     def write_settings(self, name: str, settings: dict[str, object]) -> Path:
         """Writes a properties file."""
@@ -69,20 +58,13 @@ class Stage:
 
     def wait_until(self, check: Callable[[], str | None]) -> None:
         """Waits until `check` returns None. Until then, it returns what is missing, or fails."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while True:
+        def is_done() -> bool | NotYet:
             try:
-                missing = check()
+                return True if (missing := check()) is None else NotYet(missing)
             except Failure as failure:
-                missing = str(failure)
-            if missing is None:
-                return
-            self.cluster.check()
-            for program in self._programs:
-                program.check()
-            if time.monotonic() > deadline:
-                raise Failure(f"after {PATIENCE_SECONDS} s: {missing}")
-            time.sleep(0.5)
+                return NotYet(str(failure))
+
+        wait_for("nothing is missing", is_done, watching=self.cluster, poll_seconds=0.5)
 
     def feed(
         self,
@@ -106,10 +88,28 @@ class Stage:
                 due[number]()
         self.wait_until(lambda: missing(lines))
 
-    def stop(self) -> None:
-        """Ends all programs of the run."""
-        for program in reversed(self._programs):
-            program.kill()
+    def kill_leader(self, topic: str) -> None:
+        self._killed_node = self.cluster.kill_leader(topic)
+
+    def start_killed_node(self) -> None:
+        self.cluster.start_node(self._killed_node)
+
+    def latest(self, topic: str) -> dict[str, str]:
+        """Returns the latest value of each key in a topic."""
+        return dict(self.cluster.records(topic))
+
+    def compact(self, pattern: str) -> None:
+        """Compacts the topics whose names match, of which there must be one."""
+        topics = [name for name in self.cluster.run("topic list").split() if re.fullmatch(pattern, name)]
+        if not topics:
+            raise Failure(f"no topic matches {pattern}")
+        for topic in topics:
+            self.cluster.run("topic compact", topic)
+
+
+def keyed(producer: Program) -> Callable[[str], None]:
+    """Returns a function that gives the producer a line, which becomes both the key and the value of a record."""
+    return lambda line: producer.write_line(f"{line}\t{line}")
 
 
 def absent(lines: Sequence[str], arrived: Container[str]) -> str | None:

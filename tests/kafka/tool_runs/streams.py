@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from .stage import HERE, Stage, kafka_jars, require_once
+from .stage import HERE, Stage, kafka_jars, keyed, require_once
 
 
 def run(stage: Stage, exactly_once: bool = False) -> str:
@@ -19,14 +19,14 @@ def run(stage: Stage, exactly_once: bool = False) -> str:
         stage.cluster.create_topic(topic, partitions=4)
     instances = [
         stage.start_java(
-            name, "WordCount", stage.cluster.kafka, stage.folder / f"{name}-state", lines_topic, counts_topic, guarantee,
+            name, "WordCount", stage.kafka, stage.folder / f"{name}-state", lines_topic, counts_topic, guarantee,
             classes=classes,
         )
         for name in ["first", "second"]
     ]
 
     def missing(lines: Sequence[str]) -> str | None:
-        counts = stage.cluster.latest(counts_topic)
+        counts = stage.latest(counts_topic)
         for word, count in words(lines).items():
             if int(counts.get(word, 0)) < count:
                 return f"the word {word!r} was counted {counts.get(word, 0)} times instead of {count}"
@@ -35,12 +35,12 @@ def run(stage: Stage, exactly_once: bool = False) -> str:
     producer = stage.start_producer(lines_topic)
     stage.feed(
         stage.lines,
-        producer.send,
+        keyed(producer),
         missing,
         [
-            lambda: stage.cluster.kill_leader(lines_topic),
-            stage.cluster.start_killed_node,
-            lambda: stage.cluster.compact(f".*{guarantee}.*-changelog"),
+            lambda: stage.kill_leader(lines_topic),
+            stage.start_killed_node,
+            lambda: stage.compact(f".*{guarantee}.*-changelog"),
             instances[0].kill,
             instances[0].start,
         ],
@@ -48,9 +48,9 @@ def run(stage: Stage, exactly_once: bool = False) -> str:
     producer.finish()
     expected = words(stage.lines)
     if exactly_once:
-        counts = stage.cluster.latest(counts_topic)
+        counts = stage.latest(counts_topic)
         require_once(list(expected.elements()), [word for word, count in counts.items() for _ in range(int(count))])
-    repeated = sum(map(int, stage.cluster.latest(counts_topic).values())) - expected.total()
+    repeated = sum(map(int, stage.latest(counts_topic).values())) - expected.total()
     return f"{expected.total()} words were counted, {repeated} again after a fault"
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from harness import installed
+
 from runner.suite import Commands
-from tool_runs.program import installed
 
 from .crates import copy_crate
 

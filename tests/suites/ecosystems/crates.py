@@ -7,7 +7,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from tool_runs.program import install
+from harness import install
 
 
 def copy_crate(name: str, version: str, destination: Path, part: str = ".") -> None:

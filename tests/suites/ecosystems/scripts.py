@@ -6,9 +6,9 @@ import os
 import shlex
 from pathlib import Path
 
-from runner.cluster import ROOT
+from harness import CACHE, ROOT, install
+
 from runner.suite import KAFKA_VERSION
-from tool_runs.program import CACHE, install
 
 KAFKA_TOOLS = {
     "kafka-acls.sh": "org.apache.kafka.tools.AclCommand",

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from harness import installed
+
 from ecosystems import go
-from runner.cluster import BOOTSTRAP, Cluster
+from runner.nodes import BOOTSTRAP, Nodes, create_user
 from runner.suite import Stage, Suite
-from tool_runs.program import installed
 
 MODULE, VERSION = "github.com/twmb/franz-go", "1.22.3"
 FAILURES = {
@@ -30,7 +31,7 @@ def install() -> Path:
 
 def stages(folder: Path) -> list[Stage]:
     jobs = go.jobs(folder, [folder / f"source/pkg/kgo/{name}_test.go" for name in FILES], ENVIRONMENT, seconds_max=600)
-    return [Stage(Cluster({}, [9092, 9093, 9094]), jobs, jobs_at_once=3, prepare=lambda nodes: nodes.create_user(USER, PASSWORD))]
+    return [Stage(Nodes({}, [9092, 9093, 9094]), jobs, jobs_at_once=3, prepare=lambda cluster: create_user(cluster, USER, PASSWORD))]
 
 
 SUITE = Suite("franz-go", VERSION, install, stages, FAILURES)

@@ -5,11 +5,12 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+from harness import installed
+
 from ecosystems import go
-from runner.cluster import Cluster
 from runner.job import Job
+from runner.nodes import Nodes, create_user
 from runner.suite import KAFKA_VERSION, Stage, Suite
-from tool_runs.program import installed
 
 VERSION = "0.4.51"
 FAILURES = {
@@ -38,8 +39,8 @@ def stages(folder: Path) -> list[Stage]:
     with_login = [job for job in jobs if job.name in TESTS_WITH_LOGIN]
     anonymous = [part for job in jobs if job not in with_login for part in split(job)]
     return [
-        Stage(Cluster(SETTINGS), anonymous, jobs_at_once=3),
-        Stage(Cluster(SETTINGS | LOGIN_SETTINGS), with_login, prepare=lambda nodes: nodes.create_user("adminplain", "admin-secret")),
+        Stage(Nodes(SETTINGS), anonymous, jobs_at_once=3),
+        Stage(Nodes(SETTINGS | LOGIN_SETTINGS), with_login, prepare=lambda cluster: create_user(cluster, "adminplain", "admin-secret")),
     ]
 
 

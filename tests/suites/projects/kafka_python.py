@@ -6,11 +6,12 @@ import re
 import sys
 from pathlib import Path
 
-from runner.cluster import BOOTSTRAP, Cluster
+from harness import install as output_of
+from harness import installed
+
 from runner.job import Job, Results, Verdict
+from runner.nodes import BOOTSTRAP, Nodes
 from runner.suite import Commands, Stage, Suite
-from tool_runs.program import install as output_of
-from tool_runs.program import installed
 
 VERSION = "3.0.12"
 # The latest version that this client knows. One test compares it with what the client infers from the API versions.
@@ -41,7 +42,7 @@ def stages(folder: Path) -> list[Stage]:
     collected = output_of([*pytest, "--collect-only", "--quiet", "test/integration"], folder).splitlines()
     jobs = [Job(short_name(test), [*pytest, "--verbose", test], folder, environment, parse) for test in collected if "::" in test]
     settings = {"kafka.broker_ids_from_zero": "true", "topic.partitions": 4, "groups.classic_session_timeout_min": "1s"}
-    return [Stage(Cluster(settings), jobs)]
+    return [Stage(Nodes(settings), jobs)]
 
 
 def short_name(test: str) -> str:

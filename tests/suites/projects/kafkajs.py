@@ -11,13 +11,15 @@ import tomllib
 from functools import partial
 from pathlib import Path
 
+from harness import BINARY, Cluster, Settings, installed
+from harness import install as output_of
+from harness.ports import BLOCK_PORTS
+
 from ecosystems import npm
 from ecosystems.scripts import add_kafka_tools, write_script
-from runner.cluster import BINARY, BOOTSTRAP, Cluster, Settings, address
 from runner.job import Job, Results, Verdict
+from runner.nodes import BOOTSTRAP, FIRST_PORT, Nodes, create_user
 from runner.suite import FAILS_ON_KAFKA, KAFKA_VERSION, Commands, Stage, Suite
-from tool_runs.program import install as output_of
-from tool_runs.program import installed
 
 VERSION, COMMIT = "2.2.4", "c08472878724ce5fc62a9a9aa865255d7e7682a6"
 REPOSITORY = os.environ.get("KAFKAJS_REPOSITORY", "https://github.com/tulios/kafkajs")
@@ -77,14 +79,14 @@ def stages(folder: Path) -> list[Stage]:
             name = str(file.relative_to(source / "src")).replace("__tests__/", "").removesuffix(".spec.js")
             jobs.append(Job(name, [*jest, file], source, environment, partial(parse, name), seconds_max=600))
     tls = certificates()
-    cluster = Cluster(SETTINGS, KAFKA_PORTS, lambda node: tls[node - 1])
-    return [Stage(cluster, jobs, jobs_at_once=3, prepare=partial(prepare, folder))]
+    nodes = Nodes(SETTINGS, KAFKA_PORTS, lambda node: tls[node - 1])
+    return [Stage(nodes, jobs, jobs_at_once=3, prepare=partial(prepare, folder))]
 
 
 def certificates() -> list[Settings]:
     """Returns new TLS settings for each node. The tests accept any certificate."""
     with tempfile.TemporaryDirectory() as temporary:
-        hosts = [address(node, "grpc") for node, _ in enumerate(KAFKA_PORTS, start=1)]
+        hosts = [f"127.0.0.1:{FIRST_PORT + BLOCK_PORTS * place}" for place in range(len(KAFKA_PORTS))]
         output_of([BINARY, "cluster", "prepare", *hosts], Path(temporary))
         nodes = [tomllib.loads(file.read_text()) for file in sorted(Path(temporary).glob("*/node-*.toml"))]
     return [{f"tls.{name}": text for name, text in node["tls"].items()} for node in nodes]
@@ -93,7 +95,7 @@ def certificates() -> list[Settings]:
 def prepare(folder: Path, cluster: Cluster) -> None:
     """Creates the users and the topic. Only Kafka's API can give a user a different password for each mechanism."""
     for user, password in PLAIN_USERS.items():
-        cluster.create_user(user, password)
+        create_user(cluster, user, password)
     for bits in [256, 512]:
         change = ["--alter", "--user=testscram", "--add-config", f"SCRAM-SHA-{bits}=[password=testtestscram={bits}]"]
         output_of(["kafka/bin/kafka-configs.sh", "--bootstrap-server", BOOTSTRAP, *change], folder)

@@ -6,12 +6,13 @@ import re
 from functools import partial
 from pathlib import Path
 
+from harness import installed
+
 from ecosystems import c_library
 from ecosystems.scripts import add_kafka_tools
-from runner.cluster import BOOTSTRAP, Cluster
 from runner.job import Job, Results, Verdict
+from runner.nodes import BOOTSTRAP, Nodes, create_user
 from runner.suite import KAFKA_VERSION, Stage, Suite
-from tool_runs.program import installed
 
 FAILURES = {
     r"^0091_": "a gap in Highwater, in some runs: the balancer moves the group's coordinator, and a session of 6 seconds expires",
@@ -62,8 +63,8 @@ def stages(folder: Path) -> list[Stage]:
 
 def stage(chosen: list[Job], settings: dict[str, str] | None = None) -> Stage:
     """Runs the jobs on three nodes. Test 0101 expects these names of racks."""
-    cluster = Cluster(SETTINGS | (settings or {}), [9092, 9093, 9094], lambda node: {"node.rack": f"RACK{node}"})
-    return Stage(cluster, chosen, jobs_at_once=8, prepare=lambda nodes: nodes.create_user(USER, PASSWORD))
+    nodes = Nodes(SETTINGS | (settings or {}), [9092, 9093, 9094], lambda node: {"node.rack": f"RACK{node}"})
+    return Stage(nodes, chosen, jobs_at_once=8, prepare=lambda cluster: create_user(cluster, USER, PASSWORD))
 
 
 def jobs(folder: Path, scenario: str) -> list[Job]:

@@ -8,12 +8,13 @@ from collections import Counter
 from functools import partial
 from pathlib import Path
 
+from harness import Cluster, installed
+from harness import install as output_of
+
 from ecosystems import c_library, npm
-from runner.cluster import BOOTSTRAP, Cluster
 from runner.job import Job, Results, Verdict
+from runner.nodes import BOOTSTRAP, Nodes
 from runner.suite import FAILS_ON_KAFKA, Commands, Stage, Suite
-from tool_runs.program import install as output_of
-from tool_runs.program import installed
 
 VERSION = "3.6.1"
 FAILURES = {
@@ -58,7 +59,7 @@ def stages(folder: Path) -> list[Stage]:
             command = [*MOCHA, "--grep", f"^{re.escape(title)}$", file]
             read = partial(parse, name, Counter({title: count}))
             jobs.append(Job(f"{name}: {title}", command, folder, environment, read, seconds_max=45))
-    return [Stage(Cluster({"groups.initial_rebalance_delay": "0s"}), jobs, prepare=create_topics)]
+    return [Stage(Nodes({"groups.initial_rebalance_delay": "0s"}), jobs, prepare=create_topics)]
 
 
 def create_topics(cluster: Cluster) -> None:

@@ -6,12 +6,13 @@ import re
 from functools import partial
 from pathlib import Path
 
+from harness import installed
+
 from ecosystems import c_library
 from ecosystems.crates import copy_crate
-from runner.cluster import BOOTSTRAP, Cluster
 from runner.job import Job, Results, Verdict
+from runner.nodes import BOOTSTRAP, Nodes
 from runner.suite import KAFKA_VERSION, Commands, Stage, Suite
-from tool_runs.program import installed
 
 VERSION = "0.39.0"
 FAILURES = {
@@ -40,7 +41,7 @@ def stages(folder: Path) -> list[Stage]:
         for test in re.findall(r"^#\[(?:tokio::)?test\b.*?\bfn (\w+)", file.read_text(), re.MULTILINE | re.DOTALL):
             name = f"{file.stem.removeprefix('test_')}::{test}"
             jobs.append(Job(name, [program, "--include-ignored", "--exact", test], folder, environment, partial(parse, name)))
-    return [Stage(Cluster({"kafka.broker_ids_from_zero": "true", "topic.partitions": 3}), jobs)]
+    return [Stage(Nodes({"kafka.broker_ids_from_zero": "true", "topic.partitions": 3}), jobs)]
 
 
 def parse(name: str, output: str) -> Results:

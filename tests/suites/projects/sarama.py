@@ -6,10 +6,11 @@ import json
 from functools import partial
 from pathlib import Path
 
+from harness import Cluster, Settings, installed, page, wait_for
+
 from ecosystems import go
-from runner.cluster import Cluster, Settings
+from runner.nodes import Nodes
 from runner.suite import KAFKA_VERSION, Commands, Stage, Suite
-from tool_runs.program import installed
 
 VERSION = "1.62.0"
 FAILURES = {
@@ -21,7 +22,7 @@ LEFT_OUT = {
         "controls Kafka's containers with Docker",
 }
 TOXIPROXY = "github.com/Shopify/toxiproxy/v2/cmd/server@v2.11.0"
-TOXIPROXY_URL = "http://localhost:8474"
+TOXIPROXY_PORT = 8474
 KAFKA_PORTS = {node: 9090 + node for node in range(1, 6)}
 PROXY_PORTS = {node: 29090 + node for node in KAFKA_PORTS}
 SETTINGS = {"topic.auto_create": "false", "topic.replication_factor": 2, "groups.initial_rebalance_delay": "0s"}
@@ -43,9 +44,9 @@ def build(folder: Path) -> Commands:
 
 def stages(folder: Path) -> list[Stage]:
     """Runs one test at a time, because each process deletes and creates the same topics."""
-    environment = {"KAFKA_VERSION": KAFKA_VERSION, "TOXIPROXY_ADDR": TOXIPROXY_URL}
+    environment = {"KAFKA_VERSION": KAFKA_VERSION, "TOXIPROXY_ADDR": f"http://localhost:{TOXIPROXY_PORT}"}
     jobs = go.jobs(folder, folder.glob("source/functional_*_test.go"), environment)
-    return [Stage(Cluster(SETTINGS, list(KAFKA_PORTS.values()), node_settings), jobs, prepare=partial(start_proxies, folder))]
+    return [Stage(Nodes(SETTINGS, list(KAFKA_PORTS.values()), node_settings), jobs, prepare=partial(start_proxies, folder))]
 
 
 def node_settings(node: int) -> Settings:
@@ -53,8 +54,8 @@ def node_settings(node: int) -> Settings:
 
 
 def start_proxies(folder: Path, cluster: Cluster) -> None:
-    cluster.start("toxiproxy", [folder / "toxiproxy/server", "-config", folder / "toxiproxy/proxies.json"])
-    cluster.wait_for(f"{TOXIPROXY_URL}/version")
+    cluster.clients.start("toxiproxy", [folder / "toxiproxy/server", "-config", folder / "toxiproxy/proxies.json"])
+    wait_for("Toxiproxy answers", lambda: page(TOXIPROXY_PORT, "version"), watching=cluster)
 
 
 SUITE = Suite("sarama", VERSION, install, stages, FAILURES, LEFT_OUT)

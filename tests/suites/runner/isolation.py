@@ -7,14 +7,12 @@ all processes of the suite when the first one ends.
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 from pathlib import Path
 
-from tool_runs.program import Failure, install
+from harness import BINARY, ROOT, Failure, inherited_environment, install
 
-from .cluster import BINARY, ROOT
 from .job import Results, Verdict
 
 UNSHARE = ["unshare", "--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc"]
@@ -24,11 +22,9 @@ RESULTS = "results.json"
 def run_isolated(suite: str, installation: Path, logs: Path, only: str) -> Results:
     """Runs the jobs whose names match the expression `only`."""
     install([*UNSHARE, "true"], logs)  # Reports why, if the system forbids namespaces.
-    # Variables of the caller must not change the nodes' settings, or name a proxy that cannot be reached.
-    environment = {
-        name: value for name, value in os.environ.items() if not name.startswith("HIGHWATER_") and not name.lower().endswith("_proxy")
-    }
-    environment |= {"HIGHWATER_BINARY": str(BINARY), "PYTHONPATH": f"{ROOT}/tests/suites:{ROOT}/tests/kafka"}
+    # A proxy cannot be reached from the suite's network.
+    environment = {name: value for name, value in inherited_environment().items() if not name.lower().endswith("_proxy")}
+    environment |= {"HIGHWATER_BINARY": str(BINARY), "PYTHONPATH": f"{ROOT}/tests/suites:{ROOT}/tests/e2e"}
     command = [*UNSHARE, sys.executable, "-B", "-m", "runner.stages", suite, str(installation), only]
     if subprocess.run(command, cwd=logs, env=environment).returncode != 0:
         raise Failure("the suite did not run to its end")

@@ -5,9 +5,8 @@ from __future__ import annotations
 import fcntl
 from collections import Counter, defaultdict
 
-from tool_runs.program import Failure
+from harness import ROOT, Failure
 
-from .cluster import ROOT
 from .job import Results, Verdict
 from .suite import Suite, reason_for
 

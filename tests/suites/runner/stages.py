@@ -13,8 +13,9 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+from harness import Failure, Unavailable, install
+
 from projects.catalog import SUITES
-from tool_runs.program import Failure, Unavailable, install
 
 from .isolation import RESULTS
 from .job import Job, Results, Verdict
@@ -38,8 +39,8 @@ def run_stage(suite: Suite, stage: Stage, only: str, folder: Path) -> Results:
     jobs = [job for job in stage.jobs if re.search(only, job.name) and job.name not in left_out]
     results: Results = [(name, Verdict.LEFT_OUT) for name in left_out]
     if jobs:
-        with stage.cluster.running(folder), ThreadPoolExecutor(stage.jobs_at_once) as pool:
-            stage.prepare(stage.cluster)
+        with stage.nodes.cluster(folder) as cluster, ThreadPoolExecutor(stage.jobs_at_once) as pool:
+            stage.prepare(cluster)
             for found in pool.map(partial(run_job, folder), jobs):
                 results += found
     return results

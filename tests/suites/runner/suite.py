@@ -7,8 +7,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from .cluster import Cluster
+from harness import Cluster
+
 from .job import Job
+from .nodes import Nodes
 
 # The suites choose their tests by the broker's version.
 KAFKA_VERSION = "4.2.0"
@@ -37,7 +39,7 @@ class Suite:
 class Stage:
     """Jobs that share a new cluster."""
 
-    cluster: Cluster
+    nodes: Nodes
     jobs: Sequence[Job]
     jobs_at_once: int = 1
     # Creates what the tests expect to find in the running cluster.
