@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from .environment import BINARY, inherited_environment
-from .outcome import Failure
+from .outcome import Failure, log_tails
 from .ports import BLOCK_PORTS, reserve
 from .program import Program, Programs
 from .waiting import PATIENCE_SECONDS, page, wait_for
@@ -122,10 +122,13 @@ class Cluster:
         self._reservation.close()
 
     def __enter__(self) -> Self:
-        with ExitStack() as unless_started:
-            unless_started.callback(self.close)
+        try:
             self.start()
-            unless_started.pop_all()
+        except BaseException as error:
+            self.close()
+            # The caller has no cluster yet whose logs it could show.
+            error.add_note(log_tails(self.folder))
+            raise
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -214,9 +217,11 @@ class DevCluster(Cluster):
 
     def start_until_banner(self) -> None:
         """Looks often enough that a benchmark can time the start of a single node."""
-        name, data = ("dev", self.folder) if self.profile or len(self.nodes) > 1 else ("node-1", self.data())
-        layout = [f"--nodes={len(self.nodes)}", f"--port={self.ports['grpc'][0]}", f"--data={data}"]
-        self._launch(1, name, [self.binary, "dev", *layout, *self._options])
+        command = [self.binary, "dev", f"--port={self.ports['grpc'][0]}", *self._options]
+        if self.profile or len(self.nodes) > 1:
+            self._launch(1, "dev", [*command, f"--nodes={len(self.nodes)}", f"--data={self.folder}"])
+        else:
+            self._launch(1, "node-1", [*command, f"--data={self.data()}"])
         wait_for("dev has started", lambda: "Ctrl-C" in self._programs[1].printed(), watching=self, poll_seconds=0.002)
 
     def fault(self, verb: str, node: int) -> None:
@@ -228,6 +233,9 @@ class DevCluster(Cluster):
 
     def kill_node(self, node: int) -> None:
         self.fault("kill", node)
+
+    def stop_node(self, node: int) -> None:
+        raise Failure("`highwater dev` stops only all of its nodes together")
 
     def close(self) -> None:
         self.clients.kill()
