@@ -13,13 +13,13 @@ pub fn parse(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Converts a value with a unit to a plain number: bytes for `.bytes` and `.rate` configs, milliseconds for `.ms`
+/// Converts a value with a unit to a plain number: bytes for sizes and rates, milliseconds for `.ms`
 /// configs. Returns `None` for all other values, which the cluster validates.
 fn without_unit(name: &str, value: &str) -> Option<String> {
     if value.parse::<i64>().is_ok() {
         return None;
     }
-    if name.ends_with(".bytes") || name.ends_with(".rate") {
+    if [".bytes", ".size", ".rate", ".bytes.per.second"].iter().any(|suffix| name.ends_with(suffix)) {
         return parse_bytes(value).map(|bytes| bytes.to_string());
     }
     let time = humantime::parse_duration(value).ok().filter(|_| name.ends_with(".ms"))?;
@@ -36,6 +36,8 @@ mod tests {
             ("retention.ms=7d", "retention.ms", "604800000"),
             ("retention.ms=-1", "retention.ms", "-1"),
             ("retention.ms=soon", "retention.ms", "soon"),
+            ("log.cleaner.dedupe.buffer.size=1MiB", "log.cleaner.dedupe.buffer.size", "1048576"),
+            ("log.cleaner.io.max.bytes.per.second=1MB", "log.cleaner.io.max.bytes.per.second", "1000000"),
             ("segment.bytes=64MiB", "segment.bytes", "67108864"),
             ("leader.replication.throttled.rate=20MB", "leader.replication.throttled.rate", "20000000"),
             ("segment.bytes=1h", "segment.bytes", "1h"),
