@@ -13,7 +13,7 @@ use highwater_types::{NodeId, Offset, ProcessEpoch, Term};
 use crate::support::cluster::{Cluster, group_id};
 use crate::support::{NODES, SERVING, batch, expected, other_than};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn acked_records_are_on_every_replica_in_the_same_order() {
     let cluster = Cluster::new(11);
     cluster.start_all(&NODES).await;
@@ -64,7 +64,7 @@ async fn a_new_group_elects_another_leader_if_its_first_candidate_never_campaign
     assert_eq!(cluster.produce(leader, 0).await.unwrap(), Offset(0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dead_leader_is_replaced_and_no_acked_record_is_lost() {
     let cluster = Cluster::new(12);
     cluster.start_all(&NODES).await;
@@ -86,7 +86,7 @@ async fn a_dead_leader_is_replaced_and_no_acked_record_is_lost() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_isolated_leader_commits_nothing_and_truncates_its_entries_when_it_is_back() {
     let cluster = Cluster::new(13);
     cluster.start_all(&NODES).await;
@@ -112,7 +112,7 @@ async fn an_isolated_leader_commits_nothing_and_truncates_its_entries_when_it_is
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_minority_that_was_down_catches_up() {
     let cluster = Cluster::new(14);
     cluster.start_all(&NODES).await;
@@ -127,7 +127,7 @@ async fn a_minority_that_was_down_catches_up() {
     assert_eq!(cluster.group(away).log().watermarks().high_watermark(), Offset(500));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_two_of_three_voters_the_group_stops_until_one_is_back() {
     let cluster = Cluster::new(15);
     cluster.start_all(&NODES).await;
@@ -145,7 +145,7 @@ async fn without_two_of_three_voters_the_group_stops_until_one_is_back() {
     assert!(base >= Offset(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_leadership_is_transferred_back_and_forth_between_records() {
     let cluster = Cluster::new(16);
     cluster.start_all(&NODES).await;
@@ -166,7 +166,7 @@ async fn the_leadership_is_transferred_back_and_forth_between_records() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_continues_to_lead_after_a_failed_transfer() {
     let cluster = Cluster::new(17);
     cluster.start_all(&NODES).await;
@@ -180,7 +180,7 @@ async fn a_leader_continues_to_lead_after_a_failed_transfer() {
     assert!(cluster.group(leader).transfer_leader(NodeId(9)).await.is_err());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_replica_moves_to_a_new_node_and_the_old_one_is_removed() {
     let cluster = Cluster::new(18);
     cluster.start_all(&NODES).await;
@@ -204,7 +204,7 @@ async fn a_replica_moves_to_a_new_node_and_the_old_one_is_removed() {
     assert_eq!(cluster.produce(successor, 200).await.unwrap(), Offset(200));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_with_an_emptied_disk_rejoins_as_a_learner_and_then_votes() {
     let cluster = Cluster::new(19);
     cluster.start_all(&NODES).await;
@@ -228,7 +228,7 @@ async fn a_node_with_an_emptied_disk_rejoins_as_a_learner_and_then_votes() {
     assert_eq!(cluster.produce(leader, 150).await.unwrap(), Offset(150));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_does_not_hear_its_followers_is_replaced() {
     let cluster = Cluster::new(20);
     cluster.start_all(&NODES).await;
@@ -246,7 +246,7 @@ async fn a_leader_that_does_not_hear_its_followers_is_replaced() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_isolated_leader_stops_serving_before_another_serves() {
     let cluster = Cluster::new(21);
     cluster.start_all(&NODES).await;
@@ -261,7 +261,7 @@ async fn an_isolated_leader_stops_serving_before_another_serves() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_follower_that_restarts_under_a_parked_leader_follows_it_without_an_election() {
     let cluster = Cluster::new(22);
     cluster.start_all(&NODES).await;
@@ -280,7 +280,7 @@ async fn a_follower_that_restarts_under_a_parked_leader_follows_it_without_an_el
     assert_eq!(cluster.group(leader).status().term, term);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_replica_without_a_log_grants_no_vote() {
     let cluster = Cluster::new(23);
     cluster.start_all(&NODES).await;
@@ -318,7 +318,7 @@ async fn a_replica_without_a_log_grants_no_vote() {
     until("the replica has the values", || cluster.values(blank) == expected(0..1)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stopped_replica_on_a_reachable_node_is_not_in_sync() {
     let cluster = Cluster::new(24);
     cluster.start_all(&NODES).await;
@@ -362,7 +362,7 @@ async fn the_leader_may_fail_as_soon_as_it_calls_a_new_voter_in_sync() {
     assert_eq!(cluster.produce(successor, 1).await.unwrap(), Offset(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_is_to_be_removed_serves_until_its_successor_removes_it() {
     let cluster = Cluster::new(25);
     cluster.start_all(&NODES).await;
