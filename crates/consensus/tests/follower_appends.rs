@@ -34,7 +34,7 @@ fn flipped(value: u64, offset: Offset, term: Term) -> StampedBatch {
     StampedBatch::from_parts(*head, body.into()).unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn entries_that_do_not_fit_a_followers_log_are_refused_before_the_append() {
     let (cluster, leader, follower) = led(81).await;
     until_within(SERVING, "the replica has the values", || cluster.values(follower) == expected(0..1)).await;
