@@ -32,7 +32,7 @@ fn damage_in_journal(disk: &SimDisk, record: &str) {
     disk.flip_bit(journal, *at as u64, 3).unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_replica_with_a_damaged_journal_neither_votes_nor_truncates_while_the_others_continue() {
     let cluster = Cluster::new(91);
     cluster.start_all(&NODES).await;
