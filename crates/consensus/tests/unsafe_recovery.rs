@@ -11,7 +11,7 @@ use highwater_types::{NodeId, SystemRandom};
 use crate::support::cluster::{Cluster, group_id};
 use crate::support::{NODES, expected, options, small_journal};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_survivor_of_three_has_every_record_that_needed_its_ack_and_accepts_more() {
     for seed in 61..65 {
         let cluster = Cluster::new(seed);
