@@ -33,7 +33,7 @@ fn are_equal(cluster: &Cluster, one: NodeId, other: NodeId) -> bool {
     seen(one) == seen(other)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_follower_that_missed_a_purge_installs_a_snapshot_and_ends_up_equal() {
     let cluster = Cluster::new(31);
     cluster.start_all(&NODES).await;
@@ -65,7 +65,7 @@ async fn a_follower_that_missed_a_purge_installs_a_snapshot_and_ends_up_equal() 
     assert_eq!(cluster.values(away), expected(ROUND - 50..ROUND + 1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_follower_that_installed_a_snapshot_can_lead_and_send_one() {
     let cluster = Cluster::new(32);
     cluster.start_all(&NODES).await;
@@ -96,7 +96,7 @@ async fn a_follower_that_installed_a_snapshot_can_lead_and_send_one() {
     assert_eq!(cluster.values(leader), expected(2 * ROUND - 50..2 * ROUND));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_follower_that_loses_power_during_a_snapshot_install_repeats_it() {
     let cluster = Cluster::new(33);
     cluster.start_all(&NODES).await;
@@ -128,7 +128,7 @@ async fn a_follower_that_loses_power_during_a_snapshot_install_repeats_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_emptied_replica_installs_a_snapshot_as_a_learner_and_then_votes() {
     let cluster = Cluster::new(35);
     cluster.start_all(&NODES).await;
@@ -178,7 +178,7 @@ async fn metadata_leader(cluster: &Cluster, among: &[NodeId]) -> NodeId {
     tokio::time::timeout(SERVING, found).await.expect("a leader of the metadata in time")
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_follower_of_a_group_without_batches_gets_the_whole_state() {
     let cluster = Cluster::new(34);
     cluster.start_all(&NODES).await;
