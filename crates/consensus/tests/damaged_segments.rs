@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use highwater_consensus::{Proposal, RepairError};
-use highwater_harness::until;
+use highwater_harness::{eventually, until};
 use highwater_storage::disk::{Disk as _, SimDisk};
 use highwater_types::{NodeId, Offset};
 
@@ -60,7 +60,7 @@ async fn repair(cluster: &Cluster, node: NodeId) -> Result<usize, RepairError> {
     Ok(repaired)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_byte_is_repaired_from_the_other_replicas_while_the_group_continues() {
     let (cluster, leader) = filled(51).await;
     for node in [other_than(leader), leader] {
@@ -82,7 +82,7 @@ async fn a_damaged_byte_is_repaired_from_the_other_replicas_while_the_group_cont
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_segment_that_is_missing_or_cut_at_a_start_is_repaired_durably() {
     let (cluster, leader) = filled(52).await;
     let node = other_than(leader);
@@ -99,9 +99,7 @@ async fn a_segment_that_is_missing_or_cut_at_a_start_is_repaired_durably() {
         assert_eq!(damaged(&cluster, node), 1);
         assert_eq!(cluster.group(node).status().quarantined, None, "its vote and its journal are whole");
         // Repairs can fail until the other members have responded to a ping.
-        while repair(&cluster, node).await.is_err() {
-            tokio::task::yield_now().await;
-        }
+        eventually("the segment is repaired", async || repair(&cluster, node).await.is_ok()).await;
         assert_eq!(disk.read_cached(&files[0]).unwrap(), whole);
         cluster.kill(node);
         assert_eq!(cluster.disk(node).read_cached(&files[0]).unwrap(), whole, "durable");
@@ -111,7 +109,7 @@ async fn a_segment_that_is_missing_or_cut_at_a_start_is_repaired_durably() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn replicas_with_damage_in_different_places_repair_each_other() {
     let (cluster, _) = filled(53).await;
     let mut files = Vec::new();
@@ -129,7 +127,7 @@ async fn replicas_with_damage_in_different_places_repair_each_other() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn batches_that_are_damaged_on_all_replicas_are_given_to_nobody() {
     let (cluster, leader) = filled(54).await;
     for node in NODES {
@@ -166,7 +164,7 @@ async fn waiting_for_repair(seed: u64) -> (Cluster, NodeId, NodeId) {
     (cluster, leader, late)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_follower_waits_for_the_repair_of_damaged_batches_on_its_leader() {
     let (cluster, leader, late) = waiting_for_repair(55).await;
     assert!(cluster.group(leader).status().is_leader, "a damaged batch ends no leader");
@@ -174,7 +172,7 @@ async fn a_follower_waits_for_the_repair_of_damaged_batches_on_its_leader() {
     until("the replica has the values", || cluster.values(late) == expected(0..BATCHES)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_former_leader_purges_its_log_although_a_read_has_waited_for_a_repair() {
     let (cluster, former, late) = waiting_for_repair(58).await;
     let successor = NODES.into_iter().find(|node| ![former, late].contains(node)).unwrap();
@@ -188,7 +186,7 @@ async fn a_former_leader_purges_its_log_although_a_read_has_waited_for_a_repair(
     until("the log is purged", || log.bounds().0.is_some()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_only_replica_with_a_damaged_segment_is_quarantined_and_says_what_to_do() {
     let cluster = Cluster::new(56);
     let only = NODES[0];
@@ -210,7 +208,7 @@ async fn the_only_replica_with_a_damaged_segment_is_quarantined_and_says_what_to
     assert!(reason.contains("the file is missing") && reason.contains("no other replica"), "{reason}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_segment_that_retention_deletes_needs_no_repair() {
     let (cluster, leader) = filled(57).await;
     let node = other_than(leader);
