@@ -8,10 +8,13 @@ use std::time::Duration;
 use highwater_harness::until;
 use highwater_types::NodeId;
 use tokio::task::yield_now;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::support::cluster::Cluster;
 use crate::support::{NODES, SERVING, expected};
+
+/// Pause between the proposals of a series. Simulated time advances only while all tasks sleep.
+const PACE: Duration = Duration::from_millis(2);
 
 /// Starts three nodes. Returns the leader and the two followers.
 async fn three(cluster: &Cluster) -> (NodeId, NodeId, NodeId) {
@@ -27,7 +30,7 @@ async fn takes(cluster: &Cluster, node: NodeId, value: u64) {
     taken.expect("answered").unwrap_or_else(|error| panic!("node {node}, value {value}: {error}"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_successor_that_always_lacks_entries_in_flight_takes_over_under_constant_load() {
     let cluster = Arc::new(Cluster::new(31));
     let (leader, successor, _) = three(&cluster).await;
@@ -41,6 +44,7 @@ async fn a_successor_that_always_lacks_entries_in_flight_takes_over_under_consta
             tokio::spawn(async move {
                 let (mut acked, mut leader) = (Vec::new(), leader);
                 while !is_over.load(Ordering::Relaxed) {
+                    sleep(PACE).await;
                     let value = next.fetch_add(1, Ordering::Relaxed);
                     match timeout(SERVING, cluster.produce(leader, value)).await.expect("answered") {
                         Ok(_) => acked.push(value),
@@ -72,7 +76,7 @@ async fn a_successor_that_always_lacks_entries_in_flight_takes_over_under_consta
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_former_leader_does_not_stand_against_its_slow_successor() {
     let cluster = Cluster::new(34);
     cluster.start_all(&NODES).await;
@@ -91,7 +95,7 @@ async fn a_former_leader_does_not_stand_against_its_slow_successor() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_late_request_to_take_over_makes_no_second_leader() {
     let cluster = Cluster::new(32);
     let (old, successor, _) = three(&cluster).await;
@@ -106,6 +110,7 @@ async fn a_late_request_to_take_over_makes_no_second_leader() {
     cluster.cut(successor, leader);
     cluster.deliver_transfer_requests().await;
     for value in 2..100 {
+        sleep(PACE).await;
         takes(&cluster, leader, value).await;
         assert!(cluster.group(leader).status().is_serving);
         assert!(!cluster.group(successor).status().is_serving);
@@ -116,7 +121,7 @@ async fn a_late_request_to_take_over_makes_no_second_leader() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_replaced_leader_does_not_serve_on_a_late_acknowledgement() {
     let cluster = Cluster::new(33);
     let (old, successor, third) = three(&cluster).await;
