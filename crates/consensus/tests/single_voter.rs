@@ -80,7 +80,7 @@ async fn acked_records_survive_a_clean_restart() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn acked_records_survive_a_power_loss() {
     let disk = SimDisk::new(11);
     let mut last_term = highwater_types::Term(0);
@@ -101,7 +101,7 @@ async fn acked_records_survive_a_power_loss() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn queued_proposals_keep_their_order() {
     let disk = SimDisk::new(5);
     let host = host(Arc::new(disk.for_process()));
@@ -179,7 +179,7 @@ async fn a_group_starts_over_a_damaged_batch_and_serves_the_others() {
     again.shutdown().await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_metadata_log_is_purged_and_its_state_survives() {
     let disk = SimDisk::new(23);
     let options = RaftLogOptions { durability: Durability::Fsync, segments: None };
@@ -201,7 +201,7 @@ async fn the_metadata_log_is_purged_and_its_state_survives() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_existing_group_without_data_waits_and_does_not_initialize_itself() {
     let disk = SimDisk::new(2);
     let host = host(Arc::new(disk.for_process()));
@@ -239,7 +239,7 @@ impl Applier for Fragile {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failed_group_is_reported_and_a_stopped_group_is_not() {
     let disk = SimDisk::new(2);
     let host = host(Arc::new(disk.for_process()));
@@ -258,7 +258,7 @@ async fn a_failed_group_is_reported_and_a_stopped_group_is_not() {
     assert!(reason.contains(&partition(0).to_string()), "{reason}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_start_fails_on_a_full_disk_and_succeeds_when_there_is_space() {
     let disk = SimDisk::new(31);
     let id = partition(0);
@@ -298,7 +298,7 @@ async fn a_start_fails_on_a_full_disk_and_succeeds_when_there_is_space() {
     again.shutdown().await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_running_group_waits_on_a_full_disk_until_there_is_space_or_it_is_stopped() {
     let disk = SimDisk::new(37);
     let (stopped, freed) = (partition(0), partition(1));
