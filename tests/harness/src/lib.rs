@@ -5,6 +5,7 @@
 //! | wait for a future | [`soon`], [`in_time`] |
 //! | wait for a condition | [`until`]; [`eventually`] if checking it is async; [`wait_for`] without a runtime |
 //! | wait in a program, which returns errors | [`Wait`] |
+//! | limit a duration in real time | [`Stopwatch`], [`timeout_without_stalls`] |
 //! | run nodes as processes | [`Machines`], [`Process`], and [`run_to_end`] for a start that must be refused |
 //! | see the nodes' logs when a test fails | [`Folder`] |
 //! | choose a port before its listener starts | [`free_address`] |
@@ -22,6 +23,7 @@ mod ports;
 mod process;
 mod requirements;
 mod seeding;
+mod stopwatch;
 mod waiting;
 
 pub use folder::Folder;
@@ -31,6 +33,7 @@ pub use ports::free_address;
 pub use process::{Process, ProcessError, program, run_to_end};
 pub use requirements::{installed, kafka_jars, skip, skip_outside_ci};
 pub use seeding::{random_seed, seed, seeds};
+pub use stopwatch::{Stopwatch, timeout_without_stalls};
 pub use waiting::{
     PATIENCE, TimedOut, Wait, eventually, eventually_some, in_time, soon, until, until_in_no_time,
     until_within, wait_for, wait_for_some,
