@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use highwater_checker::{History, ReadBatch, Reader, RecordId, Violation};
 use highwater_client::{Client, ClientConfig, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition};
-use highwater_harness::wait_for;
+use highwater_harness::{Stopwatch, wait_for};
 use highwater_types::PartitionIndex;
 use tokio::runtime::Runtime;
 use tokio::task::{JoinHandle, JoinSet};
@@ -21,8 +21,8 @@ const INTERVAL: Duration = Duration::from_millis(5);
 #[derive(Default)]
 struct Records {
     history: History<PartitionIndex>,
-    /// Time of the latest acknowledgement, by client and partition.
-    acknowledged_at: BTreeMap<(u32, PartitionIndex), Instant>,
+    /// Time of the latest acknowledgement and the pause since, by client and partition.
+    acknowledged_at: BTreeMap<(u32, PartitionIndex), (Instant, Stopwatch)>,
     pause_max: Duration,
 }
 
@@ -70,12 +70,12 @@ impl Load {
     }
 
     /// Returns the longest pause since the previous call. A pause is the time between two consecutive
-    /// acknowledgements from the same partition to the same client. To include pauses still in progress, first
-    /// waits for another acknowledgement from each partition.
+    /// acknowledgements from the same partition to the same client, without the stalls of the machine. To include
+    /// pauses still in progress, first waits for another acknowledgement from each partition.
     pub(crate) fn take_pause_max(&self) -> Duration {
         let since = Instant::now();
         wait_for("all partitions acknowledge records", || {
-            self.records().acknowledged_at.values().all(|acknowledged_at| *acknowledged_at > since)
+            self.records().acknowledged_at.values().all(|(acknowledged_at, _)| *acknowledged_at > since)
         });
         std::mem::take(&mut self.records().pause_max)
     }
@@ -140,9 +140,9 @@ async fn produce(client: Client, number: u32, records: Arc<Mutex<Records>>, stop
             match outcome {
                 Ok(delivered) => {
                     records.history.acknowledged(id, delivered.offset);
-                    let now = Instant::now();
-                    if let Some(before) = records.acknowledged_at.insert((number, partition), now) {
-                        records.pause_max = records.pause_max.max(now - before);
+                    let now = (Instant::now(), Stopwatch::start());
+                    if let Some((_, pause)) = records.acknowledged_at.insert((number, partition), now) {
+                        records.pause_max = records.pause_max.max(pause.elapsed());
                     }
                 }
                 Err(error) => records.history.add(Violation::ErrorSurfaced, format!("{id}: {error}")),
