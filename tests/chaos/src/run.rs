@@ -10,7 +10,7 @@ use highwater_checker::Violation;
 use highwater_crash::TestError;
 use highwater_crash::binary::binary;
 use highwater_crash::faults::requirements;
-use highwater_harness::kafka_jars;
+use highwater_harness::{Stopwatch, kafka_jars};
 use highwater_transaction_load::{Leaders, TransactionLoad};
 use highwater_types::Offset;
 use tokio::time::Instant;
@@ -262,7 +262,7 @@ impl Run {
     /// have caught up with the records committed before the call. Returns the elapsed time. On timeout, reports a
     /// violation whose message starts with `when`.
     async fn wait_until_healed(&mut self, when: &str, within: Duration) -> Result<Duration, TestError> {
-        let started = Instant::now();
+        let (started, stopwatch) = (Instant::now(), Stopwatch::start());
         let wanted = self.ends();
         loop {
             self.cluster.wait(POLL_INTERVAL).await?;
@@ -282,7 +282,7 @@ impl Run {
             if problems.is_empty() {
                 return Ok(started.elapsed());
             }
-            if started.elapsed() >= within {
+            if stopwatch.elapsed() >= within {
                 problems.extend(self.cluster.not_ready().await);
                 self.state.add(Violation::NotHealed, format!("{when}: {}", problems.join("\n    ")));
                 return Ok(started.elapsed());
@@ -308,13 +308,13 @@ impl Run {
         }
         consumers::check_all(&self.state);
         let wanted = self.ends();
-        let deadline = Instant::now() + self.limits.heal;
+        let stopwatch = Stopwatch::start();
         loop {
             let behind = consumers::behind(&self.state, &wanted);
             if behind.is_empty() {
                 return Ok(());
             }
-            if Instant::now() >= deadline {
+            if stopwatch.elapsed() >= self.limits.heal {
                 self.state.add(Violation::Lost, format!("at the end of the run: {}", behind.join(", ")));
                 return Ok(());
             }

@@ -7,8 +7,9 @@ use highwater_checker::RecordId;
 use highwater_client::v1::{GetClusterStatusResponse, NodeStatus};
 use highwater_client::{ProducerConfig, ProducerRecord};
 use highwater_crash::{TestError, record};
+use highwater_harness::{Stopwatch, timeout_without_stalls};
 use highwater_types::PartitionIndex;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use crate::clients::Clients;
 use crate::cluster::{Cluster, POLL_INTERVAL};
@@ -67,12 +68,12 @@ impl ProgressCheck<'_> {
         what: &str,
         shows: impl Fn(&GetClusterStatusResponse) -> bool,
     ) -> Result<GetClusterStatusResponse, TestError> {
-        let deadline = Instant::now() + self.limits.heal;
+        let stopwatch = Stopwatch::start();
         let mut last = None;
-        while Instant::now() < deadline {
+        while let Some(left) = self.limits.heal.checked_sub(stopwatch.elapsed()) {
             // A client that lives longer may turn to the node that half works.
             let admin = self.clients.of_node(self.witness())?.admin();
-            match timeout_at(deadline, admin.cluster_status()).await {
+            match timeout_without_stalls(left, admin.cluster_status()).await {
                 Ok(Ok(status)) if shows(&status) => return Ok(status),
                 Ok(answer) => last = Some(answer),
                 Err(_) => break,
@@ -84,9 +85,9 @@ impl ProgressCheck<'_> {
 
     /// Waits until every partition has acknowledged a new record of a running client, and one of a new client.
     pub(super) async fn writes(&self) -> Result<(), TestError> {
-        let (since, limit) = (Instant::now(), self.limits.progress());
+        let (since, stopwatch, limit) = (Instant::now(), Stopwatch::start(), self.limits.progress());
         let stalled = |what: String| TestError::Broken(format!("while node {} half worked, {what}", self.id));
-        match timeout(limit, self.write_as_new_client()).await {
+        match timeout_without_stalls(limit, self.write_as_new_client()).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return Err(stalled(format!("a new client failed: {error}"))),
             Err(_) => {
@@ -96,7 +97,7 @@ impl ProgressCheck<'_> {
         loop {
             let silent = self.state.unavailability.lock().silent_since(since);
             let Some(partition) = silent.first() else { return Ok(()) };
-            if since.elapsed() >= limit {
+            if stopwatch.elapsed() >= limit {
                 return Err(stalled(format!("no running client wrote to {partition} in {limit:.1?}")));
             }
             sleep(POLL_INTERVAL).await;
