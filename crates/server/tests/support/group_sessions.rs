@@ -12,11 +12,11 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
-use super::TestNode;
+use super::AnyNode;
 
 /// Returns a client for the node's `GroupService`.
-pub(crate) async fn groups(node: &TestNode) -> GroupServiceClient<Channel> {
-    GroupServiceClient::new(node.connect().await).max_decoding_message_size(usize::MAX)
+pub(crate) async fn groups(node: &impl AnyNode) -> GroupServiceClient<Channel> {
+    GroupServiceClient::new(node.grpc().await).max_decoding_message_size(usize::MAX)
 }
 
 /// Returns the first message of a session. The session subscribes to `topics`, with enough credit for all
@@ -58,11 +58,11 @@ pub(crate) struct Session {
 
 impl Session {
     /// Opens a session and waits until the client has joined the group.
-    pub(crate) async fn open(node: &TestNode, start: v1::GroupSessionStart) -> Self {
+    pub(crate) async fn open(node: &impl AnyNode, start: v1::GroupSessionStart) -> Self {
         Self::try_open(node, start).await.expect("it is a member")
     }
 
-    pub(crate) async fn try_open(node: &TestNode, start: v1::GroupSessionStart) -> Result<Self, Status> {
+    pub(crate) async fn try_open(node: &impl AnyNode, start: v1::GroupSessionStart) -> Result<Self, Status> {
         let topic = start.topics.first().cloned().unwrap_or_default();
         let mut session = Self::begin(node, RequestMessage::Start(start), topic).await?;
         while session.member_id.is_empty() {
@@ -72,7 +72,11 @@ impl Session {
     }
 
     /// Opens a stream and sends a first message, which can be of any type.
-    pub(crate) async fn begin(node: &TestNode, first: RequestMessage, topic: String) -> Result<Self, Status> {
+    pub(crate) async fn begin(
+        node: &impl AnyNode,
+        first: RequestMessage,
+        topic: String,
+    ) -> Result<Self, Status> {
         Self::begin_with(groups(node).await, first, topic).await
     }
 

@@ -44,6 +44,18 @@ pub(crate) struct TestNode {
     pub(crate) directory: TempDir,
 }
 
+/// A node with real or with simulated ports.
+pub(crate) trait AnyNode {
+    /// Opens a new gRPC connection.
+    async fn grpc(&self) -> Channel;
+}
+
+impl AnyNode for TestNode {
+    async fn grpc(&self) -> Channel {
+        self.connect().await
+    }
+}
+
 /// Prints the nodes' log messages if `HIGHWATER_LOG` is set, for example to `debug`. Requires `--nocapture`.
 fn log_if_asked() {
     if let Ok(filter) = tracing_subscriber::EnvFilter::try_from_env("HIGHWATER_LOG") {

@@ -11,8 +11,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use highwater_client::{Client, ClientConfig};
-use highwater_harness::PATIENCE;
+use highwater_harness::{HttpRequest, PATIENCE};
 use highwater_peer::{Dialer, PeerStream};
+use highwater_proto::v1::CreateTopicRequest;
+use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_server::{Listener, Node, NodeConfig, NodeData, NodeEnvironment};
 use highwater_storage::disk::SimDisk;
 use highwater_types::{Clock, Random, TimestampMs};
@@ -21,11 +23,13 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tower_service::Service;
 
+use super::AnyNode;
 use super::kafka_client::KafkaClient;
 
 /// Capacity of a connection in each direction.
@@ -60,6 +64,15 @@ struct Stopped;
 impl Clock for Stopped {
     fn now(&self) -> TimestampMs {
         NOW
+    }
+}
+
+/// A clock that shows [`NOW`] at the given instant, and follows the simulated time.
+struct Running(Instant);
+
+impl Clock for Running {
+    fn now(&self) -> TimestampMs {
+        TimestampMs(NOW.0 + i64::try_from(self.0.elapsed().as_millis()).expect("a short test"))
     }
 }
 
@@ -112,20 +125,35 @@ pub(crate) struct Simulated {
     kafka: Port,
     amqp: Port,
     peer: Port,
-    /// Unused, but dropping it would close the listener.
-    _http: Port,
+    http: Port,
+    clock: Arc<dyn Clock>,
 }
 
 impl Simulated {
+    /// Starts a node whose wall clock stands still.
     pub(crate) async fn start(disk: &SimDisk, random: Arc<dyn Random>) -> Self {
-        let config = NodeConfig::local(PathBuf::from("simulated"));
+        Self::start_on(disk, random, Arc::new(Stopped), |config| config).await
+    }
+
+    /// Starts a node with an empty disk and a wall clock that runs. `change` modifies its configuration.
+    pub(crate) async fn with_running_clock(change: impl FnOnce(NodeConfig) -> NodeConfig) -> Self {
+        Self::start_on(&SimDisk::new(1), seeded(1), Arc::new(Running(Instant::now())), change).await
+    }
+
+    async fn start_on(
+        disk: &SimDisk,
+        random: Arc<dyn Random>,
+        clock: Arc<dyn Clock>,
+        change: impl FnOnce(NodeConfig) -> NodeConfig,
+    ) -> Self {
+        let config = change(NodeConfig::local(PathBuf::from("simulated")));
         let (grpc, grpc_listener) = Port::open(config.grpc);
         let (http, http_listener) = Port::open(config.http);
         let (peer, peer_listener) = Port::open(config.peer);
         let (kafka, kafka_listener) = Port::open(SocketAddr::from(([127, 0, 0, 1], 9092)));
         let (amqp, amqp_listener) = Port::open(SocketAddr::from(([127, 0, 0, 1], 5672)));
         let parts = NodeEnvironment {
-            clock: Arc::new(Stopped),
+            clock: Arc::clone(&clock),
             random,
             data: NodeData::Disk(Arc::new(disk.for_process())),
             grpc: grpc_listener,
@@ -139,7 +167,21 @@ impl Simulated {
             own_thread: false,
         };
         let node = Node::start_with(config, parts).await.expect("the node starts");
-        Self { node, grpc, kafka, amqp, peer, _http: http }
+        Self { node, grpc, kafka, amqp, peer, http, clock }
+    }
+
+    /// Creates a topic with the default configuration.
+    pub(crate) async fn create(&self, name: &str, partitions: u32) {
+        let topic = CreateTopicRequest { name: name.to_owned(), partitions, ..Default::default() };
+        AdminServiceClient::new(self.channel()).create_topic(topic).await.expect("created");
+    }
+
+    /// Sends a GET request to the HTTP listener. Returns the status and the body.
+    pub(crate) async fn http(&self, path: &str) -> (u16, String) {
+        let (stream, host) =
+            (self.http.connect().expect("the node listens"), self.node.http_address().to_string());
+        let response = HttpRequest::get(path).send_over(stream, &host).await.expect("the node responds");
+        (response.status, response.body)
     }
 
     pub(crate) fn client(&self, random: Arc<dyn Random>) -> Client {
@@ -147,7 +189,7 @@ impl Simulated {
         let dial = move |endpoint: Endpoint| endpoint.connect_with_connector_lazy(port.clone());
         let servers = [self.node.grpc_address().to_string()];
         let config = ClientConfig {
-            clock: Arc::new(Stopped),
+            clock: Arc::clone(&self.clock),
             random,
             dial: Arc::new(dial),
             ..ClientConfig::new(servers)
@@ -173,6 +215,12 @@ impl Simulated {
     /// Opens a connection to the AMQP listener.
     pub(crate) fn connect_to_amqp(&self) -> DuplexStream {
         self.amqp.connect().expect("the node listens")
+    }
+}
+
+impl AnyNode for Simulated {
+    async fn grpc(&self) -> Channel {
+        self.channel()
     }
 }
 
