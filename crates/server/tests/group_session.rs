@@ -8,6 +8,7 @@ use bytes::Bytes;
 use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::group_session_request::Message as RequestMessage;
+use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_records::BatchBuilder;
 use highwater_server::NodeConfig;
 use highwater_types::TimestampMs;
@@ -16,23 +17,30 @@ use tonic::Status;
 
 use crate::support::clusters::leader;
 use crate::support::group_sessions::{Session, groups, start};
-use crate::support::{TestNode, append, code, once_led, produce, three_nodes};
+use crate::support::simulated::{Simulated, live};
+use crate::support::{AnyNode, TestNode, append, code, once_led, produce, three_nodes};
 
-/// Starts a node with the given session timeout for groups, and creates topic "orders" with four partitions.
-async fn node_with_orders(session_timeout: Duration) -> TestNode {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let node = TestNode::start_in(directory, |config| NodeConfig {
-        groups: config.groups.clone().with_session_timeout(session_timeout),
-        ..config
-    })
-    .await;
+/// Starts a node, and creates topic "orders" with four partitions.
+async fn node_with_orders() -> TestNode {
+    let node = TestNode::start().await;
     node.create("orders", 4, &[]).await;
     node
 }
 
+/// Like [`node_with_orders`], in simulated time and with the given session timeout for groups.
+async fn simulated_orders(session_timeout: Duration) -> Simulated {
+    let node = Simulated::with_running_clock(|config| NodeConfig {
+        groups: config.groups.clone().with_session_timeout(session_timeout),
+        ..config
+    })
+    .await;
+    node.create("orders", 4).await;
+    node
+}
+
 /// Appends one record for each number, to partitions 0 to 3 in rotation. The number is the record's value.
-async fn append_numbers(node: &TestNode, numbers: std::ops::Range<u32>) {
-    let mut log = node.log().await;
+async fn append_numbers(node: &impl AnyNode, numbers: std::ops::Range<u32>) {
+    let mut log = LogServiceClient::new(node.grpc().await);
     for number in numbers {
         let request = produce("orders", number % 4, batch_of(number));
         soon("the record is appended", async {
@@ -100,7 +108,7 @@ async fn a_session_reads_from_all_leaders_and_the_next_one_resumes_at_its_commit
 
 #[tokio::test]
 async fn two_sessions_share_partitions_and_the_second_resumes_at_the_commit_of_the_first() {
-    let node = node_with_orders(Duration::from_secs(15)).await;
+    let node = node_with_orders().await;
     append_numbers(&node, 0..20).await;
     let mut first = Session::open(&node, start("g", &["orders"])).await;
     first.until("every record comes", |session| session.records.len() == 20).await;
@@ -121,91 +129,101 @@ async fn two_sessions_share_partitions_and_the_second_resumes_at_the_commit_of_t
     assert_eq!(both, numbers(0..40));
 }
 
-#[tokio::test]
-async fn half_closing_hands_over_partitions_at_once_after_the_last_commit() {
-    let node = node_with_orders(Duration::from_secs(60)).await;
-    append_numbers(&node, 0..20).await;
-    let mut first = Session::open(&node, start("g", &["orders"])).await;
-    let mut second = Session::open(&node, start("g", &["orders"])).await;
-    share(&mut first, &mut second).await;
-    first.until("its records come", |session| session.owned.values().all(|next| *next == 5)).await;
-    let last: Vec<_> = first.owned.keys().map(|partition| (*partition, 5)).collect();
-    first.say_commit(1, &last);
-    first.half_close();
-    let began = Instant::now();
-    second.until("it has all", |session| session.owned.len() == 4).await;
-    assert!(began.elapsed() < Duration::from_secs(10), "it took {:?}", began.elapsed());
-    first.end().await.expect("it left");
-    assert_eq!(first.committed.len(), 1, "its last commit is answered");
-    for (partition, _) in last {
-        assert_eq!(second.owned[&partition], 5);
-    }
+#[test]
+fn half_closing_hands_over_partitions_at_once_after_the_last_commit() {
+    live(async {
+        let node = simulated_orders(Duration::from_secs(60)).await;
+        append_numbers(&node, 0..20).await;
+        let mut first = Session::open(&node, start("g", &["orders"])).await;
+        let mut second = Session::open(&node, start("g", &["orders"])).await;
+        share(&mut first, &mut second).await;
+        first.until("its records come", |session| session.owned.values().all(|next| *next == 5)).await;
+        let last: Vec<_> = first.owned.keys().map(|partition| (*partition, 5)).collect();
+        first.say_commit(1, &last);
+        first.half_close();
+        let began = Instant::now();
+        second.until("it has all", |session| session.owned.len() == 4).await;
+        assert!(began.elapsed() < Duration::from_secs(10), "it took {:?}", began.elapsed());
+        first.end().await.expect("it left");
+        assert_eq!(first.committed.len(), 1, "its last commit is answered");
+        for (partition, _) in last {
+            assert_eq!(second.owned[&partition], 5);
+        }
+    });
 }
 
-#[tokio::test]
-async fn a_broken_session_resumes_under_its_member_id_and_keeps_its_partitions() {
-    let node = node_with_orders(Duration::from_secs(60)).await;
-    append_numbers(&node, 0..20).await;
-    let mut first = Session::open(&node, start("g", &["orders"])).await;
-    let mut second = Session::open(&node, start("g", &["orders"])).await;
-    share(&mut first, &mut second).await;
-    first.until("its records come", |session| session.owned.values().all(|next| *next == 5)).await;
-    first.commit_all().await;
-    let (member_id, owned) = (first.member_id.clone(), first.owned.clone());
-    drop(first);
-    let again = v1::GroupSessionStart { member_id: member_id.clone(), ..start("g", &["orders"]) };
-    let mut first = Session::open(&node, again).await;
-    assert_eq!(first.member_id, member_id);
-    first.until("it has what it had", |session| session.owned.len() == 2).await;
-    assert_eq!(first.owned, owned);
-    append_numbers(&node, 20..40).await;
-    first.until("its records come", |session| session.records.len() == 10).await;
-    second.until("its records come", |session| session.records.len() == 20).await;
-    assert_eq!((second.owned.len(), second.revoked.len()), (2, 0), "the other noticed nothing");
+#[test]
+fn a_broken_session_resumes_under_its_member_id_and_keeps_its_partitions() {
+    live(async {
+        let node = simulated_orders(Duration::from_secs(60)).await;
+        append_numbers(&node, 0..20).await;
+        let mut first = Session::open(&node, start("g", &["orders"])).await;
+        let mut second = Session::open(&node, start("g", &["orders"])).await;
+        share(&mut first, &mut second).await;
+        first.until("its records come", |session| session.owned.values().all(|next| *next == 5)).await;
+        first.commit_all().await;
+        let (member_id, owned) = (first.member_id.clone(), first.owned.clone());
+        drop(first);
+        let again = v1::GroupSessionStart { member_id: member_id.clone(), ..start("g", &["orders"]) };
+        let mut first = Session::open(&node, again).await;
+        assert_eq!(first.member_id, member_id);
+        first.until("it has what it had", |session| session.owned.len() == 2).await;
+        assert_eq!(first.owned, owned);
+        append_numbers(&node, 20..40).await;
+        first.until("its records come", |session| session.records.len() == 10).await;
+        second.until("its records come", |session| session.records.len() == 20).await;
+        assert_eq!((second.owned.len(), second.revoked.len()), (2, 0), "the other noticed nothing");
+    });
 }
 
-#[tokio::test]
-async fn a_broken_session_loses_its_partitions_after_the_session_timeout() {
-    let node = node_with_orders(Duration::from_secs(1)).await;
-    let mut first = Session::open(&node, start("g", &["orders"])).await;
-    let mut second = Session::open(&node, start("g", &["orders"])).await;
-    share(&mut first, &mut second).await;
-    drop(first);
-    second.until("it has all", |session| session.owned.len() == 4).await;
+#[test]
+fn a_broken_session_loses_its_partitions_after_the_session_timeout() {
+    live(async {
+        let node = simulated_orders(Duration::from_secs(1)).await;
+        let mut first = Session::open(&node, start("g", &["orders"])).await;
+        let mut second = Session::open(&node, start("g", &["orders"])).await;
+        share(&mut first, &mut second).await;
+        drop(first);
+        second.until("it has all", |session| session.owned.len() == 4).await;
+    });
 }
 
-#[tokio::test]
-async fn a_consumer_that_releases_too_late_loses_all_partitions_and_rejoins() {
-    let node = node_with_orders(Duration::from_secs(60)).await;
-    append_numbers(&node, 0..20).await;
-    let quick = v1::GroupSessionStart { rebalance_timeout_ms: 1000, ..start("g", &["orders"]) };
-    let mut busy = Session::open(&node, quick).await;
-    busy.until("every record comes", |session| session.records.len() == 20).await;
-    let mut second = Session::open(&node, start("g", &["orders"])).await;
-    busy.until("it lost all", |session| session.lost.len() == 4).await;
-    share(&mut busy, &mut second).await;
-    assert!(busy.owned.keys().all(|partition| !second.owned.contains_key(partition)));
+#[test]
+fn a_consumer_that_releases_too_late_loses_all_partitions_and_rejoins() {
+    live(async {
+        let node = simulated_orders(Duration::from_secs(60)).await;
+        append_numbers(&node, 0..20).await;
+        let quick = v1::GroupSessionStart { rebalance_timeout_ms: 1000, ..start("g", &["orders"]) };
+        let mut busy = Session::open(&node, quick).await;
+        busy.until("every record comes", |session| session.records.len() == 20).await;
+        let mut second = Session::open(&node, start("g", &["orders"])).await;
+        busy.until("it lost all", |session| session.lost.len() == 4).await;
+        share(&mut busy, &mut second).await;
+        assert!(busy.owned.keys().all(|partition| !second.owned.contains_key(partition)));
+    });
 }
 
-#[tokio::test]
-async fn a_removed_member_loses_all_partitions_and_rejoins_under_a_new_id() {
-    let node = node_with_orders(Duration::from_secs(15)).await;
-    let mut session = Session::open(&node, start("g", &["orders"])).await;
-    session.until("it has all", |session| session.owned.len() == 4).await;
-    let member_id = session.member_id.clone();
-    let request =
-        v1::LeaveGroupRequest { group: "g".to_owned(), member_id: member_id.clone(), ..Default::default() };
-    groups(&node).await.leave_group(request).await.expect("removed");
-    session.until("it is another", |session| session.member_id != member_id).await;
-    session.until("it has all", |session| session.lost.len() == 4 && session.owned.len() == 4).await;
-    append_numbers(&node, 0..4).await;
-    session.until("it goes on", |session| session.records.len() == 4).await;
-    session.commit_all().await;
+#[test]
+fn a_removed_member_loses_all_partitions_and_rejoins_under_a_new_id() {
+    live(async {
+        let node = simulated_orders(Duration::from_secs(15)).await;
+        let mut session = Session::open(&node, start("g", &["orders"])).await;
+        session.until("it has all", |session| session.owned.len() == 4).await;
+        let member_id = session.member_id.clone();
+        let request =
+            v1::LeaveGroupRequest { group: "g".to_owned(), member_id: member_id.clone(), ..Default::default() };
+        groups(&node).await.leave_group(request).await.expect("removed");
+        session.until("it is another", |session| session.member_id != member_id).await;
+        session.until("it has all", |session| session.lost.len() == 4 && session.owned.len() == 4).await;
+        append_numbers(&node, 0..4).await;
+        session.until("it goes on", |session| session.records.len() == 4).await;
+        session.commit_all().await;
+    });
 }
 
 #[tokio::test]
 async fn records_are_sent_only_while_there_is_credit() {
-    let node = node_with_orders(Duration::from_secs(15)).await;
+    let node = node_with_orders().await;
     let mut log = node.log().await;
     for number in 0..20_u32 {
         append(&mut log, "orders", number % 4, &[7; 1000]).await;
@@ -225,7 +243,7 @@ async fn records_are_sent_only_while_there_is_credit() {
 
 #[tokio::test]
 async fn partitions_without_a_commit_start_at_the_requested_position() {
-    let node = node_with_orders(Duration::from_secs(15)).await;
+    let node = node_with_orders().await;
     append_numbers(&node, 0..20).await;
     let latest = v1::StartPosition {
         position: Some(v1::start_position::Position::Named(v1::NamedPosition::Latest.into())),
@@ -303,7 +321,7 @@ async fn sessions_keep_their_partitions_when_the_coordinator_dies() {
 
 #[tokio::test]
 async fn added_partitions_are_assigned_and_deleted_topics_are_revoked() {
-    let node = node_with_orders(Duration::from_secs(15)).await;
+    let node = node_with_orders().await;
     let mut session = Session::open(&node, start("g", &["orders", "later"])).await;
     session.until("it has all", |session| session.owned.len() == 4).await;
     let add =
@@ -357,7 +375,7 @@ async fn a_group_that_starts_at_latest_misses_no_record_of_added_partitions() {
 
 #[tokio::test]
 async fn unread_records_that_retention_deleted_are_counted() {
-    let node = node_with_orders(Duration::from_secs(15)).await;
+    let node = node_with_orders().await;
     append_numbers(&node, 0..40).await;
     let mut session = Session::open(&node, start("g", &["orders"])).await;
     session.until("it has its partitions", |session| session.owned.len() == 4).await;
@@ -378,7 +396,7 @@ async fn unread_records_that_retention_deleted_are_counted() {
 
 #[tokio::test]
 async fn invalid_messages_end_the_session_with_an_error() {
-    let node = node_with_orders(Duration::from_secs(15)).await;
+    let node = node_with_orders().await;
     let refused = async |start| code(&Session::try_open(&node, start).await.err().expect("refused"));
     assert_eq!(refused(start("", &["orders"])).await, "INVALID_REQUEST");
     assert_eq!(refused(start("g", &[])).await, "INVALID_REQUEST");
