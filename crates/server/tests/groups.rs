@@ -13,12 +13,13 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::support;
-use crate::support::{TestNode, append, code, is_leaderless, once_led, three_nodes};
+use crate::support::simulated::{Simulated, live};
+use crate::support::{AnyNode, TestNode, append, code, is_leaderless, once_led, three_nodes};
 
 type Client = GroupServiceClient<Channel>;
 
-async fn groups(node: &TestNode) -> Client {
-    GroupServiceClient::new(node.connect().await)
+async fn groups(node: &impl AnyNode) -> Client {
+    GroupServiceClient::new(node.grpc().await)
 }
 
 /// A group member that calls the group service directly and releases revoked partitions immediately.
@@ -207,56 +208,59 @@ async fn members_share_partitions_commit_and_leave_through_any_node() {
     .await;
 }
 
-#[tokio::test]
-async fn a_heartbeat_waits_for_a_change_and_returns_it_at_once() {
-    let node = TestNode::start().await;
-    node.create("orders", 2, &[]).await;
-    let mut first = Member::join(groups(&node).await, "g", "a", &["orders"]).await.expect("joined");
-    settle("g", &mut [(&mut first, 2)]).await;
-    let interval = {
-        let request = first.request("g", 0);
-        let heard = first.client.heartbeat(request).await.expect("heard").into_inner();
-        Duration::from_millis(heard.membership.expect("always set").heartbeat_interval_ms.into())
-    };
-    let began = Instant::now();
-    let (waited, second) = tokio::join!(first.wait("g"), async {
-        Member::join(groups(&node).await, "g", "b", &["orders"]).await.expect("joined")
-    });
-    waited.expect("heard");
-    assert!(began.elapsed() < interval, "it waited {:?} of {interval:?}", began.elapsed());
-    first.beat("g").await.expect("heard");
-    assert_eq!(first.owned.len(), 1, "it is to give one up");
-    let mut second = second;
-    settle("g", &mut [(&mut first, 1), (&mut second, 1)]).await;
+#[test]
+fn a_heartbeat_waits_for_a_change_and_returns_it_at_once() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        node.create("orders", 2).await;
+        let mut first = Member::join(groups(&node).await, "g", "a", &["orders"]).await.expect("joined");
+        settle("g", &mut [(&mut first, 2)]).await;
+        let interval = {
+            let request = first.request("g", 0);
+            let heard = first.client.heartbeat(request).await.expect("heard").into_inner();
+            Duration::from_millis(heard.membership.expect("always set").heartbeat_interval_ms.into())
+        };
+        let began = Instant::now();
+        let (waited, second) = tokio::join!(first.wait("g"), async {
+            Member::join(groups(&node).await, "g", "b", &["orders"]).await.expect("joined")
+        });
+        waited.expect("heard");
+        assert!(began.elapsed() < interval, "it waited {:?} of {interval:?}", began.elapsed());
+        first.beat("g").await.expect("heard");
+        assert_eq!(first.owned.len(), 1, "it is to give one up");
+        let mut second = second;
+        settle("g", &mut [(&mut first, 1), (&mut second, 1)]).await;
 
-    // A second waiting heartbeat from the same member ends the first one immediately.
-    let mut same = first.client.clone();
-    let request = first.request("g", 60_000);
-    let earlier = tokio::spawn(async move { same.heartbeat(request).await });
-    let began = Instant::now();
-    while !earlier.is_finished() && began.elapsed() < interval / 2 {
-        let request = first.request("g", 1);
-        first.client.heartbeat(request).await.expect("heard");
-    }
-    assert!(earlier.is_finished(), "the earlier one still waits");
+        // A second waiting heartbeat from the same member ends the first one immediately.
+        let mut same = first.client.clone();
+        let request = first.request("g", 60_000);
+        let earlier = tokio::spawn(async move { same.heartbeat(request).await });
+        let began = Instant::now();
+        while !earlier.is_finished() && began.elapsed() < interval / 2 {
+            let request = first.request("g", 1);
+            first.client.heartbeat(request).await.expect("heard");
+        }
+        assert!(earlier.is_finished(), "the earlier one still waits");
+    });
 }
 
-#[tokio::test]
-async fn a_silent_member_loses_its_partitions_and_its_later_commits_are_refused() {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let node = TestNode::start_in(directory, |config| NodeConfig {
-        groups: config.groups.clone().with_session_timeout(Duration::from_millis(500)),
-        ..config
-    })
-    .await;
-    node.create("orders", 2, &[]).await;
-    let mut silent = Member::join(groups(&node).await, "g", "silent", &["orders"]).await.expect("joined");
-    settle("g", &mut [(&mut silent, 2)]).await;
-    let mut other = Member::join(groups(&node).await, "g", "other", &["orders"]).await.expect("joined");
-    settle("g", &mut [(&mut other, 2)]).await;
-    let refused = silent.commit("g", &[("orders", 0, 1)]).await.expect_err("it is no member");
-    assert_eq!(code(&refused), "UNKNOWN_MEMBER");
-    assert_eq!(other.commit("g", &[("orders", 0, 1)]).await.expect("answered"), [None]);
+#[test]
+fn a_silent_member_loses_its_partitions_and_its_later_commits_are_refused() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| NodeConfig {
+            groups: config.groups.clone().with_session_timeout(Duration::from_millis(500)),
+            ..config
+        })
+        .await;
+        node.create("orders", 2).await;
+        let mut silent = Member::join(groups(&node).await, "g", "silent", &["orders"]).await.expect("joined");
+        settle("g", &mut [(&mut silent, 2)]).await;
+        let mut other = Member::join(groups(&node).await, "g", "other", &["orders"]).await.expect("joined");
+        settle("g", &mut [(&mut other, 2)]).await;
+        let refused = silent.commit("g", &[("orders", 0, 1)]).await.expect_err("it is no member");
+        assert_eq!(code(&refused), "UNKNOWN_MEMBER");
+        assert_eq!(other.commit("g", &[("orders", 0, 1)]).await.expect("answered"), [None]);
+    });
 }
 
 #[tokio::test]
