@@ -22,7 +22,8 @@ use crate::quarantine::node_with_a_damaged_partition;
 use crate::support::clusters::leader;
 use crate::support::group_sessions::{Session, start};
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
-use crate::support::{TestNode, append, batch, code, once_led, produce, three_nodes, until_healthy};
+use crate::support::simulated::{Simulated, live};
+use crate::support::{AnyNode, TestNode, append, batch, code, once_led, produce, three_nodes, until_healthy};
 
 /// A member of the group "billing". A clone can repeat its next request.
 #[derive(Clone)]
@@ -32,8 +33,8 @@ struct Member {
 }
 
 impl Member {
-    async fn new(node: &TestNode) -> Self {
-        Self::over(node.connect().await)
+    async fn new(node: &impl AnyNode) -> Self {
+        Self::over(node.grpc().await)
     }
 
     fn over(channel: Channel) -> Self {
@@ -88,8 +89,8 @@ fn places(records: &[v1::StoredRecord]) -> Vec<(u32, i64)> {
     records.iter().map(|record| (record.partition, record.offset)).collect()
 }
 
-async fn fill(node: &TestNode, partitions: u32, records: usize) {
-    let mut log = node.log().await;
+async fn fill(node: &impl AnyNode, partitions: u32, records: usize) {
+    let mut log = LogServiceClient::new(node.grpc().await);
     for partition in 0..partitions {
         let request = produce("orders", partition, batch(records, 100).into_bytes());
         once_led(async || log.produce(request.clone()).await).await;
@@ -99,6 +100,13 @@ async fn fill(node: &TestNode, partitions: u32, records: usize) {
 async fn node_with_orders(partitions: u32, records: usize) -> TestNode {
     let node = TestNode::start().await;
     node.create("orders", partitions, &[]).await;
+    fill(&node, partitions, records).await;
+    node
+}
+
+async fn simulated_orders(partitions: u32, records: usize) -> Simulated {
+    let node = Simulated::with_running_clock(|config| config).await;
+    node.create("orders", partitions).await;
     fill(&node, partitions, records).await;
     node
 }
@@ -195,46 +203,50 @@ async fn a_repeated_poll_neither_commits_nor_releases_what_the_client_is_process
     assert_eq!(again, [(0, 1), (1, 1)]);
 }
 
-#[tokio::test]
-async fn a_waiting_poll_wakes_to_hand_a_partition_to_a_group_session() {
-    let node = node_with_orders(2, 3).await;
-    let mut member = Member::new(&node).await;
-    assert_eq!(member.next().await.len(), 6);
-    member.request.wait_ms = Some(60_000);
-    let began = Instant::now();
-    let joining = async {
-        // The poll must be waiting already.
-        sleep(Duration::from_millis(300)).await;
-        let mut session = Session::open(&node, start("billing", &["orders"])).await;
-        session.until("it has a partition", |session| session.owned.len() == 1).await;
-        session
-    };
-    tokio::select! {
-        records = member.next() => panic!("{records:?} came again"),
-        session = joining => assert_eq!(session.owned.values().next(), Some(&3)),
-    }
-    assert!(began.elapsed() < Duration::from_secs(30));
+#[test]
+fn a_waiting_poll_wakes_to_hand_a_partition_to_a_group_session() {
+    live(async {
+        let node = simulated_orders(2, 3).await;
+        let mut member = Member::new(&node).await;
+        assert_eq!(member.next().await.len(), 6);
+        member.request.wait_ms = Some(60_000);
+        let began = Instant::now();
+        let joining = async {
+            // The poll must be waiting already.
+            sleep(Duration::from_millis(300)).await;
+            let mut session = Session::open(&node, start("billing", &["orders"])).await;
+            session.until("it has a partition", |session| session.owned.len() == 1).await;
+            session
+        };
+        tokio::select! {
+            records = member.next() => panic!("{records:?} came again"),
+            session = joining => assert_eq!(session.owned.values().next(), Some(&3)),
+        }
+        assert!(began.elapsed() < Duration::from_secs(30));
+    });
 }
 
-#[tokio::test]
-async fn a_lease_lasts_through_a_long_wait_and_then_expires() {
-    let node = node_with_orders(1, 1).await;
-    let (mut slow, mut other) = (Member::new(&node).await, Member::new(&node).await);
-    (slow.request.lease_ms, slow.request.wait_ms) = (1000, Some(2500));
-    slow.next().await;
-    assert!(!slow.poll().await.unwrap().lease_expired);
-    fill(&node, 1, 1).await;
-    let began = Instant::now();
-    assert_eq!(slow.next().await, [(0, 1)]);
-    assert_eq!(other.next().await, [(0, 1)]);
-    assert!((1..14).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
-    assert_eq!(slow.commit(leave()).await.unwrap_err(), "UNKNOWN_MEMBER");
-    assert!(slow.poll().await.unwrap().lease_expired);
-    for _ in 0..2 {
-        other.commit(leave()).await.unwrap();
-    }
-    fill(&node, 1, 1).await;
-    assert_eq!(slow.next().await, [(0, 2)]);
+#[test]
+fn a_lease_lasts_through_a_long_wait_and_then_expires() {
+    live(async {
+        let node = simulated_orders(1, 1).await;
+        let (mut slow, mut other) = (Member::new(&node).await, Member::new(&node).await);
+        (slow.request.lease_ms, slow.request.wait_ms) = (1000, Some(2500));
+        slow.next().await;
+        assert!(!slow.poll().await.unwrap().lease_expired);
+        fill(&node, 1, 1).await;
+        let began = Instant::now();
+        assert_eq!(slow.next().await, [(0, 1)]);
+        assert_eq!(other.next().await, [(0, 1)]);
+        assert!((1..14).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+        assert_eq!(slow.commit(leave()).await.unwrap_err(), "UNKNOWN_MEMBER");
+        assert!(slow.poll().await.unwrap().lease_expired);
+        for _ in 0..2 {
+            other.commit(leave()).await.unwrap();
+        }
+        fill(&node, 1, 1).await;
+        assert_eq!(slow.next().await, [(0, 2)]);
+    });
 }
 
 #[tokio::test]
