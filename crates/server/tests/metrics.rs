@@ -15,6 +15,7 @@ use highwater_server::NodeConfig;
 
 use crate::support::kafka_client::KafkaClient;
 use crate::support::secure_node::SecureNode;
+use crate::support::simulated::{Simulated, live, seeded};
 use crate::support::{TestNode, append, batch, fetch, produce, promql, with_kafka};
 
 /// Labels that Prometheus adds to every series.
@@ -30,7 +31,10 @@ struct Page {
 
 impl Page {
     async fn of(node: &TestNode) -> Self {
-        let (status, text) = node.http("/metrics").await;
+        Self::parse(node.http("/metrics").await)
+    }
+
+    fn parse((status, text): (u16, String)) -> Self {
         assert_eq!(status, 200, "{text}");
         let mut page = Self { families: BTreeMap::new(), series: Vec::new() };
         for line in text.lines() {
@@ -240,28 +244,27 @@ fn drawn(value: &serde_json::Value, found: &mut Vec<String>) {
 }
 
 /// Returns the metrics of a node once they name an open transaction.
-async fn page_with_old_transaction() -> Page {
-    let node = TestNode::start().await;
-    node.create("orders", 1, &[]).await;
-    let client = Client::connect([node.node.grpc_address().to_string()]).expect("an address");
-    let mut producer =
-        client.transactional_producer(TransactionConfig::new("stuck")).await.expect("a producer");
-    let mut open = producer.begin().await.expect("begun");
-    open.send("orders", ProducerRecord::value("")).await.expect("sent").await.expect("stored");
-    soon("a metric names the transaction", async {
-        loop {
-            let page = Page::of(&node).await;
-            if page
-                .series
-                .iter()
-                .any(|(_, labels, _)| labels.get("transactional_id").is_some_and(|id| id == "stuck"))
-            {
-                return page;
+fn page_with_old_transaction() -> Page {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        node.create("orders", 1).await;
+        let client = node.client(seeded(2));
+        let mut producer =
+            client.transactional_producer(TransactionConfig::new("stuck")).await.expect("a producer");
+        let mut open = producer.begin().await.expect("begun");
+        open.send("orders", ProducerRecord::value("")).await.expect("sent").await.expect("stored");
+        soon("a metric names the transaction", async {
+            loop {
+                let page = Page::parse(node.http("/metrics").await);
+                let mut ids = page.series.iter().filter_map(|(_, labels, _)| labels.get("transactional_id"));
+                if ids.any(|id| id == "stuck") {
+                    return page;
+                }
+                tokio::time::sleep(Duration::from_millis(500)).await;
             }
-            tokio::time::sleep(Duration::from_millis(500)).await;
-        }
+        })
+        .await
     })
-    .await
 }
 
 #[tokio::test]
@@ -269,7 +272,7 @@ async fn the_dashboard_and_the_alerts_use_only_existing_metrics() {
     let mut page = Page::of(&busy_node().await).await;
     // A node with certificates exposes one more metric.
     page.series.extend(Page::of(&SecureNode::start(&[]).await.node).await.series);
-    page.series.extend(page_with_old_transaction().await.series);
+    page.series.extend(tokio::task::spawn_blocking(page_with_old_transaction).await.expect("no panic").series);
     page.series.extend(page_with_backup().await.series);
     let mut labels: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (name, of, _) in &page.series {
