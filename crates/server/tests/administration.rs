@@ -6,12 +6,12 @@ use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use highwater_client::{
     Admin, Client, ClientError, ConsumerConfig, ProducerConfig, ProducerRecord, StartPosition,
 };
-use highwater_harness::{eventually, eventually_some, soon};
+use highwater_harness::{Stopwatch, eventually, eventually_some, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::plan_reassignment_request::Goal;
 use highwater_server::{Node, NodeConfig, NodeFailure};
@@ -231,7 +231,7 @@ async fn a_node_that_removes_itself_answers_the_call_before_it_stops() {
         let ends = async {
             let ends = soon("it learns that it was removed", leaving.node.failed()).await;
             assert!(matches!(ends, NodeFailure::ShutOut { .. }), "{ends}");
-            let stopping = Instant::now();
+            let stopping = Stopwatch::start();
             soon("it stops", leaving.stop()).await;
             stopping.elapsed()
         };

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use highwater_client::{Client, ProducerConfig, ProducerRecord};
-use highwater_harness::soon;
+use highwater_harness::{soon, timeout_without_stalls};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
@@ -17,7 +17,6 @@ use highwater_types::{NodeId, limits};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 use tonic::transport::Endpoint;
 
 use crate::support::clusters::leader;
@@ -128,10 +127,12 @@ async fn frozen_consumers_that_exhaust_the_memory_for_responses_are_evicted_for_
             let request = request.clone();
             frozen.spawn(async move { LogServiceClient::new(channel).fetch(request).await.is_err() });
         }
-        let first = timeout(patience, frozen.join_next()).await.expect("a frozen client is evicted");
+        let first =
+            timeout_without_stalls(patience, frozen.join_next()).await.expect("a frozen client is evicted");
         assert!(first.expect("there are some").expect("no panic"));
         assert!(node.node.broker().partitions().outbound().shortage().is_recent());
-        let answer = timeout(patience, log.fetch(request)).await.expect("in time").expect("answered");
+        let answer =
+            timeout_without_stalls(patience, log.fetch(request)).await.expect("in time").expect("answered");
         assert!(data(answer.into_inner().results.remove(0)).expect("records").next_offset > 0);
     }
 }

@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_harness::{eventually, soon};
+use highwater_harness::{eventually, soon, timeout_without_stalls};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_server::{LogService, LogServiceServer};
@@ -15,7 +15,6 @@ use highwater_server::NodeEnvironment;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 use tokio_stream::Pending;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint, Server};
@@ -144,7 +143,9 @@ async fn a_fetch_returns_the_records_of_the_leaders_that_answer() {
         ..v1::FetchRequest::default()
     };
     let mut log = scene.nodes[0].log().await;
-    let fetched = timeout(BEFORE_A_CALL_TIMES_OUT, log.fetch(request)).await.expect("no other holds it up");
+    let fetched = timeout_without_stalls(BEFORE_A_CALL_TIMES_OUT, log.fetch(request))
+        .await
+        .expect("no other holds it up");
     for result in fetched.expect("answered").into_inner().results {
         let partition = result.partition;
         match data(result) {
@@ -171,7 +172,9 @@ async fn a_subscription_starts_without_the_hung_leader_and_without_credit() {
     let subscribed = soon("it begins", log.subscribe(ReceiverStream::new(receiver))).await;
     let mut pushes = subscribed.expect("subscribed").into_inner();
     let mut next = async || {
-        let message = timeout(BEFORE_A_CALL_TIMES_OUT, pushes.message()).await.expect("no other holds it up");
+        let message = timeout_without_stalls(BEFORE_A_CALL_TIMES_OUT, pushes.message())
+            .await
+            .expect("no other holds it up");
         match message.expect("goes on").expect("a message").message.expect("always set") {
             v1::subscribe_response::Message::Push(push) => push,
             v1::subscribe_response::Message::Error(error) => panic!("{error:?}"),
@@ -218,7 +221,7 @@ async fn a_subscription_leaves_a_hung_leader_for_its_successor() {
         let transfer = v1::TransferLeaderRequest { topic, partition, to_node_id: 2, ..Default::default() };
         scene.nodes[1].admin().await.transfer_leader(transfer).await.expect("moved");
     }
-    timeout(BEFORE_A_CALL_TIMES_OUT, read(scene.hung.clone())).await.expect("it follows");
+    timeout_without_stalls(BEFORE_A_CALL_TIMES_OUT, read(scene.hung.clone())).await.expect("it follows");
     scene.end().await;
 }
 
@@ -284,12 +287,13 @@ async fn a_group_session_reads_from_the_leaders_that_answer() {
     let scene = Scene::begin().await;
     let group = group_within_reach(&scene).await;
     let session = Session::open(&scene.nodes[0], start(&group, &["orders"]));
-    let mut session = timeout(BEFORE_A_CALL_TIMES_OUT, session).await.expect("no other holds it up");
+    let mut session =
+        timeout_without_stalls(BEFORE_A_CALL_TIMES_OUT, session).await.expect("no other holds it up");
     let all = session.until("its records come", |session| {
         session.records.iter().map(|(partition, _, _)| *partition).collect::<BTreeSet<_>>()
             == scene.within_reach
     });
-    timeout(BEFORE_A_CALL_TIMES_OUT, all).await.expect("no other holds it up");
+    timeout_without_stalls(BEFORE_A_CALL_TIMES_OUT, all).await.expect("no other holds it up");
     session.commit_all().await;
     drop(session);
     scene.end().await;

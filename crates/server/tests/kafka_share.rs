@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use highwater_harness::soon;
+use highwater_harness::{soon, timeout_without_stalls};
 use highwater_kafka_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use highwater_kafka_wire::messages::share_group_describe::{
     ShareGroupDescribeRequest, ShareGroupDescribeResponse,
@@ -256,7 +256,7 @@ async fn a_record_comes_again_after_the_groups_own_lock_duration() {
     }
     let mut second = Member::join(&node, "b", "jobs").await;
     // With the default, the record would come again after 30 seconds.
-    let received = tokio::time::timeout(Duration::from_secs(25), second.receive()).await;
+    let received = timeout_without_stalls(Duration::from_secs(25), second.receive()).await;
     assert_eq!(received.expect("the lock expires"), [(0, 0, 2)]);
 }
 

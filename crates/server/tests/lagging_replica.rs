@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use highwater_client::Client;
-use highwater_harness::eventually;
+use highwater_harness::{Stopwatch, eventually};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
 use tempfile::TempDir;
-use tokio::time::Instant;
 
 use crate::support::clusters::leader;
 use crate::support::kafka_client::KafkaClient;
@@ -73,7 +72,7 @@ async fn a_lagging_replica_is_not_in_sync_and_is_not_throttled_once_the_majority
     assert!(!check.may_stop && orders.reason.contains(&format!("node {lagging}")), "{check:?}");
 
     drop(nodes.remove(1).stop().await);
-    let began = Instant::now();
+    let began = Stopwatch::start();
     append(&mut log, "orders", 0, b"needs the lagging replica").await;
     assert!(began.elapsed() < Duration::from_secs(60), "{:?}", began.elapsed());
     until_ready(&nodes[1]).await;

@@ -2,10 +2,10 @@
 //! compares the longest pause of another task with the time that a huge request takes. The ratio does not depend on the
 //! machine's speed.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_harness::soon;
+use highwater_harness::{Stopwatch, soon};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::list_offsets::{ListOffsetsRequest, ListOffsetsTopic};
 use highwater_proto::v1;
@@ -28,7 +28,7 @@ fn assert_worker_stays_free(request: impl AsyncFnOnce(&TestNode)) {
     let of_node = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
     let of_client = Builder::new_current_thread().enable_all().build().expect("a runtime");
     let node = of_node.block_on(start());
-    let (began, done) = (Instant::now(), CancellationToken::new());
+    let (began, done) = (Stopwatch::start(), CancellationToken::new());
     let pause = of_node.spawn(longest_pause(done.clone()));
     of_client.block_on(soon("the response", request(&node)));
     let took = began.elapsed();
@@ -40,7 +40,7 @@ fn assert_worker_stays_free(request: impl AsyncFnOnce(&TestNode)) {
 async fn longest_pause(done: CancellationToken) -> Duration {
     let mut longest = Duration::ZERO;
     while !done.is_cancelled() {
-        let before = Instant::now();
+        let before = Stopwatch::start();
         tokio::time::sleep(Duration::from_millis(1)).await;
         longest = longest.max(before.elapsed());
     }

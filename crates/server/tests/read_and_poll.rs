@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_consumer_groups::GroupName;
-use highwater_harness::soon;
+use highwater_harness::{Stopwatch, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
@@ -390,7 +390,7 @@ async fn a_member_rides_out_a_paused_node_that_is_its_coordinator_and_a_leader()
     let (confirm, confirmed) = oneshot::channel();
     pause.send(confirm).unwrap();
     confirmed.await.unwrap();
-    let began = Instant::now();
+    let began = Stopwatch::start();
     while seen.len() < 6 {
         seen.append(&mut member.next().await);
     }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_harness::soon;
+use highwater_harness::{soon, timeout_without_stalls};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
@@ -100,7 +100,7 @@ async fn a_node_on_a_frozen_file_system_gives_way_and_says_why() {
     soon("the segments exist", write_to(2)).await;
 
     writes.close();
-    let written = tokio::time::timeout(Duration::from_secs(15), write_to(3)).await;
+    let written = timeout_without_stalls(Duration::from_secs(15), write_to(3)).await;
     let (faults, metrics) = (frozen.node.broker().admin().faults(), frozen.http("/metrics").await.1);
     writes.open();
     written.expect("other nodes take over");

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use highwater_harness::{soon, until};
+use highwater_harness::{soon, timeout_without_stalls, until};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
 use highwater_proto::v1::transaction_service_client::TransactionServiceClient;
 use highwater_server::NodeConfig;
-use tokio::time::timeout;
 use tonic::Code;
 use tonic::transport::Endpoint;
 
@@ -210,7 +209,9 @@ async fn a_write_leaves_a_paused_leader_for_its_successor() {
             assert_ne!(error, TOKEN_USED);
         }
     };
-    timeout(Duration::from_secs(25), retried).await.expect("before the call to the paused node times out");
+    timeout_without_stalls(Duration::from_secs(25), retried)
+        .await
+        .expect("before the call to the paused node times out");
     assert_eq!(write(&nodes[1].node, &first).await.unwrap().offsets, [0]);
     assert_eq!(stored(node, 1).await, ["a", "b"]);
 }
