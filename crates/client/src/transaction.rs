@@ -59,8 +59,17 @@ pub struct TransactionalProducer {
     handle: TransactionHandle,
     /// An abort drops it, together with the records that it has not sent.
     records: Option<Producer>,
-    /// Whether the transaction of `handle` is to be committed. `None` while it has nothing to end.
-    commits: Option<bool>,
+    /// What the cluster has yet to confirm for the transaction of `handle`. An empty transaction needs no ending.
+    ending: Option<Ending>,
+}
+
+/// How a transaction ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    /// Holds from the first record or offset on, so that a transaction that is dropped takes no effect.
+    Abort,
+    /// The cluster may have got the commit, so only its answer can turn this into an abort.
+    Commit,
 }
 
 /// An open transaction. Dropping it aborts it, in the background. After any error, it can only be aborted.
@@ -79,7 +88,8 @@ impl TransactionalProducer {
                 reason: "a transactional producer needs idempotence",
             });
         }
-        let (config, calls) = (config.bounded(), Arc::new(CoordinatorClient::new(Arc::clone(&cluster))));
+        let config = config.bounded();
+        let calls = Arc::new(CoordinatorClient::new(Arc::clone(&cluster)));
         let request = InitTransactionsRequest {
             transactional_id,
             timeout_ms: timeout.as_millis().try_into().unwrap_or(u32::MAX),
@@ -90,7 +100,7 @@ impl TransactionalProducer {
         };
         let handle = calls.call_until(Instant::now() + config.delivery_timeout, call).await?.next;
         let handle = handle.ok_or_else(|| cluster.protocol("no first transaction"))?;
-        Ok(Self { cluster, calls, config, handle, records: None, commits: None })
+        Ok(Self { cluster, calls, config, handle, records: None, ending: None })
     }
 
     /// Begins a transaction. Calls the cluster only if the end of the previous one is not confirmed. Cancel-safe.
@@ -102,6 +112,7 @@ impl TransactionalProducer {
             if error.code() != Some(ErrorCode::TransactionAborted) {
                 return Err(error);
             }
+            // The cluster has refused the commit, so this call sends an abort.
             self.end().await?;
         }
         match &self.records {
@@ -117,24 +128,28 @@ impl TransactionalProducer {
         Ok(Transaction { producer: self, failure: None })
     }
 
+    /// Ends the transaction of `handle`, and moves on to the next one. After an error, the ending is still due.
     async fn end(&mut self) -> Result<(), ClientError> {
-        let Some(commit) = self.commits else { return Ok(()) };
-        let ended = self.end_call(commit).await;
+        let Some(ending) = self.ending else { return Ok(()) };
+        let ended = self.end_call(ending).await;
         if ended.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::TransactionAborted)) {
             // Only an abort tells the next epoch.
-            self.commits = Some(false);
+            self.ending = Some(Ending::Abort);
         }
-        (self.handle, self.commits) =
-            (ended?.ok_or_else(|| self.cluster.protocol("no next transaction"))?, None);
+        self.handle = ended?.ok_or_else(|| self.cluster.protocol("no next transaction"))?;
+        self.ending = None;
         Ok(())
     }
 
+    /// Returns a call that yields the next handle. It borrows nothing, because a dropped [`Transaction`] spawns it.
     fn end_call(
         &self,
-        commit: bool,
+        ending: Ending,
     ) -> impl Future<Output = Result<Option<TransactionHandle>, ClientError>> + use<> {
-        let (calls, deadline) = (Arc::clone(&self.calls), Instant::now() + self.config.delivery_timeout);
-        let request = EndTransactionRequest { transaction: Some(self.handle.clone()), commit };
+        let calls = Arc::clone(&self.calls);
+        let deadline = Instant::now() + self.config.delivery_timeout;
+        let request =
+            EndTransactionRequest { transaction: Some(self.handle.clone()), commit: ending == Ending::Commit };
         let call = move |server: Server| {
             let request = request.clone();
             async move { server.transactions().end_transaction(request).await }
@@ -155,7 +170,8 @@ impl Transaction<'_> {
     pub async fn send(&mut self, topic: &str, record: ProducerRecord) -> Result<Delivery, ClientError> {
         self.check()?;
         let sent = self.records().send(topic, record).await;
-        (self.producer.commits, self.failure) = (Some(false), sent.as_ref().err().cloned());
+        self.producer.ending = Some(Ending::Abort);
+        self.failure = sent.as_ref().err().cloned();
         sent
     }
 
@@ -169,8 +185,9 @@ impl Transaction<'_> {
     /// dropped, the transaction fails too.
     pub async fn send_offset(&mut self, consumer: &mut GroupConsumer) -> Result<(), ClientError> {
         self.check()?;
-        (self.producer.commits, self.failure) =
-            (Some(false), Some(ClientError::InvalidTransaction { reason: "`send_offset` was cancelled" }));
+        self.producer.ending = Some(Ending::Abort);
+        // This failure stays only if the future is dropped during the call.
+        self.failure = Some(ClientError::InvalidTransaction { reason: "`send_offset` was cancelled" });
         self.failure = consumer.committer().stage_last(self.producer.handle.clone()).await.err();
         self.check()
     }
@@ -190,7 +207,9 @@ impl Transaction<'_> {
             let _ = self.abort().await;
             return Err(ClientError::TransactionFailed(Box::new(error)));
         }
-        self.producer.commits = self.producer.commits.map(|_| true);
+        if self.producer.ending.is_some() {
+            self.producer.ending = Some(Ending::Commit);
+        }
         self.producer.end().await.map_err(|error| match error.code() {
             Some(ErrorCode::TransactionAborted) => ClientError::TransactionFailed(Box::new(error)),
             _ => ClientError::CommitUnknown(Box::new(error)),
@@ -218,10 +237,10 @@ impl Transaction<'_> {
 
 impl Drop for Transaction<'_> {
     fn drop(&mut self) {
-        if self.producer.commits == Some(false) {
+        if self.producer.ending == Some(Ending::Abort) {
             self.producer.records = None;
             if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-                runtime.spawn(self.producer.end_call(false));
+                runtime.spawn(self.producer.end_call(Ending::Abort));
             }
         }
     }
