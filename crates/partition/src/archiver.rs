@@ -50,6 +50,15 @@ pub struct ArchiverOptions {
     pub is_backed_up: bool,
 }
 
+/// What one step of an [`Archiver`] has done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepOutcome {
+    /// The manifest has changed, and another step may be due at once.
+    Advanced,
+    /// Nothing was due.
+    Idle,
+}
+
 impl Partition {
     /// Returns `None` unless this node serves the partition.
     pub fn archiver(&self, options: ArchiverOptions) -> Option<Archiver> {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use highwater_partition::{Archiver, PartitionError};
+use highwater_partition::{Archiver, PartitionError, StepOutcome};
 use highwater_types::dynamic_settings::CLEANER_MEMORY;
 use highwater_types::{ErrorCode, PartitionId};
 use tokio::time::{Instant, sleep};
@@ -35,7 +35,7 @@ impl Backups {
             let steps: Vec<_> = due.iter().map(Archiver::advance).collect();
             let concurrency = self.upload_concurrency(&due);
             let outcomes = stream::iter(steps).buffered(concurrency).collect().await;
-            if !self.note_round(Work::Upload, due, outcomes) {
+            if self.note_round(Work::Upload, due, outcomes) == StepOutcome::Idle {
                 sleep(every).await;
             }
         }
@@ -75,7 +75,7 @@ impl Backups {
                 let steps: Vec<_> = due.iter().map(Archiver::copy_borrowed).collect();
                 outcomes = stream::iter(steps).buffered(CONCURRENT_TRANSFERS).collect().await;
             }
-            if !self.note_round(Work::Copy, due, outcomes) {
+            if self.note_round(Work::Copy, due, outcomes) == StepOutcome::Idle {
                 sleep(every).await;
             }
         }
@@ -94,29 +94,29 @@ impl Backups {
                     outcomes.push(self.rewrite_once(archiver).await);
                 }
             }
-            if !self.note_round(Work::Rewrite, open, outcomes) {
+            if self.note_round(Work::Rewrite, open, outcomes) == StepOutcome::Idle {
                 sleep(every).await;
             }
         }
     }
 
-    async fn rewrite_once(&self, archiver: &Archiver) -> Result<bool, PartitionError> {
+    async fn rewrite_once(&self, archiver: &Archiver) -> Result<StepOutcome, PartitionError> {
         let memory = self.cluster.settings().number_on(self.cluster.node(), &CLEANER_MEMORY);
         let memory = usize::try_from(memory).unwrap_or(usize::MAX);
         let mut hash_key = [0; 16];
         self.random.fill(&mut hash_key);
-        let has_compacted = archiver.compact(memory, hash_key).await?;
-        let has_merged = archiver.merge_small().await?;
-        Ok(has_compacted || has_merged)
+        let compaction = archiver.compact(memory, hash_key).await?;
+        let merge = archiver.merge_small().await?;
+        Ok(if compaction == StepOutcome::Idle { merge } else { compaction })
     }
 
-    /// Returns whether any partition has advanced.
+    /// A round with only failures counts as idle, so that its task pauses before it tries again.
     fn note_round(
         &self,
         work: Work,
         archivers: Vec<Archiver>,
-        outcomes: Vec<Result<bool, PartitionError>>,
-    ) -> bool {
+        outcomes: Vec<Result<StepOutcome, PartitionError>>,
+    ) -> StepOutcome {
         let failed = archivers.iter().zip(&outcomes).find_map(|(archiver, outcome)| match outcome {
             Err(error) if !passes_by_itself(error) => {
                 Some(self.describe_failure(archiver.partition().id(), error))
@@ -124,7 +124,7 @@ impl Backups {
             _ => None,
         });
         self.note(work, failed);
-        outcomes.contains(&Ok(true))
+        if outcomes.contains(&Ok(StepOutcome::Advanced)) { StepOutcome::Advanced } else { StepOutcome::Idle }
     }
 
     pub(super) fn describe_failure(&self, id: PartitionId, error: &PartitionError) -> String {

@@ -11,7 +11,7 @@ use highwater_storage::disk::blocking;
 use highwater_storage::history::{ABORTED_MAX, KeyMap};
 use highwater_types::Offset;
 
-use super::Archiver;
+use super::{Archiver, StepOutcome};
 use crate::PartitionError;
 
 /// Bounds the records that a scan has in memory.
@@ -25,8 +25,12 @@ struct Filter {
 }
 
 impl Archiver {
-    /// Runs one pass if the objects are behind the goals of compaction. Returns whether they were. `hash_key` must be random.
-    pub async fn compact(&self, map_bytes_max: usize, hash_key: [u8; 16]) -> Result<bool, PartitionError> {
+    /// Runs one pass if the objects are behind the goals of compaction. `hash_key` must be random.
+    pub async fn compact(
+        &self,
+        map_bytes_max: usize,
+        hash_key: [u8; 16],
+    ) -> Result<StepOutcome, PartitionError> {
         let manifest = self.manifest();
         let goals = self.partition.compaction_goals();
         let bounds = manifest.bounds;
@@ -38,7 +42,7 @@ impl Archiver {
         let is_due =
             bounds.is_open && (has_new_keys || manifest.has_tombstones(&(Offset::ZERO..drop_tombstones_below)));
         if !is_due {
-            return Ok(false);
+            return Ok(StepOutcome::Idle);
         }
         let end = if has_new_keys { goals.clean_below } else { bounds.clean_below };
         let start = bounds.clean_below.max(bounds.first).min(end);
@@ -47,7 +51,7 @@ impl Archiver {
         let filter =
             self.map_keys(bounds.generation, Filter { map, transactions, drop_tombstones_below }).await?;
         self.rewrite_objects(bounds.generation, Arc::new(filter)).await?;
-        Ok(true)
+        Ok(StepOutcome::Advanced)
     }
 
     /// Commits each object by itself, so that uploads and restore points get their turns in between.

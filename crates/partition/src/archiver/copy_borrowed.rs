@@ -2,7 +2,7 @@
 
 use highwater_archive::{Manifest, ObjectKey, ObjectRecord, Owner, total_bytes};
 
-use super::{Archiver, OBJECTS_PER_STEP_MAX};
+use super::{Archiver, OBJECTS_PER_STEP_MAX, StepOutcome};
 use crate::PartitionError;
 
 impl Archiver {
@@ -11,8 +11,8 @@ impl Archiver {
         total_bytes(self.borrowed(&self.manifest()))
     }
 
-    /// Copies some borrowed objects into the partition's own folder. Returns whether there were any.
-    pub async fn copy_borrowed(&self) -> Result<bool, PartitionError> {
+    /// Copies some borrowed objects into the partition's own folder.
+    pub async fn copy_borrowed(&self) -> Result<StepOutcome, PartitionError> {
         let _turn = self.state().turn.lock().await;
         let manifest = self.manifest();
         let archive = self.partition.archive()?;
@@ -30,10 +30,10 @@ impl Archiver {
             change.removed.push(object.base_offset());
         }
         if change.added.is_empty() {
-            return Ok(false);
+            return Ok(StepOutcome::Idle);
         }
         self.commit(change).await?;
-        Ok(true)
+        Ok(StepOutcome::Advanced)
     }
 
     fn borrowed<'a>(&self, manifest: &'a Manifest) -> Vec<&'a ObjectRecord> {

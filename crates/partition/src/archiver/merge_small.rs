@@ -4,21 +4,23 @@ use highwater_archive::{ObjectRecord, ObjectWriter, Owner};
 use highwater_records::{Batch, RecordsError};
 use highwater_storage::disk::blocking;
 
-use super::{Archiver, OBJECTS_PER_STEP_MAX, is_worth_merging};
+use super::{Archiver, OBJECTS_PER_STEP_MAX, StepOutcome, is_worth_merging};
 use crate::PartitionError;
 
 /// A merge keeps the oldest records of a run for up to this part of `retention.ms` longer.
 const MERGED_AGE_ONE_IN: i64 = 8;
 
 impl Archiver {
-    /// Merges one run of small objects. Returns whether there was one.
-    pub async fn merge_small(&self) -> Result<bool, PartitionError> {
+    /// Merges one run of small objects, if there is one.
+    pub async fn merge_small(&self) -> Result<StepOutcome, PartitionError> {
         let _turn = self.state().turn.lock().await;
         let manifest = self.manifest();
         // No object may have both cold and local records.
         let cold = manifest.objects_in(manifest.bounds.cold());
         let local = manifest.objects_from(manifest.bounds.local_start);
-        let Some(run) = self.mergeable(cold).or_else(|| self.mergeable(local)) else { return Ok(false) };
+        let Some(run) = self.mergeable(cold).or_else(|| self.mergeable(local)) else {
+            return Ok(StepOutcome::Idle);
+        };
         let mut change = manifest.next_change();
         let mut batches = Vec::new();
         for object in run {
@@ -28,7 +30,7 @@ impl Archiver {
         let merged = blocking(self.partition.log().disk(), move || merge(batches)).await?;
         change.added.extend(self.put(Owner::Manifest(change.version), merged).await?);
         self.commit(change).await?;
-        Ok(true)
+        Ok(StepOutcome::Advanced)
     }
 
     fn mergeable<'a>(&self, objects: &'a [ObjectRecord]) -> Option<&'a [ObjectRecord]> {

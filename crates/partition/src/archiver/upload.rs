@@ -8,7 +8,7 @@ use highwater_records::{Batch, RecordsError, split_compacted_batches};
 use highwater_storage::disk::blocking;
 use highwater_types::Offset;
 
-use super::Archiver;
+use super::{Archiver, StepOutcome};
 use crate::PartitionError;
 use crate::raft_replica::read_failed;
 
@@ -71,8 +71,8 @@ impl Archiver {
         !self.wants_uploads(&manifest) && manifest.bounds.cold().is_empty()
     }
 
-    /// Uploads at most one object, or moves the manifest's bounds. Returns whether anything was due.
-    pub async fn advance(&self) -> Result<bool, PartitionError> {
+    /// Uploads at most one object, or moves the manifest's bounds.
+    pub async fn advance(&self) -> Result<StepOutcome, PartitionError> {
         let _turn = self.state().turn.lock().await;
         self.advance_in_turn().await
     }
@@ -99,16 +99,16 @@ impl Archiver {
         Ok(())
     }
 
-    pub(super) async fn advance_in_turn(&self) -> Result<bool, PartitionError> {
+    pub(super) async fn advance_in_turn(&self) -> Result<StepOutcome, PartitionError> {
         let manifest = self.manifest();
-        let Some(Step { mut change, upload }) = self.next_step(&manifest) else { return Ok(false) };
+        let Some(Step { mut change, upload }) = self.next_step(&manifest) else { return Ok(StepOutcome::Idle) };
         // The records of these objects are about to leave the nodes (B2).
         for object in manifest.objects_in(self.partition.replicated_start()..change.bounds.local_start) {
             match self.partition.archive()?.check(object).await {
                 Err(error) if error.lost_object().is_some() => {
                     tracing::warn!(partition = %self.partition.id(), %error, "the local records are uploaded again");
                     self.start_over_in_turn().await?;
-                    return Ok(true);
+                    return Ok(StepOutcome::Advanced);
                 }
                 checked => checked?,
             }
@@ -117,7 +117,7 @@ impl Archiver {
             self.upload_object(offsets, &mut change).await?;
         }
         self.commit(change).await?;
-        Ok(true)
+        Ok(StepOutcome::Advanced)
     }
 
     /// Uploads one object from the start of `offsets`, and adds it to the change.
