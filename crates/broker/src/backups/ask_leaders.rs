@@ -49,7 +49,8 @@ impl Backups {
                 }
                 done.extend(by_id(answer.done));
             }
-            if self.is_gathered(&mut open, &done, advanced_at)? {
+            self.keep_awaited(&mut open, &done)?;
+            if is_gathered(&open, advanced_at) {
                 return Ok(done);
             }
             sleep(RETRY_PAUSE).await;
@@ -67,13 +68,13 @@ impl Backups {
         loop {
             let answers = self.ask_leaders(Step::Capture(draft.number), &progress.open).await;
             let failure = progress.note_round(answers, draft);
-            let is_gathered = self.is_gathered(&mut progress.open, &progress.done, progress.answered_at);
-            if matches!(is_gathered, Ok(true)) {
+            let leadership = self.keep_awaited(&mut progress.open, &progress.done);
+            if leadership.is_ok() && is_gathered(&progress.open, progress.answered_at) {
                 return Ok((!progress.is_overtaken).then_some(progress.done));
             }
             // A deposed leader saves the draft too, so that the next one can use the uploads.
             self.save_draft(draft).await;
-            is_gathered?;
+            leadership?;
             if self.must_start_over() || !self.cluster.settings().is_backup_enabled() {
                 return Err(unavailable("it is no longer wanted"));
             }
@@ -91,20 +92,15 @@ impl Backups {
         }
     }
 
-    /// Removes the partitions that need not be asked again. Returns whether no further answer can be expected.
-    fn is_gathered(
-        &self,
-        open: &mut Entries,
-        done: &Entries,
-        answered_at: Instant,
-    ) -> Result<bool, BrokerError> {
+    /// Removes the partitions that need not be asked again. Fails unless this node still leads the metadata.
+    fn keep_awaited(&self, open: &mut Entries, done: &Entries) -> Result<(), BrokerError> {
         let image = self.cluster.image();
         open.retain(|id, _| !done.contains_key(id) && image.partition(*id).is_some());
         // A node that is cut off would write a point without the others.
         if !self.cluster.metadata_group().status().is_leader || (!open.is_empty() && !self.leads_metadata()) {
             return Err(unavailable("this node no longer leads the metadata"));
         }
-        Ok(open.is_empty() || answered_at.elapsed() >= ANSWER_WAIT)
+        Ok(())
     }
 
     async fn ask_leaders(&self, step: Step, open: &Entries) -> Vec<(NodeId, StepAnswer)> {
@@ -174,6 +170,11 @@ impl Progress {
         self.was_answered = is_answered;
         failure
     }
+}
+
+/// Returns whether no further answer can be expected.
+fn is_gathered(open: &Entries, answered_at: Instant) -> bool {
+    open.is_empty() || answered_at.elapsed() >= ANSWER_WAIT
 }
 
 pub(super) fn by_id(entries: Vec<PartitionEntry>) -> impl Iterator<Item = (PartitionId, PartitionEntry)> {

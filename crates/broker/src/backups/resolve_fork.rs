@@ -114,7 +114,7 @@ pub(super) async fn require_one_history(
 ) -> Result<(), BrokerError> {
     let numbered: Vec<_> = points.iter().copied().filter(|point| Some(point.number) == choice.number).collect();
     let is_exact = numbered.len() == 1 || (choice.number.is_some() && choice.until == Some(chosen.at));
-    if is_exact || !is_forked(archive, points, chosen).await? {
+    if is_exact || inspect_folder(archive, points, chosen).await? == Folder::Own {
         return Ok(());
     }
     let mut message =
@@ -128,14 +128,15 @@ pub(super) async fn require_one_history(
     Err(BrokerError::invalid_request(message))
 }
 
-async fn is_forked(
+/// Looks for a fork without the stamps, because only the metadata of the cluster that took `chosen` could judge them.
+async fn inspect_folder(
     archive: &Arc<Archive>,
     points: &[RestorePointId],
     chosen: RestorePointId,
-) -> Result<bool, ArchiveError> {
+) -> Result<Folder, ArchiveError> {
     match archive.get(&key_of_fork(chosen.cluster), None).await {
         Err(ArchiveError::Missing { .. }) => {}
-        found => return found.map(|_| true),
+        found => return found.map(|_| Folder::Forked),
     }
     // Builds without stamps reported no fork. Within one history, all attempts at a number have the same predecessor.
     let mut contested = by_falling_number(points);
@@ -143,10 +144,10 @@ async fn is_forked(
     contested.truncate(BRANCHES_MAX);
     for siblings in contested {
         if predecessors(archive, siblings).await?.len() > 1 {
-            return Ok(true);
+            return Ok(Folder::Forked);
         }
     }
-    Ok(false)
+    Ok(Folder::Own)
 }
 
 /// Returns the points that have no successor, highest first. An attempt that was never recorded is one too.
