@@ -93,8 +93,17 @@ pub struct StepAnswer {
 pub struct PointRequest {
     /// The point must begin at this time or later, by the metadata leader's clock. `None` stands for now.
     pub since: Option<TimestampMs>,
-    /// Whether to claim the bucket again, and upload all records that the nodes have.
-    pub is_full: bool,
+    /// Whether the point may use earlier uploads.
+    pub kind: PointKind,
+}
+
+/// What a restore point uploads. The greater kind also serves a request for the lesser one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PointKind {
+    /// Uploads only the records that the bucket lacks.
+    Incremental,
+    /// Claims the bucket again, and uploads all records that the nodes have.
+    Full,
 }
 
 /// Asks a node whether its replicas have all restored records.

@@ -31,7 +31,8 @@ pub use archive::{Archive, Listing, Transfers};
 pub use bucket::{Bucket, BucketError};
 pub use cache::Download;
 pub use calls::{
-    Answer, BucketReport, Call, PointRequest, ReturnCall, ReturnedPartition, Step, StepAnswer, StepCall,
+    Answer, BucketReport, Call, PointKind, PointRequest, ReturnCall, ReturnedPartition, Step, StepAnswer,
+    StepCall,
 };
 pub use error::ArchiveError;
 pub use garbage::Roots;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_archive::{
-    Answer as _, Bounds, Call, Generation, ManifestChange, ManifestVersion, PointRequest, ReturnCall, Step,
-    StepAnswer, StepCall,
+    Answer as _, Bounds, Call, Generation, ManifestChange, ManifestVersion, PointKind, PointRequest,
+    ReturnCall, Step, StepAnswer, StepCall,
 };
 use highwater_types::{MetadataVersion, Offset, PointNumber, TimestampMs};
 
@@ -18,7 +18,7 @@ fn calls_have_their_released_bytes() {
         (step(Step::Pause(Duration::from_millis(500))), b"\x0a\x07\x08\x05\x18\x07\x28\xf4\x03"),
         (step(Step::Capture(PointNumber(3))), b"\x0a\x06\x08\x04\x10\x03\x18\x07"),
         (Call::Report, b"\x12\x00"),
-        (Call::WantPoint(PointRequest { since: None, is_full: true }), b"\x1a\x02\x10\x01"),
+        (Call::WantPoint(PointRequest { since: None, kind: PointKind::Full }), b"\x1a\x02\x10\x01"),
         (Call::ConfirmReturn(confirm), b"\xa2\x01\x04\x10\x07\x18\x01"),
     ];
     for (call, bytes) in calls {

@@ -48,11 +48,11 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-pub use highwater_archive::BucketReport;
+pub use highwater_archive::{BucketReport, PointKind};
 
 pub use self::choose_point::PointChoice;
 pub use self::cluster_names::SavedCluster;
-pub use self::restore::{RestoreTopic, Restored};
+pub use self::restore::{RestoreMode, RestoreTopic, Restored};
 pub use self::status::BackupStatus;
 pub use self::verify::Verified;
 use crate::cluster::Cluster;

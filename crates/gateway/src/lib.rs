@@ -44,10 +44,10 @@ pub use highwater_broker::{
     KafkaListener, LeaderHint, ListTopics, MetadataQuorum, MetadataReplica, MovingPartition, NewOffset,
     NodeDescription, NodeMode, NodeStatus, OffsetLookup, OffsetQuery, OffsetReader, OutboundBudget,
     OutboundBytes, PartitionDescription, PartitionProblem, PartitionRef, PendingProduce, PlannedMove,
-    PlannedReassignment, PointChoice, PreferredElection, ProduceData, Produced, QueueError, ReassignmentGoal,
-    ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize, ReplyMailbox, RestoreTopic,
-    Restored, SettingChanges, SettingsRecords, SettingsScope, ShareProgress, StartAt, StopCheck,
-    StuckPartition, Submission, TopicDescription, TopicRef, TopicSummary,
+    PlannedReassignment, PointChoice, PointKind, PreferredElection, ProduceData, Produced, QueueError,
+    ReassignmentGoal, ReassignmentPlan, ReassignmentProgress, RemoveNode, ReplicaRole, ReplicaSize,
+    ReplyMailbox, RestoreMode, RestoreTopic, Restored, SettingChanges, SettingsRecords, SettingsScope,
+    ShareProgress, StartAt, StopCheck, StuckPartition, Submission, TopicDescription, TopicRef, TopicSummary,
 };
 pub use local_partitions::{FetchTurn, PartitionRead, PartitionWriter, TopicWriter};
 pub use message_limit::MessageLimit;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use highwater_gateway::convert::broker_error::status;
-use highwater_gateway::{BackupStatus, PointChoice, RestoreTopic, Restored, to};
+use highwater_gateway::{BackupStatus, PointChoice, PointKind, RestoreMode, RestoreTopic, Restored, to};
 use highwater_proto::v1;
 use highwater_proto::v1::backup_service_server::BackupService;
 use highwater_types::{Gather as _, PointNumber, RestorePointId, TimestampMs};
@@ -24,8 +24,9 @@ impl BackupService for Api {
             grant.take_over().await.map_err(status)?;
             return Ok(Response::new(v1::CreateRestorePointResponse::default()));
         }
+        let kind = if request.is_full { PointKind::Full } else { PointKind::Incremental };
         let (since, taken) =
-            grant.create_point(request.since_ms.map(TimestampMs), request.is_full).await.map_err(status)?;
+            grant.create_point(request.since_ms.map(TimestampMs), kind).await.map_err(status)?;
         let status = grant.backup_status().await.map(backup_status);
         let taken = taken.map(|id| point(id, &grant.own_name()));
         Ok(Response::new(v1::CreateRestorePointResponse { since_ms: since.0, point: taken, status }))
@@ -71,8 +72,8 @@ impl BackupService for Api {
         let session = self.session(&request);
         let (grant, request) =
             (session.grant(to::AlterCluster, "RestoreCluster").map_err(status)?, request.into_inner());
-        let restored =
-            grant.restore_cluster(choice(request.choice), request.validate_only).await.map_err(status)?;
+        let mode = if request.validate_only { RestoreMode::ValidateOnly } else { RestoreMode::Apply };
+        let restored = grant.restore_cluster(choice(request.choice), mode).await.map_err(status)?;
         Ok(Response::new(v1::RestoreClusterResponse { restore: Some(restore(&restored)) }))
     }
 

@@ -7,7 +7,7 @@ use highwater_types::{MetadataVersion, PointNumber, RaftIndex, RestorePointId, T
 use prost::{Enumeration, Message, Oneof};
 
 use super::{PartitionEntry, decode, read_entries, read_partition, write_entries, write_partition};
-use crate::{FormatError, StepAnswer};
+use crate::{FormatError, PointKind, StepAnswer};
 
 #[derive(Clone, PartialEq, Message)]
 struct Call {
@@ -138,7 +138,7 @@ impl crate::Call {
             Self::Report => Action::Report(()),
             Self::WantPoint(request) => Action::WantPoint(PointRequest {
                 since_ms: request.since.map_or(0, |since| since.0),
-                is_full: request.is_full,
+                is_full: request.kind == PointKind::Full,
             }),
             Self::RestoreCluster(point) => Action::RestoreCluster(point.to_string()),
             Self::ConfirmReturn(call) => Action::ConfirmReturn(ReturnCall {
@@ -161,7 +161,8 @@ impl crate::Call {
             Action::Report(()) => Self::Report,
             Action::WantPoint(PointRequest { since_ms, is_full }) => {
                 let since = (since_ms != 0).then_some(TimestampMs(since_ms));
-                Self::WantPoint(crate::PointRequest { since, is_full })
+                let kind = if is_full { PointKind::Full } else { PointKind::Incremental };
+                Self::WantPoint(crate::PointRequest { since, kind })
             }
             Action::RestoreCluster(key) => {
                 Self::RestoreCluster(RestorePointId::parse(&key).ok_or(FormatError::Part("name"))?)

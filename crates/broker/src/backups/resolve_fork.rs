@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_archive::{Archive, ArchiveError, Call, PointRequest, total_bytes};
+use highwater_archive::{Archive, ArchiveError, Call, PointKind, PointRequest, total_bytes};
 use highwater_controller::BackupRecords;
 use highwater_types::{RestorePointId, TimestampMs};
 use tokio::time::{Instant, sleep};
@@ -44,7 +44,7 @@ impl Backups {
 
     async fn delete_other_points(&self, archive: &Arc<Archive>) -> Result<(), BrokerError> {
         // With a later point of its own, no point of another history can pass for this one's next.
-        let request = PointRequest { since: None, is_full: false };
+        let request = PointRequest { since: None, kind: PointKind::Incremental };
         let since: TimestampMs = self.call_metadata_leader(Call::WantPoint(request)).await?;
         let is_taken = || self.cluster.image().backup().newest.is_some_and(|newest| newest.at >= since);
         let deadline = Instant::now() + POINT_WAIT;

@@ -30,6 +30,15 @@ pub struct RestoreTopic {
     pub configs: ConfigOverrides,
 }
 
+/// Whether the restore of a cluster takes effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RestoreMode {
+    /// Checks that the cluster could be restored, and changes nothing.
+    ValidateOnly,
+    /// Restores the cluster.
+    Apply,
+}
+
 /// What a restore brings back.
 #[derive(Debug, Clone)]
 pub struct Restored {
@@ -73,7 +82,7 @@ impl Backups {
     pub fn restore_cluster(
         &self,
         mut choice: PointChoice,
-        validate_only: bool,
+        mode: RestoreMode,
     ) -> BoxFuture<'_, Result<Restored, BrokerError>> {
         Box::pin(async move {
             self.cluster.refresh().await?;
@@ -93,7 +102,7 @@ impl Backups {
                     return Err(torn(id, last_consistent));
                 }
                 self.plan(&saved, id)?;
-                if !validate_only {
+                if mode == RestoreMode::Apply {
                     let version: MetadataVersion = self.call_metadata_leader(Call::RestoreCluster(id)).await?;
                     self.wait_for_metadata(version).await?;
                 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_archive::{Call, PointRequest};
+use highwater_archive::{Call, PointKind, PointRequest};
 use highwater_controller::{ClaimId, MetadataImage};
 use highwater_types::dynamic_settings::BACKUP_INTERVAL;
 use highwater_types::{RestorePointId, TimestampMs};
@@ -17,7 +17,7 @@ use crate::error::BrokerError;
 /// A point that an operator waits for. Of two, the greater one serves both.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct WantedPoint {
-    pub(super) is_full: bool,
+    pub(super) kind: PointKind,
     /// The earliest time that the point may have, by the metadata leader's clock.
     pub(super) since: TimestampMs,
 }
@@ -27,42 +27,44 @@ impl WantedPoint {
     /// metadata sees that the partitions have dropped their objects, and keeps the new ones.
     pub(super) fn new_claim(self, current: Option<ClaimId>) -> Option<ClaimId> {
         let claim = ClaimId(self.since.0.unsigned_abs());
-        (self.is_full && current != Some(claim)).then_some(claim)
+        (self.kind == PointKind::Full && current != Some(claim)).then_some(claim)
     }
 
     fn exists(self, image: &MetadataImage) -> bool {
         let records = image.backup();
-        let at = if self.is_full { records.full_at } else { records.newest.map(|newest| newest.at) };
+        let at = match self.kind {
+            PointKind::Incremental => records.newest.map(|newest| newest.at),
+            PointKind::Full => records.full_at,
+        };
         at >= Some(self.since)
     }
 }
 
 impl Backups {
     /// Asks for a point that begins at `since` or later, by default now. Returns that time, and the point if it exists already.
-    /// A full point claims the bucket again, and uploads all records that the nodes have.
     ///
     /// # Errors
     /// Returns an error if backup is off, or the metadata has no leader.
     pub fn create_point(
         &self,
         since: Option<TimestampMs>,
-        is_full: bool,
+        kind: PointKind,
     ) -> BoxFuture<'_, Result<(TimestampMs, Option<RestorePointId>), BrokerError>> {
         Box::pin(async move {
             self.require_bucket()?;
             self.cluster.refresh().await?;
             let image = self.cluster.image();
             // A cluster with only tiered topics needs a full point too, after it has lost its bucket.
-            let renews_claim = is_full && image.backup().claim.is_some();
+            let renews_claim = kind == PointKind::Full && image.backup().claim.is_some();
             if !image.settings().is_backup_enabled() && !renews_claim {
                 return Err(BrokerError::invalid_request(
                     "backup is off: `highwater cluster set backup.enable=true` turns it on",
                 ));
             }
             // Between nodes, the time 0 stands for now.
-            let request = PointRequest { since: since.filter(|since| *since != TimestampMs(0)), is_full };
+            let request = PointRequest { since: since.filter(|since| *since != TimestampMs(0)), kind };
             let since: TimestampMs = self.call_metadata_leader(Call::WantPoint(request)).await?;
-            let exists = WantedPoint { is_full, since }.exists(&image);
+            let exists = WantedPoint { kind, since }.exists(&image);
             Ok((since, if exists { image.backup().newest } else { None }))
         })
     }
@@ -70,7 +72,7 @@ impl Backups {
     /// Returns the earliest time that the point will have.
     pub(super) fn want_point(&self, request: PointRequest) -> TimestampMs {
         let since = request.since.unwrap_or_else(|| self.time_after_newest_point());
-        let wanted = WantedPoint { is_full: request.is_full, since };
+        let wanted = WantedPoint { kind: request.kind, since };
         let mut known = self.wanted.lock();
         let image = self.cluster.image();
         // A lesser request does not replace one that is under way. Its caller repeats the call.

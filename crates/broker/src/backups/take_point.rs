@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_archive::{PartitionEntry, RestorePoint, Step};
+use highwater_archive::{PartitionEntry, PointKind, RestorePoint, Step};
 use highwater_controller::{BackupChange, ClaimId, FeatureLevel, MetadataImage, PartitionPhase, codec};
 use highwater_transactions::TransactionFilter;
 use highwater_types::topic_name::GROUPS_TOPIC;
@@ -41,7 +41,7 @@ impl Backups {
         let before = self.cluster.image();
         let number = before.backup().next_number();
         let is_restorable = before.settings().is_backup_enabled();
-        let is_full = wanted.is_some_and(|wanted| wanted.is_full);
+        let is_full = wanted.is_some_and(|wanted| wanted.kind == PointKind::Full);
         let mut previous = self.previous_point(before.backup().newest).await?;
         if is_full && let Some(previous) = &mut previous {
             // A full point must not use the objects of an earlier one.

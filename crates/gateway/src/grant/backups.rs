@@ -1,7 +1,8 @@
 //! What a client may do with backups. A restore can reveal any record and create any user, so it needs the highest right.
 
 use highwater_broker::{
-    BackupStatus, BrokerError, PointChoice, RestoreTopic, Restored, SavedCluster, Verified,
+    BackupStatus, BrokerError, PointChoice, PointKind, RestoreMode, RestoreTopic, Restored, SavedCluster,
+    Verified,
 };
 use highwater_types::{RestorePointId, TimestampMs};
 
@@ -21,10 +22,10 @@ impl<'a> Grant<'a, to::AlterCluster> {
         async fn backup_status() -> Option<BackupStatus>;
         fn own_name() -> String;
         async fn take_over() -> Result<(), BrokerError>;
-        async fn create_point(since: Option<TimestampMs>, is_full: bool)
+        async fn create_point(since: Option<TimestampMs>, kind: PointKind)
             -> Result<(TimestampMs, Option<RestorePointId>), BrokerError>;
         async fn verify(choice: PointChoice, skipped: usize) -> Result<Verified, BrokerError>;
-        async fn restore_cluster(choice: PointChoice, validate_only: bool) -> Result<Restored, BrokerError>;
+        async fn restore_cluster(choice: PointChoice, mode: RestoreMode) -> Result<Restored, BrokerError>;
         async fn restore_topic(request: RestoreTopic) -> Result<Restored, BrokerError>;
     }
 }
