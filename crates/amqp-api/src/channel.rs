@@ -12,7 +12,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_amqp_wire::methods::{BasicQosOk, ChannelCloseOk, ChannelFlowOk, ConfirmSelectOk};
+use highwater_amqp_wire::methods::{
+    BasicQosOk, BasicRecoverOk, ChannelCloseOk, ChannelFlowOk, ConfirmSelectOk,
+};
 use highwater_amqp_wire::{ChannelNumber, Command, Method, ReplyCode};
 use highwater_gateway::quotas::Counted;
 use highwater_queues::blocking::Blocking;
@@ -98,7 +100,7 @@ impl Channel {
         let is_closed_by_client = matches!(ended, Ok(true));
         self.leave_queues(is_closed_by_client).await;
         if is_closed_by_client {
-            self.reply(false, ChannelCloseOk {});
+            self.reply(ChannelCloseOk {});
         }
         let Err(exception) = ended else { return };
         if exception.code.closes_connection() {
@@ -111,7 +113,7 @@ impl Channel {
             while let Some(ReceivedCommand { command, .. }) = commands.recv().await {
                 // The client closed the channel at the same time.
                 if matches!(command.method, Method::ChannelClose(_)) {
-                    self.reply(false, ChannelCloseOk {});
+                    self.reply(ChannelCloseOk {});
                 }
             }
         }
@@ -218,14 +220,17 @@ impl Channel {
                 let settlement = Settlement::rejected(reject.requeue);
                 self.acknowledge(reject.delivery_tag, false, settlement).await?;
             }
-            Method::BasicRecover(recover) => self.recover(recover.requeue, true).await?,
-            Method::BasicRecoverAsync(recover) => self.recover(recover.requeue, false).await?,
+            Method::BasicRecover(recover) => {
+                self.recover(recover.requeue).await?;
+                self.reply(BasicRecoverOk {});
+            }
+            Method::BasicRecoverAsync(recover) => self.recover(recover.requeue).await?,
             Method::BasicQos(qos) => {
                 if qos.prefetch_size != 0 {
                     return Err(Exception::not_implemented("a prefetch_size other than 0"));
                 }
                 self.consumers.set_prefetch(qos.prefetch_count, qos.global);
-                self.reply(false, BasicQosOk {});
+                self.reply(BasicQosOk {});
             }
             Method::BasicConsume(consume) => self.consume(consume).await?,
             Method::BasicCancel(cancel) => self.cancel(&cancel).await,
@@ -239,10 +244,10 @@ impl Channel {
                     return Err(Exception::new(ReplyCode::PreconditionFailed, reason));
                 }
                 self.publishing.confirm();
-                self.reply(select.nowait, ConfirmSelectOk {});
+                self.reply_unless(select.nowait, ConfirmSelectOk {});
             }
             Method::ChannelFlow(flow) if flow.active => {
-                self.reply(false, ChannelFlowOk { active: true });
+                self.reply(ChannelFlowOk { active: true });
             }
             Method::ChannelFlow(_) => return Err(Exception::not_implemented("channel.flow with active=false")),
             Method::ChannelClose(_) => {
@@ -274,10 +279,14 @@ impl Channel {
         Ok(())
     }
 
-    /// Replies to a method, unless the client has set `nowait`.
-    fn reply(&self, nowait: bool, method: impl Into<Method>) {
+    fn reply(&self, method: impl Into<Method>) {
+        self.context.outbox.method(self.context.number, method);
+    }
+
+    /// Replies to a method in which the client can decline the reply.
+    fn reply_unless(&self, nowait: bool, method: impl Into<Method>) {
         if !nowait {
-            self.context.outbox.method(self.context.number, method);
+            self.reply(method);
         }
     }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_amqp_wire::ReplyCode;
-use highwater_amqp_wire::methods::BasicRecoverOk;
 use highwater_queues::message::{PublishedMessage, set_delivery_count};
 use highwater_queues::{Held, Rejectable};
 
@@ -115,14 +114,13 @@ impl Channel {
     }
 
     /// Returns all unacknowledged messages to their queues.
-    pub(super) async fn recover(&mut self, requeue: bool, is_answered: bool) -> Result<(), Exception> {
+    pub(super) async fn recover(&mut self, requeue: bool) -> Result<(), Exception> {
         if !requeue {
             return Err(Exception::not_implemented("basic.recover with requeue=false"));
         }
         for (_, delivered) in self.unacknowledged.take(0, true)? {
             self.settle(delivered, Settlement::Requeue).await?;
         }
-        self.reply(!is_answered, BasicRecoverOk {});
         Ok(())
     }
 }

@@ -149,7 +149,7 @@ impl Channel {
             reads_ahead: grant.queue().properties.options.priority_max.is_none(),
         };
         let consumer = self.join_queue(&queues, &grant, options).await?;
-        self.reply(consume.nowait, BasicConsumeOk { consumer_tag: tag.clone() });
+        self.reply_unless(consume.nowait, BasicConsumeOk { consumer_tag: tag.clone() });
         let consumer =
             ChannelConsumer { consumer, grant, is_acknowledging, is_exclusive: consume.exclusive, prefetch };
         self.consumers.by_tag.insert(tag, consumer);
@@ -188,7 +188,7 @@ impl Channel {
         if let Some(consumer) = self.consumers.by_tag.remove(&cancel.consumer_tag).filter(is_awaited) {
             self.leave_queue(consumer).await;
         }
-        self.reply(cancel.nowait, BasicCancelOk { consumer_tag: cancel.consumer_tag.clone() });
+        self.reply_unless(cancel.nowait, BasicCancelOk { consumer_tag: cancel.consumer_tag.clone() });
     }
 
     /// Ends all consumers, and returns the unacknowledged messages to their queues. `is_cancelled` states whether the
@@ -299,7 +299,7 @@ impl Channel {
         self.deliverer.meter.ready().await;
         let Delivery { mut message, returns, is_redelivered, held, rejectable, .. } = loop {
             let Some(message) = queues.take_one(&grant).await? else {
-                self.reply(false, BasicGetEmpty::default());
+                self.reply(BasicGetEmpty::default());
                 return Ok(());
             };
             if let Some(delivery) = self.deliverer.open(&grant, message, true).await? {

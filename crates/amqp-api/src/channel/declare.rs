@@ -25,13 +25,13 @@ impl Channel {
                 let destination = Destination::Exchange(bind.destination.as_str().into());
                 let binding = binding(destination, &bind.source, &bind.routing_key, &bind.arguments);
                 self.context.queues.bind(binding).await?;
-                self.reply(bind.nowait, ExchangeBindOk {});
+                self.reply_unless(bind.nowait, ExchangeBindOk {});
             }
             Method::ExchangeUnbind(unbind) => {
                 let destination = Destination::Exchange(unbind.destination.as_str().into());
                 let binding = binding(destination, &unbind.source, &unbind.routing_key, &unbind.arguments);
                 self.context.queues.unbind(binding).await?;
-                self.reply(unbind.nowait, ExchangeUnbindOk {});
+                self.reply_unless(unbind.nowait, ExchangeUnbindOk {});
             }
             Method::QueueDeclare(declare) => self.declare_queue(declare).await?,
             Method::QueueBind(bind) => {
@@ -42,17 +42,17 @@ impl Channel {
                 let key = if is_unnamed { queue } else { &bind.routing_key };
                 let binding = binding(Destination::Queue(queue.into()), &bind.exchange, key, &bind.arguments);
                 self.context.queues.bind(binding).await?;
-                self.reply(bind.nowait, QueueBindOk {});
+                self.reply_unless(bind.nowait, QueueBindOk {});
             }
             Method::QueueUnbind(unbind) => {
                 let queue = Destination::Queue(self.queue_name(&unbind.queue)?.into());
                 let binding = binding(queue, &unbind.exchange, &unbind.routing_key, &unbind.arguments);
                 self.context.queues.unbind(binding).await?;
-                self.reply(false, QueueUnbindOk {});
+                self.reply(QueueUnbindOk {});
             }
             Method::QueuePurge(purge) => {
                 let purged = self.context.queues.purge(self.queue_name(&purge.queue)?).await?;
-                self.reply(purge.nowait, QueuePurgeOk { message_count: clamp(purged) });
+                self.reply_unless(purge.nowait, QueuePurgeOk { message_count: clamp(purged) });
             }
             Method::QueueDelete(delete) => self.delete_queue(&delete).await?,
             other => {
@@ -69,20 +69,20 @@ impl Channel {
             true => queues.find_exchange(name).await?,
             false => queues.declare_exchange(name, exchange_properties(declare)?).await?,
         }
-        self.reply(declare.nowait, ExchangeDeclareOk {});
+        self.reply_unless(declare.nowait, ExchangeDeclareOk {});
         Ok(())
     }
 
     async fn delete_exchange(&self, delete: &ExchangeDelete) -> Result<(), Exception> {
         self.context.queues.delete_exchange(&delete.exchange, delete.if_unused).await?;
-        self.reply(delete.nowait, ExchangeDeleteOk {});
+        self.reply_unless(delete.nowait, ExchangeDeleteOk {});
         Ok(())
     }
 
     async fn declare_queue(&mut self, declare: QueueDeclare) -> Result<(), Exception> {
         if self.is_reply_address(&declare.queue).await {
             let declared = QueueDeclareOk { queue: declare.queue, message_count: 0, consumer_count: 1 };
-            self.reply(declare.nowait, declared);
+            self.reply_unless(declare.nowait, declared);
             return Ok(());
         }
         let (name, backlog) = match declare.passive {
@@ -95,7 +95,7 @@ impl Channel {
             consumer_count: clamp(backlog.consumers as u64),
         };
         self.last_queue = name;
-        self.reply(declare.nowait, declared);
+        self.reply_unless(declare.nowait, declared);
         Ok(())
     }
 
@@ -144,7 +144,7 @@ impl Channel {
             Ok(queue) => queue,
             // As in RabbitMQ, deleting a queue that does not exist succeeds.
             Err(exception) if exception.code == ReplyCode::NotFound => {
-                self.reply(delete.nowait, QueueDeleteOk::default());
+                self.reply_unless(delete.nowait, QueueDeleteOk::default());
                 return Ok(());
             }
             Err(exception) => return Err(exception),
@@ -164,7 +164,7 @@ impl Channel {
             return Err(Exception::new(ReplyCode::PreconditionFailed, reason));
         }
         queues.delete(&queue).await?;
-        self.reply(delete.nowait, QueueDeleteOk { message_count: clamp(backlog.waiting) });
+        self.reply_unless(delete.nowait, QueueDeleteOk { message_count: clamp(backlog.waiting) });
         Ok(())
     }
 }

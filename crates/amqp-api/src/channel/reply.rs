@@ -51,7 +51,7 @@ impl Channel {
             return Err(Exception::new(ReplyCode::PreconditionFailed, obstacle));
         }
         let mailbox = self.context.queues.open_mailbox(self.context.number.0);
-        self.reply(consume.nowait, BasicConsumeOk { consumer_tag: tag.clone() });
+        self.reply_unless(consume.nowait, BasicConsumeOk { consumer_tag: tag.clone() });
         self.replies.0 = Some((tag, mailbox));
         Ok(())
     }

@@ -58,7 +58,7 @@ impl Channel {
             return Err(Exception::new(ReplyCode::PreconditionFailed, reason));
         }
         self.transaction.get_or_insert_default();
-        self.reply(false, TxSelectOk {});
+        self.reply(TxSelectOk {});
         Ok(())
     }
 
@@ -79,7 +79,7 @@ impl Channel {
             self.settle(delivered, settlement).await?;
         }
         self.catch_up().await?;
-        self.reply(false, TxCommitOk {});
+        self.reply(TxCommitOk {});
         Ok(())
     }
 
@@ -88,7 +88,7 @@ impl Channel {
         for (tag, delivered, _) in self.take_transaction()?.settled {
             self.unacknowledged.add(tag, delivered);
         }
-        self.reply(false, TxRollbackOk {});
+        self.reply(TxRollbackOk {});
         Ok(())
     }
 
