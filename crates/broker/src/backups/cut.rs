@@ -48,6 +48,7 @@ impl Backups {
             cut.has_markers &= had_markers;
             return Ok(cut);
         }
+        // A pause ends by itself, so that commits survive the loss of this node. A cut that was too slow gets a longer one.
         for pause in PAUSES {
             let cut = self.read_paused_cluster(&before, held.clone(), pause).await?;
             if cut.was_paused || !cut.has_markers {
@@ -73,6 +74,7 @@ impl Backups {
         let resumed = self.gather(Step::Resume, paused.clone()).await?;
         let mut cut = read?;
         cut.has_markers &= had_markers;
+        // A shard returns its token only if its pause has held, so equal entries prove that nothing was committed.
         cut.was_paused = paused.len() == shards.len() && resumed == paused;
         Ok(cut)
     }

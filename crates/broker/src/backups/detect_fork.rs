@@ -40,6 +40,7 @@ impl Backups {
     pub(super) async fn stamp(&self) -> Result<(), BrokerError> {
         let last = self.recorded_stamp();
         if self.has_format_2() && self.check_folder().await? == Folder::Own {
+            // Another history may put the same number meanwhile, so the folder is checked again afterwards.
             self.record_stamp_after(last).await?;
             self.check_folder().await?;
         }
@@ -112,6 +113,7 @@ impl Backups {
         loop {
             if self.cluster.image().backup().claim.is_some() {
                 let signal = archive.get(&key, None).await.ok();
+                // A known fork is checked in every round, so that the node notices when an operator has ended it.
                 let is_due = (signal.is_some() && signal != answered) || self.knows_of_fork();
                 if is_due && self.check_folder().await.is_ok() {
                     answered = signal;

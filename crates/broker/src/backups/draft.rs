@@ -53,6 +53,7 @@ impl Backups {
             Some(saved) if saved.name == self.name_of_draft(number) => saved.partitions,
             _ => Vec::new(),
         };
+        // A copy of the cluster's disks may have written the draft, so each leader compares its tail with the log.
         let tails =
             by_id(entries).map(|(id, entry)| (id, PartitionEntry { is_unverified: true, ..entry })).gather();
         Ok(Draft { number, tails, is_saved: true, next_save: None })

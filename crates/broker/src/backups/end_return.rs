@@ -35,6 +35,7 @@ impl Backups {
             sleep(RETRY_PAUSE).await;
         }
         partitions.retain(is_confirmed);
+        // Only a checkpoint makes the downloads durable. Without one, a crash would undo what this node confirms.
         if wants_checkpoint && !self.checkpoints.take().await {
             partitions.clear();
         }
@@ -72,6 +73,7 @@ impl Backups {
                 break;
             }
             let confirmed = self.call::<Vec<ReturnedPartition>>(node, Call::ConfirmReturn(call.clone())).await;
+            // A node that does not answer confirms nothing, because it may have a replica that lacks records.
             call.partitions = confirmed.unwrap_or_default();
         }
         call

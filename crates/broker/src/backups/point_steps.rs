@@ -14,6 +14,7 @@ use crate::error::BrokerError;
 impl Backups {
     /// The answer leaves out the partitions for which this node cannot answer.
     pub(super) async fn serve_step(&self, call: StepCall) -> Result<StepAnswer, BrokerError> {
+        // With older metadata than the caller's, this node might not know the partitions that it is asked for.
         self.wait_for_metadata(call.metadata_version).await?;
         let wanted = call.partitions.into_iter();
         let done = match call.step {

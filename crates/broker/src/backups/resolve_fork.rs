@@ -36,6 +36,7 @@ impl Backups {
             self.record_stamp_after(stamps.last().copied().max(self.recorded_stamp())).await?;
             self.delete_other_points(archive).await?;
             delete_stamps(archive, &stamps).await?;
+            // The report of the fork goes last, so that no sweep begins early and an interrupted call can be repeated.
             archive.delete(&[key_of_fork(archive.cluster())]).await?;
             self.check_folder().await?;
             self.ask_all_to_check().await

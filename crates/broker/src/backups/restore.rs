@@ -101,6 +101,7 @@ impl Backups {
                 if point.may_tear_transactions && !is_named {
                     return Err(torn(id, last_consistent));
                 }
+                // This plan only validates. The metadata leader makes the one that it commits from its own metadata.
                 self.plan(&saved, id)?;
                 if mode == RestoreMode::Apply {
                     let version: MetadataVersion = self.call_metadata_leader(Call::RestoreCluster(id)).await?;

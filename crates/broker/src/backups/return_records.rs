@@ -64,6 +64,7 @@ impl Backups {
         let mut disk = self.replicas.disk_use().await;
         let percent_max = self.cluster.settings().number_of_cluster(DISK_NEARLY_FULL);
         let mut waiting_bytes: u64 = 0;
+        // Small partitions come first, so that as many as possible return completely.
         due.sort_by_cached_key(Partition::returning_bytes);
         due.retain(|partition| {
             let size = partition.returning_bytes();
@@ -85,6 +86,7 @@ impl Backups {
 
     async fn return_object(&self, partition: &Partition) -> Result<(), PartitionError> {
         let throttle = self.replicas.host().catch_up();
+        // Downloads share the rate limit of replicas that catch up, because both compete with producers for the disk.
         drop(throttle.turn().await);
         throttle.charge(partition.return_object().await?);
         Ok(())

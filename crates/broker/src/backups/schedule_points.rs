@@ -91,6 +91,7 @@ impl Backups {
 
     pub(super) fn time_to_next_point(&self) -> Duration {
         let image = self.cluster.image();
+        // An inventory cannot be restored, so a point is due at once when backup is turned on.
         let newest =
             image.backup().newest.filter(|newest| newest.is_restorable == image.settings().is_backup_enabled());
         newest.map_or(Duration::ZERO, |newest| {

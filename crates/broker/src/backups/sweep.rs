@@ -36,6 +36,7 @@ impl Backups {
                 let failure = self.sweep_once(point, &mut search).await.err();
                 match failure {
                     None => swept = newest,
+                    // A failed sweep may have left a gap in the known points, so the next one lists them again.
                     Some(_) => search.points.clear(),
                 }
                 self.note(Work::Sweep, failure.map(|error| format!("old objects are not deleted: {error}")));
@@ -78,9 +79,11 @@ impl Backups {
             return Ok(());
         }
         let point = if mutant!(SweptByNewestPoint) { archive.point(newest).await? } else { point };
+        // A deleted topic keeps its objects for as long as the oldest point has its tombstone (B4).
         let topics =
             saved.topics().map(|topic| topic.id).chain(saved.deleted_topics().map(|deleted| deleted.topic));
         let mut roots = Roots::new(oldest, &point, saved.version(), topics.gather());
+        // A restored topic reads the objects of its pinned point until it has copied them (B5).
         for Pin { source, .. } in records.pins.values() {
             roots.pin(&*archive.point(source.point).await?);
         }
@@ -143,6 +146,7 @@ impl Backups {
         let by_age = predecessor(archive, first).await?.filter(|oldest| points.contains(oldest));
         let last_consistent = Arc::clone(archive).download_point(newest).await?.last_consistent;
         let Some(mut oldest) = by_age else { return Ok(None) };
+        // The last consistent point outlives the retention, because a later one may have torn transactions.
         if let Some(consistent) = last_consistent
             && newest.is_restorable
             && consistent.number < oldest.number

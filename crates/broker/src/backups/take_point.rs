@@ -49,6 +49,7 @@ impl Backups {
         }
         let contents = if is_restorable {
             let current = match draft.take() {
+                // A draft serves only its own number, because its objects are garbage once another point has taken it (B4).
                 Some(kept) if kept.number == number => kept,
                 _ => self.load_draft(number).await?,
             };
@@ -59,12 +60,14 @@ impl Backups {
         let id = RestorePointId {
             cluster: self.archive()?.cluster(),
             number,
+            // An operator recognizes the point by its time, which may be ahead of this node's clock.
             at: wanted.map_or(contents.at, |wanted| wanted.since.max(contents.at)),
             nonce: self.random.next_u64() as u32,
             is_restorable,
         };
         let image = Arc::clone(&contents.image);
         let point = self.compose(id, contents, &before, previous.as_ref()).await;
+        // The stamp comes first, so that a copy of the disks that finds this point also finds the fork (B9).
         self.stamp().await?;
         self.archive()?.put(&id.to_string(), vec![point.encode_object()]).await?;
         let self_contained_at = is_self_contained(&point, &image).then_some(image.version());
@@ -133,6 +136,7 @@ impl Backups {
         if let Some(new_claim) = wanted.and_then(|wanted| wanted.new_claim(claim)) {
             // The manifests must drop their objects first, because the claim lets local retention go on.
             let partitions = partitions_of(&self.cluster.image());
+            // A partition that has not answered would go on listing objects that may be lost.
             if partitions.len() != self.gather(Step::StartOver, partitions).await?.len() {
                 return Err(unavailable("a full restore point needs a leader for each partition"));
             }
@@ -172,6 +176,7 @@ impl Backups {
             if !has_markers && stale.is_empty() {
                 return Err(unavailable("a transaction has ended, but lacks a marker"));
             }
+            // These partitions keep their previous entries, so that a restore has older records instead of none.
             for id in stale.iter().chain(&deleted) {
                 if let Some(entry) = previous.and_then(|previous| previous.entry(*id)) {
                     entries.insert(*id, PartitionEntry { is_stale: true, ..entry.clone() });

@@ -18,6 +18,7 @@ impl Backups {
             let mut due = self.archivers();
             due.retain(|archiver| archiver.is_due() || archiver.end_awaiting_stamp().is_some());
             if !due.is_empty() && self.check_claim().await.is_err() {
+                // A node uploads only after it has seen the claim (B6). Closing a manifest needs no bucket.
                 due.retain(Archiver::is_needless);
             } else if !due.iter().any(|archiver| archiver.partition().config().is_tiered()) {
                 self.note(Work::Stamp, None);

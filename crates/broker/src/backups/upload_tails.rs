@@ -28,6 +28,7 @@ struct Uploads {
 
 impl Backups {
     pub(super) async fn upload_tails(&self, point: PointNumber, cut: Vec<PartitionEntry>) -> StepAnswer {
+        // All holds are renewed first, because this call may end before a partition gets its turn.
         for entry in &cut {
             if let Some(archiver) = self.archiver_of(entry) {
                 archiver.await_capture(entry);
@@ -121,6 +122,7 @@ impl Backups {
                 }
                 Ok(Capture::Busy) => answer.unfinished.push(entry),
                 Err(PartitionError::Overtaken) => {
+                    // The point must be cut again, so this hold would only keep deleted records on the disk.
                     archiver.partition().end_hold();
                     answer.overtaken.push(entry);
                 }

@@ -62,6 +62,7 @@ impl Archiver {
             return Ok(Capture::Busy);
         };
         self.check_cut(entry, cut)?;
+        // The manifest's uploads come first, because the tail would otherwise upload the same records a second time.
         while self.manifest().bounds.end < cut.end && self.is_due() {
             if options.is_late() {
                 return Ok(Capture::Busy);
@@ -81,6 +82,7 @@ impl Archiver {
         if has_missed_tombstones || !self.continues_manifest(entry) {
             return Ok(Capture::Busy);
         }
+        // The cut is checked again, because the hold or the term may have ended during the uploads.
         self.check_cut(entry, cut)?;
         self.partition.end_hold();
         self.state().captured_end.set(self.term, cut.end);
@@ -156,6 +158,7 @@ impl Archiver {
         entry.manifest.bounds.generation == present.generation && entry.manifest.bounds.end == present.end
     }
 
+    /// A slow link gets smaller objects, because a call can report its progress only between two uploads.
     fn tail_object_bytes(&self) -> u64 {
         let link_bytes = self.partition.archive().map_or(u64::MAX, |archive| archive.uplink().object_bytes());
         self.object_bytes().min(link_bytes)

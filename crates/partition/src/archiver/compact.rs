@@ -68,6 +68,7 @@ impl Archiver {
                 .iter()
                 .find(|object| !mapped.is_empty() || object.file.has_tombstones(&droppable));
             let Some(object) = due else {
+                // The bound moves last, so that an interrupted pass is repeated.
                 change.bounds.clean_below = mapped.end;
                 return self.commit(change).await;
             };

@@ -61,6 +61,7 @@ impl Partition {
         }
     }
 
+    /// The records of a tiered topic do not return, because local retention would drop them again.
     fn returning_manifest(&self) -> Option<Arc<Manifest>> {
         self.manifest()
             .filter(|manifest| manifest.bounds.may_return() && !self.config().is_remote_storage_enabled)

@@ -196,6 +196,7 @@ impl Archiver {
             change.bounds.is_open = true;
             return upload.is_some().then_some(Step { change, upload: None });
         }
+        // Each change is an entry in the Raft log, so `first` moves only when that frees a whole object.
         if manifest.objects.first().is_some_and(|first| first.next_offset() <= needed_from) {
             change.bounds.first = change.bounds.first.max(needed_from);
         }
