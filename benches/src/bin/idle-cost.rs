@@ -8,12 +8,17 @@ use bytes::Bytes;
 use clap::Parser;
 use highwater_benches::{BenchError, LocalCluster, NodeOptions, Usage};
 use highwater_client::{Client, ProducerConfig, ProducerRecord, v1};
+use highwater_harness::Wait;
 use highwater_types::PartitionIndex;
 use tokio::time::sleep;
 
 const NODES: usize = 3;
 /// Maximum number of partitions per topic. A call that creates a larger topic could time out.
 const TOPIC_PARTITIONS_MAX: u32 = 1000;
+/// Time limit for the elections in one topic. It only turns a hang into an error.
+const ELECTIONS_TIMEOUT: Duration = Duration::from_secs(300);
+/// Describing a large topic is work for the nodes, which are busy with elections.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Measures what idle partitions cost.
 #[derive(Parser)]
@@ -71,12 +76,16 @@ fn topics(partitions: u32) -> Vec<(String, u32)> {
 }
 
 async fn wait_for_leaders(client: &Client, topic: &str) -> Result<(), BenchError> {
+    let wait = Wait::within(ELECTIONS_TIMEOUT, &format!("each partition of {topic} has a leader"))
+        .every(POLL_INTERVAL);
     loop {
         let topic = client.admin().describe_topic(topic, false).await?;
-        if topic.partitions.iter().all(|partition| partition.leader_node_id.is_some()) {
+        let leaderless = topic.partitions.iter().filter(|partition| partition.leader_node_id.is_none()).count();
+        if leaderless == 0 {
             return Ok(());
         }
-        sleep(Duration::from_millis(200)).await;
+        let waits_for = format!("{leaderless} have none");
+        wait.pause().await.map_err(|source| BenchError::NotDone { source, waits_for })?;
     }
 }
 
