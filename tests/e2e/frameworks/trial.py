@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from harness import Cluster, Failure, NotYet, Program, wait_for
+from harness import Cluster, Failure, Program, wait_for_none
 
 from .balancer import Balancer
 from .flow import Flow
@@ -54,10 +54,7 @@ class Trial:
 
     def wait_until(self, when: str, missing: Callable[[], str | None]) -> None:
         """Waits until `missing` returns None. Fails if a client or the cluster ends."""
-        def is_done() -> bool | NotYet:
-            return True if (reason := missing()) is None else NotYet(reason)
-
-        wait_for(f"nothing is missing {when}", is_done, DEADLINE_SECONDS, watching=self.cluster, poll_seconds=0.1)
+        wait_for_none(f"nothing is missing {when}", missing, DEADLINE_SECONDS, watching=self.cluster, poll_seconds=0.1)
 
     def kill_amqp_node(self) -> None:
         """Kills the node with the most AMQP connections. It is not always the first: Spring shuffles its addresses."""

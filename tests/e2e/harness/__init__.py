@@ -6,11 +6,11 @@ from .installation import debian_program, install, installed, python_with
 from .outcome import Failure, Unavailable, log_tails, skipped, workspace
 from .ports import free_ports
 from .program import Program, Programs
-from .waiting import PATIENCE_SECONDS, NotYet, page, wait_for
+from .waiting import PATIENCE_SECONDS, NotYet, page, wait_for, wait_for_none
 
 __all__ = [
     "BINARY", "CACHE", "PATIENCE_SECONDS", "ROOT",
     "Cluster", "DevCluster", "Failure", "NotYet", "Program", "Programs", "Settings", "Unavailable",
     "debian_program", "free_ports", "inherited_environment", "install", "installed", "log_tails", "page", "python_with",
-    "seed", "skipped", "wait_for", "workspace",
+    "seed", "skipped", "wait_for", "wait_for_none", "workspace",
 ]

@@ -51,6 +51,20 @@ def wait_for(
         time.sleep(poll_seconds)
 
 
+def wait_for_none(
+    what: str, missing: Callable[[], str | None], seconds: float = PATIENCE_SECONDS, *,
+    watching: Watched, poll_seconds: float, tolerating: tuple[type[Exception], ...] = (),
+) -> None:
+    """Waits until `missing` returns None. Until then, it says what is missing, or raises a tolerated exception."""
+    def is_done() -> bool | NotYet:
+        try:
+            return True if (reason := missing()) is None else NotYet(reason)
+        except tolerating as error:
+            return NotYet(str(error))
+
+    wait_for(what, is_done, seconds, watching=watching, poll_seconds=poll_seconds)
+
+
 def page(port: int, path: str) -> str | None:
     """Returns a page of a server on 127.0.0.1, or None if the server is down or answers with an error."""
     with suppress(OSError, HTTPException), HTTP.open(f"http://127.0.0.1:{port}/{path}", timeout=10) as response:

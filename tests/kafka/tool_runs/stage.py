@@ -14,7 +14,7 @@ from collections.abc import Callable, Container, Sequence
 from pathlib import Path
 from typing import Any
 
-from harness import ROOT, Cluster, Failure, NotYet, Program, install, installed, wait_for
+from harness import ROOT, Cluster, Failure, Program, install, installed, wait_for_none
 from harness.waiting import HTTP
 
 HERE = Path(__file__).resolve().parent
@@ -58,13 +58,7 @@ class Stage:
 
     def wait_until(self, check: Callable[[], str | None]) -> None:
         """Waits until `check` returns None. Until then, it returns what is missing, or fails."""
-        def is_done() -> bool | NotYet:
-            try:
-                return True if (missing := check()) is None else NotYet(missing)
-            except Failure as failure:
-                return NotYet(str(failure))
-
-        wait_for("nothing is missing", is_done, watching=self.cluster, poll_seconds=0.5)
+        wait_for_none("nothing is missing", check, watching=self.cluster, poll_seconds=0.5, tolerating=(Failure,))
 
     def feed(
         self,
