@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_harness::until_in_no_time;
 use highwater_records::{Batch, BatchBuilder};
 use highwater_types::{
     Clock, PartitionId, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicConfig, TopicId,
@@ -91,17 +92,7 @@ impl Scenario {
 
     /// Waits until `count` proposals are pending.
     async fn until_pending(&self, count: usize) {
-        self.until(|| self.replica.pending() == count).await;
-    }
-
-    async fn until(&self, condition: impl Fn() -> bool) {
-        for _ in 0..10_000 {
-            if condition() {
-                return;
-            }
-            tokio::task::yield_now().await;
-        }
-        panic!("the condition was not met");
+        until_in_no_time(&format!("{count} proposals are pending"), || self.replica.pending() == count).await;
     }
 }
 

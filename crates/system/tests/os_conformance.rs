@@ -11,27 +11,18 @@ macro_rules! conformance {
             use std::os::unix::net::{UnixListener, UnixStream};
             use std::os::unix::process::ExitStatusExt as _;
             use std::process::{Command, Stdio};
-            use std::time::{Duration, Instant};
+            use std::time::Duration;
 
+            use highwater_harness::{soon, wait_for};
             use highwater_system::disk::is_device_failure;
             use highwater_system::os::{ProcessSignal, process_exists, $system as os};
             use memmap2::MmapOptions;
             use tokio::time::timeout;
 
-            const DEADLINE: Duration = Duration::from_secs(30);
-
             fn file_with(bytes: &[u8]) -> File {
                 let mut file = tempfile::tempfile().unwrap();
                 file.write_all(bytes).unwrap();
                 file
-            }
-
-            fn wait_until(condition: impl Fn() -> bool) {
-                let began = Instant::now();
-                while !condition() {
-                    assert!(began.elapsed() < DEADLINE, "waited in vain");
-                    std::thread::sleep(Duration::from_millis(5));
-                }
             }
 
             #[test]
@@ -107,7 +98,7 @@ macro_rules! conformance {
                 pipe.writable().await.unwrap();
                 assert!(timeout(Duration::ZERO, os::reader_gone(&pipe)).await.is_err());
                 drop(reader);
-                timeout(DEADLINE, os::reader_gone(&pipe)).await.unwrap().unwrap();
+                soon("the closed pipe is noticed", os::reader_gone(&pipe)).await.unwrap();
             }
 
             #[test]
@@ -129,9 +120,9 @@ macro_rules! conformance {
                 let pid = holder.id();
                 let send = |signal| assert!(os::signal_holder(pid, lock.path(), signal).unwrap());
                 send(ProcessSignal::Pause);
-                wait_until(|| os::is_paused(pid));
+                wait_for("the process is paused", || os::is_paused(pid));
                 send(ProcessSignal::Resume);
-                wait_until(|| !os::is_paused(pid));
+                wait_for("the process runs again", || !os::is_paused(pid));
                 assert!(process_exists(pid));
                 send(ProcessSignal::Kill);
                 assert_eq!(holder.wait().unwrap().signal(), Some(libc::SIGKILL));

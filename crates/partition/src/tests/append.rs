@@ -31,7 +31,7 @@ async fn an_idle_partition_has_no_appender() {
     let scenario = Scenario::new(&[]);
     scenario.append(batch_of(1)).await.unwrap();
     let queue = &scenario.partition.inner.queue;
-    scenario.until(|| queue.is_idle()).await;
+    until_in_no_time("the appender has ended", || queue.is_idle()).await;
     scenario.append(batch_of(1)).await.unwrap();
 }
 
@@ -230,7 +230,7 @@ async fn a_dropped_append_leaks_no_space_and_keeps_the_order() {
     let appended = outcome_within(second).await.unwrap().unwrap();
     assert_eq!(appended.base_offset, Offset(2));
     let queue = &scenario.partition.inner.queue;
-    scenario.until(|| queue.is_idle()).await;
+    until_in_no_time("the appender has ended", || queue.is_idle()).await;
     assert_eq!(scenario.replica.reserved_bytes(), 0);
 }
 

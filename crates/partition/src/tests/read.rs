@@ -139,7 +139,7 @@ async fn a_waiting_reader_is_woken_once_its_bytes_are_there() {
     let partition = scenario.partition.clone();
     let reader =
         tokio::spawn(async move { partition.wait_for_data(Offset(6), 2 * bytes, in_a_minute()).await });
-    scenario.until(|| scenario.partition.inner.applied.waiters.len() == 1).await;
+    until_in_no_time("the reader waits", || scenario.partition.inner.applied.waiters.len() == 1).await;
     scenario.append(batch_of(2)).await.unwrap();
     scenario.settle().await;
     assert!(!reader.is_finished());
@@ -180,12 +180,12 @@ async fn a_change_of_leadership_and_a_moved_log_start_wake_the_readers() {
     };
     let waiters = Arc::clone(&scenario.partition.inner.applied.waiters);
     let reader = wait();
-    scenario.until(|| waiters.len() == 1).await;
+    until_in_no_time("the reader waits", || waiters.len() == 1).await;
     scenario.replica.set_status(leader_of(Term(2)));
     assert!(outcome_within(reader).await.unwrap());
 
     let reader = wait();
-    scenario.until(|| waiters.len() == 1).await;
+    until_in_no_time("the reader waits", || waiters.len() == 1).await;
     let all = DeleteBefore::HighWatermark;
     let start = scenario.partition.delete_records(all, in_a_minute()).await;
     assert_eq!(start, Ok(Offset(6)));
@@ -241,7 +241,7 @@ async fn a_stopped_group_ends_the_waiting_and_answers_nothing() {
     let partition = scenario.partition.clone();
     let reader = tokio::spawn(async move { partition.wait_for_data(Offset(6), 1, in_a_minute()).await });
     let waiters = Arc::clone(&scenario.partition.inner.applied.waiters);
-    scenario.until(|| waiters.len() == 1).await;
+    until_in_no_time("the reader waits", || waiters.len() == 1).await;
     scenario.replica.stop();
     assert!(outcome_within(reader).await.unwrap());
     let error = scenario.partition.fetch(Offset(6), 1).await.unwrap_err();
