@@ -1661,8 +1661,8 @@ pub struct NodeReport {
 /// A fault of a node that still runs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeFault {
-    /// `disk_hung`, `disk_slow`, `clock_wrong`, `link_broken`, `link_slow`, `port_blocked` or `memory_short`. Later
-    /// versions may add kinds.
+    /// `disk_hung`, `disk_slow`, `disk_full`, `clock_wrong`, `link_broken`, `link_slow`, `port_blocked` or
+    /// `memory_short`. Later versions may add kinds.
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
     /// The cause, with the node.
