@@ -299,6 +299,10 @@ async fn the_dashboard_and_the_alerts_use_only_existing_metrics() {
             if selected.name == "up" {
                 continue;
             }
+            // Only Linux tells a process its private memory.
+            if highwater_system::os::IS_PORTABLE && selected.name == "highwater_memory_bytes" {
+                continue;
+            }
             let Some(known) = labels.get(selected.name.as_str()) else {
                 wrong.push(format!("{expression}: no node shows {}", selected.name));
                 continue;
