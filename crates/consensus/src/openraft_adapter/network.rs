@@ -77,6 +77,12 @@ impl RaftNetworkFactory<Types> for GroupNetwork {
 }
 
 impl GroupNetwork {
+    /// Waits until the group's last handle is dropped, which owns the sender of `purges`. Cancel-safe.
+    pub(super) async fn until_group_is_dropped(&self) {
+        let mut purges = self.purges.clone();
+        while purges.changed().await.is_ok() {}
+    }
+
     fn peer(&self, target: u64, info: &MemberInfo, is_for_heartbeats: bool) -> Peer {
         let replica = RemoteReplica {
             network: self.clone(),

@@ -91,14 +91,12 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
 
     /// Returns the next response, or `None` at the end of the stream. Not cancel-safe.
     pub(super) async fn next(&mut self) -> Option<Appended> {
-        // openraft polls a closed stream to its end, which must not keep the log of a stopped group open. The channel
-        // closes with the group's last handle.
-        let mut purges = self.replica.network.purges.clone();
-        let until_closed = async move { while purges.changed().await.is_ok() {} };
+        // openraft polls a closed stream to its end, which must not keep the log of a stopped group open.
+        let replica = self.replica;
         let next = tokio::select! {
             biased;
             next = self.next_response() => next.unwrap_or_else(|error| Some(Err(error))),
-            () = until_closed => Some(Err(broken("the group has stopped"))),
+            () = replica.network.until_group_is_dropped() => Some(Err(broken("the group has stopped"))),
         };
         if !matches!(next, Some(Ok(Ok(_)))) {
             self.end();
