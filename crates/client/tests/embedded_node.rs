@@ -1,12 +1,12 @@
 //! A complete node in the test's process.
 
 use highwater_client::Client;
-use highwater_harness::soon;
+use highwater_harness::start_in_process;
 use highwater_server::EmbeddedNode;
 
 /// Starts an empty node, and returns it with a client. Dropping the node stops it.
 pub(crate) async fn start() -> (EmbeddedNode, Client) {
-    let node = soon("the node starts", EmbeddedNode::in_memory()).await.expect("the node starts");
+    let node = start_in_process(EmbeddedNode::in_memory()).await;
     let client = Client::in_process(node.dial()).expect("a client");
     (node, client)
 }

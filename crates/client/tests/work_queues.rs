@@ -12,7 +12,7 @@ use highwater_client::{
     Client, ClientError, ErrorCode, Header, MessageHandler, NewMessage, NewQueue, QueueMessage,
     QueueWorkerConfig,
 };
-use highwater_harness::{eventually, free_address, in_time};
+use highwater_harness::{eventually, free_address, in_time, start_in_process};
 use highwater_server::{EmbeddedNode, Node, NodeConfig};
 use tokio::sync::{Semaphore, mpsc};
 
@@ -173,7 +173,7 @@ async fn a_stopped_worker_finishes_what_it_has_begun_and_leaves_the_rest() {
 
 async fn serve(data: &Path, grpc: SocketAddr) -> Node {
     let config = NodeConfig::local(data.to_owned()).on_free_ports();
-    in_time(Node::start(NodeConfig { grpc, ..config })).await.expect("the node starts")
+    start_in_process(Node::start(NodeConfig { grpc, ..config })).await
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use highwater_harness::{eventually, free_address, soon};
+use highwater_harness::{eventually, free_address, soon, start_in_process};
 use highwater_proto::internal::v1::{IdentifyRequest, NodeState, cluster_service_client::ClusterServiceClient};
 use highwater_proto::v1;
 use highwater_server::{FirstVoter, Node, NodeConfig};
@@ -43,7 +43,7 @@ impl Voters {
             ..NodeConfig::local(self.disks[place].path().join("data")).on_free_ports()
         };
         let config = NodeConfig { grpc: self.grpc[place], ..config };
-        tokio::spawn(async move { Node::start(config).await.expect("the node starts") })
+        tokio::spawn(start_in_process(Node::start(config)))
     }
 
     /// Erases a node's disk.
@@ -176,7 +176,7 @@ async fn a_founder_with_an_erased_disk_waits_for_an_unreachable_seed() {
     let config =
         NodeConfig { node: NodeId(4), seeds, ..NodeConfig::local(disk.path().join("data")).on_free_ports() };
     let fourth = NodeConfig { grpc: later, ..config };
-    let joined = soon("it joins", Node::start(fourth.clone())).await.expect("it starts");
+    let joined = start_in_process(Node::start(fourth.clone())).await;
     one_cluster(&nodes, &[1, 2, 3, 4]).await;
     stop(vec![joined]).await;
     stop(nodes).await;

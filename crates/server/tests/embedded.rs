@@ -6,11 +6,11 @@ use std::path::Path;
 use highwater_client::{
     Client, ClientError, Consumer, ConsumerConfig, NewTopic, ProducerConfig, ProducerRecord, StartPosition,
 };
-use highwater_harness::{eventually_some, in_time};
+use highwater_harness::{eventually_some, in_time, start_in_process};
 use highwater_server::{EmbeddedNode, StartError};
 
 async fn start(data: &Path) -> (EmbeddedNode, Client) {
-    let node = in_time(EmbeddedNode::start(data)).await.expect("the node starts");
+    let node = start_in_process(EmbeddedNode::start(data)).await;
     let client = Client::in_process(node.dial()).expect("a client");
     in_time(client.admin().create_topic_if_missing(NewTopic::new("notes"))).await.expect("it is there");
     (node, client)

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use highwater_amqp_wire::PROTOCOL_HEADER;
-use highwater_harness::{HttpRequest, eventually_some, soon};
+use highwater_harness::{HttpRequest, eventually_some, soon, start_in_process};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use highwater_kafka_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
@@ -194,8 +194,7 @@ impl NewNode {
         let parts = NodeEnvironment::machine(&config).await.expect("there are free ports");
         let parts = with_remote_http_clients(parts).await;
         let (grpc, http) = (parts.grpc.address(), parts.http.address());
-        let starting =
-            tokio::spawn(async move { Node::start_with(config, parts).await.expect("the node starts") });
+        let starting = tokio::spawn(start_in_process(Node::start_with(config, parts)));
         Self { grpc, http, starting, _directory: directory }
     }
 

@@ -7,7 +7,8 @@
 //! | wait in a program, which returns errors | [`Wait`] |
 //! | limit a duration in real time | [`Stopwatch`], [`timeout_without_stalls`] |
 //! | run nodes as processes | [`Machines`], [`Process`], and [`run_to_end`] for a start that must be refused |
-//! | see the nodes' logs when a test fails | [`Folder`] |
+//! | see their logs when a test fails | [`Folder`] |
+//! | run a node in the test's process, and see its log when the test fails | [`start_in_process`] |
 //! | choose a port before its listener starts | [`free_address`] |
 //! | call a node's HTTP listener | [`HttpRequest`] |
 //! | make a randomized test repeatable | [`seed`], [`seeds`] |
@@ -18,6 +19,7 @@
 
 mod folder;
 mod http_request;
+mod in_process;
 mod machines;
 mod ports;
 mod process;
@@ -28,6 +30,7 @@ mod waiting;
 
 pub use folder::Folder;
 pub use http_request::{HttpRequest, HttpResponse};
+pub use in_process::start_in_process;
 pub use machines::Machines;
 pub use ports::free_address;
 pub use process::{Process, ProcessError, program, run_to_end};

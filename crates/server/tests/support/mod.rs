@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_harness::{HttpRequest, PATIENCE, eventually, soon};
+use highwater_harness::{HttpRequest, PATIENCE, eventually, soon, start_in_process};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
@@ -53,14 +53,6 @@ pub(crate) trait AnyNode {
 impl AnyNode for TestNode {
     async fn grpc(&self) -> Channel {
         self.connect().await
-    }
-}
-
-/// Prints the nodes' log messages if `HIGHWATER_LOG` is set, for example to `debug`. Requires `--nocapture`.
-fn log_if_asked() {
-    if let Ok(filter) = tracing_subscriber::EnvFilter::try_from_env("HIGHWATER_LOG") {
-        // Ignore the error, because an earlier node in this process may already have set up logging.
-        let _ = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).try_init();
     }
 }
 
@@ -111,18 +103,17 @@ impl TestNode {
 
     /// Starts a node in this directory with a modified configuration.
     pub(crate) async fn start_in(directory: TempDir, change: impl FnOnce(NodeConfig) -> NodeConfig) -> Self {
-        log_if_asked();
         let config = change(NodeConfig::local(directory.path().join("data")).on_free_ports());
         let start = async {
             loop {
                 match Node::start(config.clone()).await {
                     // A restarted node keeps its port, which another process may have borrowed for a connection.
                     Err(StartError::PortInUse { .. }) => tokio::time::sleep(Duration::from_millis(100)).await,
-                    started => return started.expect("the node starts"),
+                    started => return started,
                 }
             }
         };
-        Self { node: soon("the node's ports are free", start).await, directory }
+        Self { node: start_in_process(start).await, directory }
     }
 
     /// Starts a node with an empty directory. `change` modifies its configuration, and `replace` its
@@ -131,11 +122,10 @@ impl TestNode {
         change: impl FnOnce(NodeConfig) -> NodeConfig,
         replace: impl AsyncFnOnce(NodeEnvironment) -> NodeEnvironment,
     ) -> Self {
-        log_if_asked();
         let directory = tempfile::tempdir().expect("a temporary directory");
         let config = change(NodeConfig::local(directory.path().join("data")).on_free_ports());
         let parts = NodeEnvironment::machine(&config).await.expect("there are free ports");
-        let node = Node::start_with(config, replace(parts).await).await.expect("the node starts");
+        let node = start_in_process(Node::start_with(config, replace(parts).await)).await;
         Self { node, directory }
     }
 
@@ -151,7 +141,7 @@ impl TestNode {
         let config = busy_upkeep(NodeConfig { node: NodeId(id), seeds, ..config });
         let parts = NodeEnvironment::machine(&config).await.expect("there are free ports");
         let parts = NodeEnvironment { data: NodeData::Disk(Arc::new(disk)), ..parts };
-        let node = soon("the node starts", Node::start_with(config, parts)).await.expect("the node starts");
+        let node = start_in_process(Node::start_with(config, parts)).await;
         (Self { node, directory }, gate)
     }
 

@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use highwater_client::{Client, ClientConfig};
-use highwater_harness::{HttpRequest, PATIENCE};
+use highwater_harness::{HttpRequest, PATIENCE, start_in_process};
 use highwater_peer::{Dialer, PeerStream};
 use highwater_proto::v1::CreateTopicRequest;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
@@ -166,7 +166,7 @@ impl Simulated {
             tls: None,
             own_thread: false,
         };
-        let node = Node::start_with(config, parts).await.expect("the node starts");
+        let node = start_in_process(Node::start_with(config, parts)).await;
         Self { node, grpc, kafka, amqp, peer, http, clock }
     }
 
