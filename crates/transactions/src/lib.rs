@@ -6,7 +6,7 @@
 //!                            └─▶ answers and Markers, which are sent once these records are durable
 //! ```
 //!
-//! The crate is pure: no I/O, no clock, no randomness. Only `wire.rs` knows the bytes in the log and between nodes.
+//! The crate is pure: no I/O, no clock, no randomness. Only `wire` knows the bytes in the log and between nodes.
 
 mod call;
 mod coordinator;

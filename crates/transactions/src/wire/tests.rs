@@ -1,6 +1,19 @@
 //! Pins the bytes that released versions write and read. Spaces separate the fields.
 
-use super::*;
+use highwater_types::{
+    LeaderEpoch, Offset, PartitionId, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, TopicId,
+    TransactionNumber,
+};
+use uuid::Uuid;
+
+use super::{Answer, DecodeError, append_change, decode_changes};
+use crate::staged_offsets::OffsetsEnd;
+use crate::state::Change;
+use crate::transaction::LastEnd;
+use crate::{
+    Abort, Action, Call, Describe, End, Ended, Enlist, Init, List, Listing, Markers, OffsetKey, Outcome, Phase,
+    Producer, Request, StagedOffset, Status, Transaction, TransactionFilter, TransactionKey,
+};
 
 const WRITER: &str = "090304000000001000 1002";
 const NEXT: &str = "090304000000001000 1003";
