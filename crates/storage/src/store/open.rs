@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use highwater_types::{Gather as _, Histogram, Random, limits, mutant};
+use highwater_types::{Gather as _, Histogram, RaftGroupId, Random, limits, mutant};
 use parking_lot::{Mutex, RwLock};
 
 use super::group_lifecycle::delete_group_data;
@@ -17,10 +17,10 @@ use crate::checkpoint::{self, Checkpoint};
 use crate::directory;
 use crate::directory::old_copy::{self, PeerJournals};
 use crate::disk::{Disk, DiskThreads};
-use crate::journal::{Journal, JournalOptions, RecoveryFile, ResumePoint};
+use crate::journal::{Journal, JournalOptions, Position, Progress, RecoveryFile, ResumePoint};
 use crate::layout;
-use crate::raft_log::{RaftLog, Services};
-use crate::segment::MapBudget;
+use crate::raft_log::{InitialState, RaftLog, Services};
+use crate::segment::{KeptFiles, MapBudget, SegmentedLog};
 
 /// Options for opening a store.
 #[derive(Clone)]
@@ -121,13 +121,7 @@ impl Store {
         recovered: Recovered,
         reason: String,
     ) -> Arc<Self> {
-        let services = Services {
-            threads: Arc::new(DiskThreads::new(&*disk)),
-            disk,
-            journal_directory: PathBuf::from(layout::JOURNAL),
-            journal: Arc::default(),
-            lacks_room: Arc::default(),
-        };
+        let services = services_without_journal(disk);
         let groups = recovered.groups.into_iter().map(|mut initial| {
             initial.quarantine.get_or_insert_with(|| reason.clone());
             (initial.id, RaftLog::open(initial, services.clone()))
@@ -157,28 +151,8 @@ impl Store {
         base: &Checkpoint,
         mut recovered: Recovered,
     ) -> Result<Arc<Self>, OpenError> {
-        let journal_directory = PathBuf::from(layout::JOURNAL);
-        let start = ResumePoint {
-            journal_id: base.journal_id,
-            generation: recovered.last_generation + 1,
-            next_lsn: recovered.next_lsn,
-            durable_lsn: recovered.durable_lsn,
-        };
-        let mut file = RecoveryFile::begin(
-            // The journal must measure the free space of the disk that it is on.
-            Arc::clone(disk.journal_disk().unwrap_or(&disk)),
-            journal_directory.clone(),
-            options.journal,
-            &start,
-            &recovered.files,
-        )
-        .map_err(OpenError::io("beginning a journal file"))?;
-        let mut kept_files = Vec::new();
-        for initial in &mut recovered.groups {
-            let writable = initial.segments.clone().filter(|_| initial.quarantine.is_none());
-            kept_files.extend(writable.map(|segments| (segments, std::mem::take(&mut initial.kept_files))));
-            rewrite_tail(&disk, &journal_directory, &mut file, initial)?;
-        }
+        let mut file = begin_journal_file(&disk, options.journal, base, &recovered)?;
+        let kept_files = rewrite_tails(&disk, &mut file, &mut recovered.groups)?;
         let discard_kept = || kept_files.iter().try_for_each(|(segments, kept)| segments.discard_kept(kept));
         if mutant!(CutBeforeCopied) {
             discard_kept()?;
@@ -186,43 +160,22 @@ impl Store {
         file.sync()?;
         let progress = file.progress();
 
-        let services = Services {
-            threads: Arc::new(DiskThreads::new(&*disk)),
-            disk: disk.clone(),
-            journal_directory,
-            journal: Arc::default(),
-            lacks_room: Arc::default(),
-        };
+        let services = services_without_journal(Arc::clone(&disk));
         let logs: Vec<Arc<RaftLog>> =
             recovered.groups.into_iter().map(|initial| RaftLog::open(initial, services.clone())).collect();
-        let captured = logs.iter().map(|log| log.capture(&progress)).collect();
-        let (mut checkpoint, work, replay_from) = assemble(captured, &recovered.removed, &progress);
-        checkpoint.sequence = base.sequence + 1;
-        checkpoint.journal_id = base.journal_id;
-        checkpoint.durable_lsn = progress.durable_lsn;
-        for work in work {
-            work.sync(&*disk)?;
-        }
-        checkpoint::write(&*disk, Path::new(layout::CHECKPOINT), &checkpoint)
-            .map_err(OpenError::io("writing the checkpoint"))?;
+        let (checkpoint, replay_from) =
+            write_next_checkpoint(&*disk, base, &logs, &recovered.removed, &progress)?;
 
         // Only now would another start find the copies instead of the pointers (R28).
         discard_kept()?;
         for id in &recovered.removed {
             delete_group_data(&*disk, *id).map_err(OpenError::io("deleting a removed partition's data"))?;
         }
-        let on_failure = options.on_failure.clone();
-        let journal: Journal = file
-            .start_journal(Box::new(move |error| {
-                // Revoke the boot record first, because `on_failure` terminates the process.
-                directory::revoke_boot_record(&*disk);
-                on_failure(error);
-            }))
-            .map_err(OpenError::io("starting the journal"))?;
+        let journal = start_journal(file, disk, Arc::clone(&options.on_failure))?;
         let journal = services.journal.get_or_init(|| journal);
         journal.recycle_before(replay_from).map_err(OpenError::io("recycling the journal"))?;
         Ok(Arc::new(Self {
-            recovered_lsn: Some(start.next_lsn - 1),
+            recovered_lsn: Some(recovered.next_lsn - 1),
             peer_journals: PeerJournals::load(&*services.disk),
             last_time: directory::last_time::load(&*services.disk),
             services,
@@ -235,6 +188,80 @@ impl Store {
             checkpoint_us: Histogram::new(CHECKPOINT_FIRST_US),
         }))
     }
+}
+
+fn services_without_journal(disk: Arc<dyn Disk>) -> Services {
+    Services {
+        threads: Arc::new(DiskThreads::new(&*disk)),
+        disk,
+        journal_directory: PathBuf::from(layout::JOURNAL),
+        journal: Arc::default(),
+        lacks_room: Arc::default(),
+    }
+}
+
+/// Creates the file that follows the recovered ones.
+fn begin_journal_file(
+    disk: &Arc<dyn Disk>,
+    options: JournalOptions,
+    base: &Checkpoint,
+    recovered: &Recovered,
+) -> Result<RecoveryFile, OpenError> {
+    let start = ResumePoint {
+        journal_id: base.journal_id,
+        generation: recovered.last_generation + 1,
+        next_lsn: recovered.next_lsn,
+        durable_lsn: recovered.durable_lsn,
+    };
+    // The journal must measure the free space of the disk that it is on.
+    let journal_disk = Arc::clone(disk.journal_disk().unwrap_or(disk));
+    RecoveryFile::begin(journal_disk, PathBuf::from(layout::JOURNAL), options, &start, &recovered.files)
+        .map_err(OpenError::io("beginning a journal file"))
+}
+
+/// Returns the segment files that the old tails point into. They must stay until the next checkpoint is durable (R28).
+fn rewrite_tails(
+    disk: &Arc<dyn Disk>,
+    file: &mut RecoveryFile,
+    groups: &mut [InitialState],
+) -> Result<Vec<(Arc<SegmentedLog>, KeptFiles)>, OpenError> {
+    let mut kept_files = Vec::new();
+    for initial in groups {
+        let writable = initial.segments.clone().filter(|_| initial.quarantine.is_none());
+        kept_files.extend(writable.map(|segments| (segments, std::mem::take(&mut initial.kept_files))));
+        rewrite_tail(disk, Path::new(layout::JOURNAL), file, initial)?;
+    }
+    Ok(kept_files)
+}
+
+/// Returns the successor of `base`, which is durable, and the position at which its replay starts.
+fn write_next_checkpoint(
+    disk: &dyn Disk,
+    base: &Checkpoint,
+    logs: &[Arc<RaftLog>],
+    removed: &[RaftGroupId],
+    progress: &Progress,
+) -> Result<(Checkpoint, Position), OpenError> {
+    let captured = logs.iter().map(|log| log.capture(progress)).collect();
+    let (mut checkpoint, work, replay_from) = assemble(captured, removed, progress);
+    checkpoint.sequence = base.sequence + 1;
+    checkpoint.journal_id = base.journal_id;
+    checkpoint.durable_lsn = progress.durable_lsn;
+    for work in work {
+        work.sync(disk)?;
+    }
+    checkpoint::write(disk, Path::new(layout::CHECKPOINT), &checkpoint)
+        .map_err(OpenError::io("writing the checkpoint"))?;
+    Ok((checkpoint, replay_from))
+}
+
+fn start_journal(file: RecoveryFile, disk: Arc<dyn Disk>, on_failure: OnFailure) -> Result<Journal, OpenError> {
+    file.start_journal(Box::new(move |error| {
+        // Revoke the boot record first, because `on_failure` terminates the process.
+        directory::revoke_boot_record(&*disk);
+        on_failure(error);
+    }))
+    .map_err(OpenError::io("starting the journal"))
 }
 
 /// Writes the first checkpoint into an empty directory. It contains the id of the new journal, which does not
