@@ -32,6 +32,7 @@ use crate::summary::{Effect, Summary};
 use crate::test_partition::TestPartition;
 use crate::time_limits::TimeLimits;
 use crate::topics::{self, TOPICS};
+use crate::unavailability::Unavailability;
 use crate::watermark_probe::{WatermarkProbe, check_bounds};
 
 /// Timeout for starting the cluster, long enough for a busy machine.
@@ -69,19 +70,36 @@ pub struct Plan {
     pub has_transactions: bool,
 }
 
+impl Plan {
+    fn changes_clocks(&self) -> bool {
+        self.kinds.iter().any(|kind| kind.changes_clock())
+    }
+}
+
 /// Executes the plan and calls `log` with one line per fault. The summary includes any broken promises.
 ///
 /// # Errors
 /// Returns an error if the machine does not meet the requirements, or if the cluster does not start.
 pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Summary, TestError> {
-    let faketime = if plan.kinds.iter().any(|kind| kind.changes_clock()) {
-        Some(requirements::faketime().map_err(TestError::Broken)?)
-    } else {
-        None
-    };
+    let cluster = start_cluster(plan, directory)?;
+    let kafka_login = create_topics_and_users(&cluster).await?;
+    let (load, mut run) = start_load(plan, directory, cluster, &kafka_login, &log).await?;
+    run.warm_up().await?;
+    log("the cluster is running under load");
+    run.inject_faults(plan, &log).await?;
+    finish(plan, load, run).await
+}
+
+fn start_cluster(plan: &Plan, directory: &Path) -> Result<Cluster, TestError> {
+    let faketime = plan.changes_clocks().then(requirements::faketime).transpose().map_err(TestError::Broken)?;
     let disk_mib = DISK_MIB + DISK_MIB_PER_MINUTE * plan.minutes.unwrap_or(1);
     let mut cluster = Cluster::create(directory, disk_mib, faketime.as_deref(), plan.has_tls)?;
     cluster.start_all()?;
+    Ok(cluster)
+}
+
+/// Also creates the queue. Returns the login of Kafka's clients, which is empty in a run without TLS.
+async fn create_topics_and_users(cluster: &Cluster) -> Result<String, TestError> {
     for topic in &TOPICS {
         topics::create(&cluster.clients.of_all()?, topic, START_TIMEOUT).await?;
     }
@@ -91,8 +109,18 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
         let login = std::fs::read_to_string(secrets.login(User::Kafka));
         kafka_login = login.map_err(TestError::io("reading the login of Kafka's clients"))?;
     }
+    queue::create(&cluster.clients.of_all()?, START_TIMEOUT).await?;
+    Ok(kafka_login)
+}
+
+async fn start_load(
+    plan: &Plan,
+    directory: &Path,
+    cluster: Cluster,
+    kafka_login: &str,
+    log: &impl Fn(&str),
+) -> Result<(Load, Run), TestError> {
     let clients = cluster.clients.clone();
-    queue::create(&clients.of_all()?, START_TIMEOUT).await?;
     let state = Arc::new(RunState::new(plan.seed));
     let producer_clients = cluster.clients_of(User::Producer)?;
     let producers = Producers::start(&producer_clients, &state, plan.send_interval)?;
@@ -100,12 +128,14 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
     let probe = WatermarkProbe::start(&clients, &state);
     let group = Group::start(&cluster, directory, &state)?;
     let queue = group.queue();
-    let (pipe, interval) = (group.pipe()?, plan.message_interval);
-    let publishers = Publishers::start(&producer_clients, &clients, (&queue, &state), pipe, interval)?;
+    let pipe = group.pipe()?;
+    let publishers =
+        Publishers::start(&producer_clients, &clients, (&queue, &state), pipe, plan.message_interval)?;
     let kafka = match kafka_jars() {
         Ok(jars) => {
-            let (servers, client) = (Cluster::kafka_servers(), clients.of_all()?);
-            let started = KafkaClients::start(&jars, directory, &servers, &kafka_login, &client, START_TIMEOUT);
+            let servers = Cluster::kafka_servers();
+            let client = clients.of_all()?;
+            let started = KafkaClients::start(&jars, directory, &servers, kafka_login, &client, START_TIMEOUT);
             Some(started.await?)
         }
         Err(reason) => {
@@ -114,7 +144,7 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
         }
     };
     let recreated = RecreatedTopic::start(clients.of_all()?, &state, group.state())?;
-    let compacted = CompactedTopic::start(clients.of_all()?, &state, faketime.is_none());
+    let compacted = CompactedTopic::start(clients.of_all()?, &state, !plan.changes_clocks());
     let mut transactions = None;
     if plan.has_transactions {
         highwater_transaction_load::create_topics(&clients.of_all()?).await;
@@ -129,24 +159,23 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
     let effects = BTreeMap::new();
     let limits = TimeLimits::for_start_time(Duration::ZERO);
     let started = Instant::now();
-    let mut run = Run { cluster, group, queue, recreated, state, effects, started, limits };
-    let start_time = run.wait_until_healed("after the start", START_TIMEOUT).await?;
-    run.limits = TimeLimits::for_start_time(start_time);
-    let limits = run.limits;
-    run.cluster.wait(WARM_UP).await?;
-    log("the cluster is running under load");
-    run.inject_faults(plan, &log).await?;
-    let took = started.elapsed();
-    producers.finish().await?;
-    publishers.finish().await?;
-    let kafka = match kafka {
-        Some(kafka) => kafka.finish(&clients.of_all()?, &run.state, limits.heal).await?,
+    let load = Load { transactions, compacted, kafka, publishers, probe, consumers, producers };
+    Ok((load, Run { cluster, group, queue, recreated, state, effects, started, limits }))
+}
+
+/// Stops and checks each part of the load, and then the nodes.
+async fn finish(plan: &Plan, load: Load, mut run: Run) -> Result<Summary, TestError> {
+    let took = run.started.elapsed();
+    load.producers.finish().await?;
+    load.publishers.finish().await?;
+    let kafka = match load.kafka {
+        Some(kafka) => kafka.finish(&run.cluster.clients.of_all()?, &run.state, run.limits.heal).await?,
         None => KafkaStats::default(),
     };
     run.read_everything().await?;
-    drop((consumers, probe));
-    let Run { mut cluster, group, queue, recreated, state, mut effects, .. } = run;
-    let client = clients.of_all()?;
+    drop((load.consumers, load.probe));
+    let Run { mut cluster, group, queue, recreated, state, mut effects, limits, .. } = run;
+    let client = cluster.clients.of_all()?;
     let incarnations = recreated.finish(limits.heal).await?;
     for (kind, pause) in group.unavailability().longest() {
         effects.entry(*kind).or_default().group_pause_max = *pause;
@@ -154,26 +183,19 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
     queue::wait_until_empty(&client, &state, limits.heal).await;
     let group = group.finish(&client, &state, limits.heal).await?;
     let queue = queue::check_end(&client, &queue, &state, limits.heal).await;
-    let transactions = match transactions {
-        Some(load) => load.finish(2 * limits.heal).await,
+    let transactions = match load.transactions {
+        Some(transactions) => transactions.finish(2 * limits.heal).await,
         None => Ok(0),
     };
     let transactions = transactions.map_err(|(violation, what)| state.add(violation, what)).unwrap_or(0);
-    let dropped_tombstones = compacted.finish(limits.heal).await;
+    let dropped_tombstones = load.compacted.finish(limits.heal).await;
     let compared = stop_and_compare(&mut cluster, &state).await?;
     let unavailability = state.unavailability.lock();
     for (kind, pause) in unavailability.longest() {
         effects.entry(*kind).or_default().pause_max = *pause;
     }
+    check_operator_pause(&unavailability, limits, &state);
     let mut history = state.history.lock();
-    if let Some(pause) =
-        unavailability.longest().get(&FaultKind::Operator).filter(|pause| **pause > limits.takeover)
-    {
-        history.add(
-            Violation::NotHealed,
-            format!("writes paused for {pause:.1?}, although only safe nodes were stopped"),
-        );
-    }
     history.finish();
     Ok(Summary {
         seed: plan.seed,
@@ -194,6 +216,27 @@ pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Su
     })
 }
 
+/// An operator stops only nodes that the cluster can spare, so writes may pause only for a change of leader.
+fn check_operator_pause(unavailability: &Unavailability, limits: TimeLimits, state: &RunState) {
+    if let Some(pause) =
+        unavailability.longest().get(&FaultKind::Operator).filter(|pause| **pause > limits.takeover)
+    {
+        let what = format!("writes paused for {pause:.1?}, although only safe nodes were stopped");
+        state.add(Violation::NotHealed, what);
+    }
+}
+
+/// The clients that need no attention while faults are injected. After an error, the last one started is dropped first.
+struct Load {
+    transactions: Option<TransactionLoad>,
+    compacted: CompactedTopic,
+    kafka: Option<KafkaClients>,
+    publishers: Publishers,
+    probe: WatermarkProbe,
+    consumers: Consumers,
+    producers: Producers,
+}
+
 struct Run {
     cluster: Cluster,
     group: Group,
@@ -206,6 +249,14 @@ struct Run {
 }
 
 impl Run {
+    /// Derives the time limits from how long the start takes, so that a slow machine gets longer ones.
+    async fn warm_up(&mut self) -> Result<(), TestError> {
+        let start_time = self.wait_until_healed("after the start", START_TIMEOUT).await?;
+        self.limits = TimeLimits::for_start_time(start_time);
+        self.cluster.wait(WARM_UP).await?;
+        Ok(())
+    }
+
     /// Injects faults until the plan's time limit is reached, or for one round if there is no limit.
     async fn inject_faults(&mut self, plan: &Plan, log: &impl Fn(&str)) -> Result<(), TestError> {
         let schedule = Schedule::new(plan.seed, &plan.kinds, plan.bounds.clone());
@@ -262,7 +313,8 @@ impl Run {
     /// have caught up with the records committed before the call. Returns the elapsed time. On timeout, reports a
     /// violation whose message starts with `when`.
     async fn wait_until_healed(&mut self, when: &str, within: Duration) -> Result<Duration, TestError> {
-        let (started, stopwatch) = (Instant::now(), Stopwatch::start());
+        let started = Instant::now();
+        let stopwatch = Stopwatch::start();
         let wanted = self.ends();
         loop {
             self.cluster.wait(POLL_INTERVAL).await?;
