@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_types::{
-    MetadataVersion, PartitionId, PointNumber, RaftIndex, RestorePointId, Term, TimestampMs,
+    MetadataVersion, PartitionId, PauseToken, PointNumber, RaftIndex, RestorePointId, Term, TimestampMs,
 };
 
 use crate::{FormatError, PartitionEntry};
@@ -147,21 +147,21 @@ pub struct BucketReport {
 
 /// A shard's entry needs no term, so that field carries the token from [`Step::Pause`] to [`Step::Resume`].
 impl PartitionEntry {
-    /// Returns the token of the shard's pause, or 0 if it has none.
-    pub fn pause_token(&self) -> u64 {
-        self.term.0
+    /// Returns the token of the shard's pause, or [`PauseToken::NONE`].
+    pub fn pause_token(&self) -> PauseToken {
+        PauseToken(self.term.0)
     }
 
     /// Records that the shard has paused its commits.
     #[must_use]
-    pub fn with_pause_token(self, token: u64) -> Self {
-        assert_ne!(token, 0, "the token 0 stands for a pause that has not held");
-        Self { term: Term(token), ..self }
+    pub fn with_pause_token(self, token: PauseToken) -> Self {
+        assert_ne!(token, PauseToken::NONE, "this token stands for a pause that has not held");
+        Self { term: Term(token.0), ..self }
     }
 
     /// Records that the pause has not held.
     #[must_use]
     pub fn without_pause_token(self) -> Self {
-        Self { term: Term::ZERO, ..self }
+        Self { term: Term(PauseToken::NONE.0), ..self }
     }
 }

@@ -15,7 +15,9 @@ use highwater_transactions::{Action, Answer, Call, DecodeError, Enlist, Producer
 use highwater_types::dynamic_settings::TRANSACTION_TIMEOUT_MAX;
 use highwater_types::limits::TRANSACTIONAL_ID_BYTES_MAX;
 use highwater_types::topic_name::GROUPS_TOPIC;
-use highwater_types::{Durability, ErrorCode, NodeId, PartitionId, PartitionIndex, TopicId, TransactionNumber};
+use highwater_types::{
+    Durability, ErrorCode, NodeId, PartitionId, PartitionIndex, PauseToken, TopicId, TransactionNumber,
+};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -128,7 +130,7 @@ impl Transactions {
     }
 
     /// Ends the pause of a shard that this node leads. Returns whether it has held.
-    pub(crate) async fn resume_commits(&self, shard: PartitionId, token: u64) -> bool {
+    pub(crate) async fn resume_commits(&self, shard: PartitionId, token: PauseToken) -> bool {
         let Ok(shard) = self.replicas.shard(shard) else { return false };
         let has_held = shard.with_transactions(move |coordinator, _| coordinator.resume_commits(token)).await;
         self.completions.iter().for_each(|completion| completion.notify_waiters());

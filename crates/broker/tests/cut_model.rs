@@ -12,10 +12,10 @@ use highwater_transactions::{
     Call, Coordinator, End, Enlist, Init, List, Markers, Now, Outcome, Output, Producer, Request,
     TransactionFilter, TransactionsState,
 };
-use highwater_types::{PartitionId, PartitionIndex, TimestampMs, TopicId};
+use highwater_types::{PartitionId, PartitionIndex, PauseToken, TimestampMs, TopicId};
 
 const PAUSE: Duration = Duration::from_secs(1);
-const TOKEN: u64 = 1;
+const TOKEN: PauseToken = PauseToken(1);
 
 /// Gets one record or one offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

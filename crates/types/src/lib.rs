@@ -48,4 +48,4 @@ pub use topic_config::{
     CleanupPolicy, CompressionType, ConfigError, ConfigOverrides, Durability, TimestampType, TopicConfig,
 };
 pub use topic_name::{TopicName, TopicNameError};
-pub use transaction::{Marker, TransactionNumber};
+pub use transaction::{Marker, PauseToken, TransactionNumber};

@@ -1,6 +1,6 @@
-//! What the coordinator of a transaction and its partitions tell each other.
+//! What the coordinator of a transaction, its partitions and a restore point tell each other.
 
-use crate::{ProducerEpoch, ProducerId};
+use crate::{ProducerEpoch, ProducerId, Random};
 
 /// Counts the transactions of one transactional id. Each message between nodes has this number, so a late or repeated one
 /// cannot affect another transaction (T1). `i32::MAX` is followed by 0.
@@ -40,6 +40,20 @@ pub struct Marker {
     pub number: TransactionNumber,
     /// False for an abort.
     pub is_commit: bool,
+}
+
+/// Names one pause of a coordinator's commits, so that a restore point learns whether its own pause has held (B8).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct PauseToken(pub u64);
+
+impl PauseToken {
+    /// Stands for a pause that has not held.
+    pub const NONE: Self = Self(0);
+
+    /// Returns a random token, which is never [`PauseToken::NONE`].
+    pub fn draw(random: &dyn Random) -> Self {
+        Self(random.next_u64().max(1))
+    }
 }
 
 #[cfg(test)]

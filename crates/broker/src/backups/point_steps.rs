@@ -7,6 +7,7 @@ use highwater_archive::{PartitionEntry, Step, StepAnswer, StepCall};
 use highwater_group_coordinator::AppliedGroups;
 use highwater_partition::{Archiver, ArchiverOptions};
 use highwater_storage::disk::blocking;
+use highwater_types::PauseToken;
 
 use super::Backups;
 use crate::error::BrokerError;
@@ -54,7 +55,7 @@ impl Backups {
     /// Draws the token here, so that a late copy of the call cannot renew a pause that a commit has broken.
     async fn pause(&self, entry: PartitionEntry, time: Duration) -> Option<PartitionEntry> {
         let shard = self.replicas.shard(entry.id).ok()?;
-        let token = self.random.next_u64().max(1);
+        let token = PauseToken::draw(&*self.random);
         shard
             .with_transactions(move |coordinator, now| coordinator.pause_commits(now, token, time))
             .await

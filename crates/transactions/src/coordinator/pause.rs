@@ -4,23 +4,25 @@
 
 use std::time::Duration;
 
+use highwater_types::PauseToken;
+
 use super::{Coordinator, Now};
 use crate::TransactionError;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Pause {
-    token: u64,
+    token: PauseToken,
     until: Duration,
 }
 
 impl Coordinator {
     /// Refuses commits for at most this time. Replaces an earlier pause. `token` must be new.
-    pub fn pause_commits(&mut self, now: Now, token: u64, time: Duration) {
+    pub fn pause_commits(&mut self, now: Now, token: PauseToken, time: Duration) {
         self.pause = Some(Pause { token, until: now.uptime + time });
     }
 
     /// Returns whether it is certain that the shard has decided no commit since the pause with this token began.
-    pub fn resume_commits(&mut self, token: u64) -> bool {
+    pub fn resume_commits(&mut self, token: PauseToken) -> bool {
         self.pause.take_if(|pause| pause.token == token).is_some()
     }
 
