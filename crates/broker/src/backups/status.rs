@@ -103,10 +103,12 @@ impl Backups {
             report.returning_bytes += partition.returning_bytes();
             report.returning_replicas += 1;
         }
-        let problems = self.problems.lock().clone();
-        // Without access, all other work fails for the same reason.
-        let named = if problems.contains_key(&Work::Access) { 1 } else { problems.len() };
-        report.problems = problems.into_values().take(named).collect();
+        let mut problems = self.problems.lock().clone();
+        report.problems = match problems.remove(&Work::Access) {
+            // Without access, all other work fails for the same reason.
+            Some(problem) => vec![problem],
+            None => problems.into_values().collect(),
+        };
         match self.archive() {
             Ok(archive) => {
                 report.lost_objects =

@@ -133,6 +133,7 @@ impl Transactions {
                 return;
             }
             if let Ok(Err(_stopped)) = timeout(LEADERSHIP_CHECK_INTERVAL, images.changed()).await {
+                // The watch has closed, so the caller would repeat this wait without any pause.
                 return sleep(RETRY_INTERVAL_MAX).await;
             }
         }
@@ -163,13 +164,15 @@ impl Transactions {
     }
 
     /// Returns the markers that are not confirmed.
-    async fn write_here(&self, mut markers: Markers) -> Markers {
+    async fn write_here(&self, markers: Markers) -> Markers {
         let marker = markers.marker();
         let writes: Vec<_> =
             markers.participants.iter().map(|participant| self.write(*participant, marker)).collect();
-        let mut confirmations = join_all(writes).await.into_iter();
-        markers.participants.retain(|_| confirmations.next() != Some(true));
-        markers
+        let confirmations = join_all(writes).await;
+        let outcomes = markers.participants.iter().zip(confirmations);
+        let unconfirmed =
+            outcomes.filter(|(_, is_confirmed)| !is_confirmed).map(|(participant, _)| *participant);
+        markers.only_for(unconfirmed.collect())
     }
 
     /// Returns whether the participant needs the marker no longer.
