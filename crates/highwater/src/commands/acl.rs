@@ -28,7 +28,7 @@ pub(crate) enum AclCommand {
 #[command(group(ArgGroup::new("resource").required(true)))]
 pub(crate) struct RuleArgs {
     /// Name of the user, or * for everyone. In a cluster without logins, all clients are the user ANONYMOUS, and only
-    /// deny rules for topics and groups apply, including those of a user who logs in anyway
+    /// deny rules for topics, groups and transactional ids apply, including those of a user who logs in anyway
     user: String,
     /// Operation to allow or deny
     operation: Operation,
@@ -59,7 +59,7 @@ enum Operation {
     All,
     /// Read records, or be a member of a group
     Read,
-    /// Write records
+    /// Write records, or use a transactional id
     Write,
     /// Create topics
     Create,
@@ -67,7 +67,7 @@ enum Operation {
     Delete,
     /// Change partitions or the cluster
     Alter,
-    /// See whether a topic or group exists, and view its state
+    /// See whether a topic, group or transaction exists, and view its state
     Describe,
     /// See the settings
     DescribeConfigs,
