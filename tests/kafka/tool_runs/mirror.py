@@ -85,7 +85,7 @@ def start_kafka(stage: Stage) -> str:
 
 
 def mirror_settings(kafka: str, highwater: str) -> dict[str, object]:
-    """Returns the settings from the guide in docs/kafka.md, but with intervals of seconds instead of minutes."""
+    """Returns the settings from the guide in docs/migrate.md, but with intervals of seconds instead of minutes."""
     return {
         "clusters": "kafka, highwater",
         "kafka.bootstrap.servers": kafka,
