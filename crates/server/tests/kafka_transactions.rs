@@ -1,7 +1,7 @@
 //! Tests what Kafka's clients see of transactions, with both versions of KIP-890.
 
 use highwater_client::{Admin, Client, TopicPartition, v1};
-use highwater_harness::soon;
+use highwater_harness::{eventually, soon};
 use highwater_kafka_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
@@ -22,11 +22,15 @@ use highwater_kafka_wire::messages::txn_offset_commit::{
     TxnOffsetCommitResponse,
 };
 use highwater_kafka_wire::{Api, ErrorCode};
+use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_records::BatchBuilder;
-use highwater_types::{Clock as _, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, SystemClock};
+use highwater_types::{
+    Clock as _, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, SystemClock, TimestampMs,
+};
 
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, until_healthy, until_led, with_kafka};
+use crate::support::simulated::{NOW, Simulated, live};
+use crate::support::{TestNode, until_healthy, until_healthy_at, until_led, with_kafka};
 
 const TOPIC: &str = "orders";
 const ID: &str = "checkout";
@@ -47,25 +51,18 @@ struct Producer {
     versions: Versions,
     id: i64,
     epoch: i16,
+    /// Timestamp of the records. A node refuses one that is far ahead of its clock.
+    timestamp: TimestampMs,
 }
 
 async fn started(versions: Versions, transaction_timeout_ms: i32) -> (TestNode, Producer) {
     let node = TestNode::start_in(tempfile::tempdir().unwrap(), with_kafka).await;
     node.create(TOPIC, 1, &[]).await;
     until_healthy(&node, 1).await;
-    let mut client = KafkaClient::connect(&node).await;
-    let request = InitProducerIdRequest {
-        transactional_id: Some(ID.into()),
-        transaction_timeout_ms,
-        ..Default::default()
-    };
-    let assigned: InitProducerIdResponse = client.call(Api::InitProducerId, &request).await;
-    assert_eq!(
-        (assigned.error_code, assigned.producer_epoch),
-        (0, 0),
-        "Flink recognizes a new id by its epoch"
-    );
-    (node, Producer { client, versions, id: assigned.producer_id, epoch: 0 })
+    let producer =
+        Producer::init(KafkaClient::connect(&node).await, versions, transaction_timeout_ms, SystemClock.now())
+            .await;
+    (node, producer)
 }
 
 fn admin(node: &TestNode) -> Admin {
@@ -73,6 +70,26 @@ fn admin(node: &TestNode) -> Admin {
 }
 
 impl Producer {
+    async fn init(
+        mut client: KafkaClient,
+        versions: Versions,
+        transaction_timeout_ms: i32,
+        timestamp: TimestampMs,
+    ) -> Self {
+        let request = InitProducerIdRequest {
+            transactional_id: Some(ID.into()),
+            transaction_timeout_ms,
+            ..Default::default()
+        };
+        let assigned: InitProducerIdResponse = client.call(Api::InitProducerId, &request).await;
+        assert_eq!(
+            (assigned.error_code, assigned.producer_epoch),
+            (0, 0),
+            "Flink recognizes a new id by its epoch"
+        );
+        Self { client, versions, id: assigned.producer_id, epoch: 0, timestamp }
+    }
+
     async fn add_partition(&mut self) {
         self.add_partition_of(TOPIC).await;
     }
@@ -104,7 +121,7 @@ impl Producer {
 
     async fn send(&mut self, builder: BatchBuilder, sequence: i32) -> i16 {
         let mut batch = builder.producer(ProducerId(self.id), ProducerEpoch(self.epoch), Sequence(sequence));
-        batch.append(None, Some(b"value"), &[], SystemClock.now()).unwrap();
+        batch.append(None, Some(b"value"), &[], self.timestamp).unwrap();
         let partition_data =
             vec![PartitionProduceData { index: 0, records: Some(batch.build().unwrap().into_bytes()) }];
         let topic_data = vec![TopicProduceData { name: TOPIC.into(), partition_data, ..Default::default() }];
@@ -137,8 +154,7 @@ impl Producer {
 
     /// Waits until the log is stable up to `end`, and returns where its aborted transactions begin.
     async fn aborted_below(&mut self, end: i64) -> Vec<i64> {
-        soon("the markers are written", async { while self.find(LATEST, READ_COMMITTED).await != end {} })
-            .await;
+        eventually("the markers are written", async || self.find(LATEST, READ_COMMITTED).await == end).await;
         let partitions = vec![FetchPartition { partition_max_bytes: 1 << 20, ..Default::default() }];
         let topics = vec![FetchTopic { topic: TOPIC.into(), partitions, ..Default::default() }];
         let request = FetchRequest { isolation_level: READ_COMMITTED, topics, ..Default::default() };
@@ -218,14 +234,19 @@ async fn another_process_can_commit_with_the_same_epoch_and_do_so_again() {
     }
 }
 
-#[tokio::test]
-async fn a_commit_after_the_timeout_counts_as_fenced() {
+#[test]
+fn a_commit_after_the_timeout_counts_as_fenced() {
     for versions in [OLDER, NEWER] {
-        let (_node, mut producer) = started(versions, 1).await;
-        producer.add_partition().await;
-        producer.aborted_below(1).await;
-        assert_eq!(producer.produce(0).await, ErrorCode::InvalidProducerEpoch.code());
-        assert_eq!(producer.end(true).await.error_code, ErrorCode::ProducerFenced.code());
+        live(async {
+            let node = Simulated::with_running_clock(|config| config).await;
+            node.create(TOPIC, 1).await;
+            until_healthy_at(AdminServiceClient::new(node.channel()), 1).await;
+            let mut producer = Producer::init(node.kafka_client(), versions, 1, NOW).await;
+            producer.add_partition().await;
+            producer.aborted_below(1).await;
+            assert_eq!(producer.produce(0).await, ErrorCode::InvalidProducerEpoch.code());
+            assert_eq!(producer.end(true).await.error_code, ErrorCode::ProducerFenced.code());
+        });
     }
 }
 

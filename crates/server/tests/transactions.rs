@@ -9,23 +9,25 @@ use highwater_client::{
 use highwater_harness::{eventually, soon};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_records::split_compacted_batches;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::support::kafka_client::KafkaClient;
 use crate::support::share_member::Member;
+use crate::support::simulated::{Simulated, live, seeded};
 use crate::support::work_queues::{Taker, body, create, queues};
-use crate::support::{self, TestNode, busy_upkeep, contents, until_healthy, with_kafka};
+use crate::support::{self, AnyNode, TestNode, bounds, busy_upkeep, contents, until_healthy, with_kafka};
 
 const TOPICS: [&str; 2] = ["orders", "invoices"];
 const ID: &str = "checkout";
 const READ_UNCOMMITTED: i8 = 0;
 const READ_COMMITTED: i8 = 1;
 
-struct Scene {
-    nodes: Vec<TestNode>,
+struct Scene<N = TestNode> {
+    nodes: Vec<N>,
     client: Client,
 }
 
@@ -52,7 +54,9 @@ impl Scene {
         }
         Self { client: Client::connect(addresses(&nodes)).unwrap(), nodes }
     }
+}
 
+impl<N: AnyNode> Scene<N> {
     async fn producer(&self, id: &str) -> TransactionalProducer {
         self.client.transactional_producer(TransactionConfig::new(id)).await.unwrap()
     }
@@ -88,13 +92,14 @@ impl Scene {
     }
 
     async fn log_start(&self, topic: &str) -> Option<i64> {
-        let client = Client::connect([self.nodes[0].node.grpc_address().to_string()]).unwrap();
-        Some(client.admin().offsets(topic, &[PartitionIndex(0)], v1::OffsetPlace::Earliest).await.ok()?[0]?.0)
+        let mut log = LogServiceClient::new(self.nodes[0].grpc().await);
+        bounds(&mut log, topic, 0).await.ok().map(|(start, _)| start)
     }
 
     /// Returns `None` during an election.
     async fn read(&self, topic: &str) -> Option<Vec<String>> {
         let (mut offset, mut values) = (self.log_start(topic).await?, Vec::new());
+        let mut log = LogServiceClient::new(self.nodes[0].grpc().await);
         loop {
             // One batch at a time, so that no response has a record together with its marker.
             let request = v1::FetchRequest {
@@ -102,10 +107,7 @@ impl Scene {
                 format: v1::RecordFormat::Records.into(),
                 ..support::fetch(topic, 0, offset)
             };
-            let data = support::data(
-                self.nodes[0].log().await.fetch(request).await.ok()?.into_inner().results.remove(0),
-            )
-            .ok()?;
+            let data = support::data(log.fetch(request).await.ok()?.into_inner().results.remove(0)).ok()?;
             values
                 .extend(data.records.iter().map(|record| String::from_utf8_lossy(record.value()).into_owned()));
             if data.next_offset == std::mem::replace(&mut offset, data.next_offset) {
@@ -237,20 +239,28 @@ async fn a_successor_aborts_the_open_transaction_and_fences_its_producer() {
     scene.until_read(&["successor"]).await;
 }
 
-#[tokio::test]
-async fn a_transaction_ends_by_its_timeout_and_cannot_be_committed_afterwards() {
-    let scene = Scene::new(1, &[]).await;
-    let mut config = TransactionConfig::new(ID);
-    config.timeout = Duration::from_secs(3);
-    let mut slow = scene.client.transactional_producer(config).await.unwrap();
-    let open = write(&mut slow, "late").await;
+#[test]
+fn a_transaction_ends_by_its_timeout_and_cannot_be_committed_afterwards() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        for topic in TOPICS {
+            node.create(topic, 1).await;
+        }
+        let scene = Scene { client: node.client(seeded(2)), nodes: vec![node] };
+        let mut config = TransactionConfig::new(ID);
+        config.timeout = Duration::from_secs(3);
+        let mut slow = scene.client.transactional_producer(config).await.unwrap();
+        let began = Instant::now();
+        let open = write(&mut slow, "late").await;
 
-    write(&mut scene.producer("other").await, "other").await.commit().await.unwrap();
-    scene.until_read(&["other"]).await;
+        write(&mut scene.producer("other").await, "other").await.commit().await.unwrap();
+        scene.until_read(&["other"]).await;
+        assert!((3..10).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
 
-    assert!(matches!(open.commit().await, Err(ClientError::TransactionFailed(_))));
-    write(&mut slow, "again").await.commit().await.unwrap();
-    scene.until_read(&["other", "again"]).await;
+        assert!(matches!(open.commit().await, Err(ClientError::TransactionFailed(_))));
+        write(&mut slow, "again").await.commit().await.unwrap();
+        scene.until_read(&["other", "again"]).await;
+    });
 }
 
 #[tokio::test]
