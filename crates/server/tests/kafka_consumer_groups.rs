@@ -19,9 +19,11 @@ use highwater_kafka_wire::messages::offset_fetch::{
 };
 use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_server::NodeConfig;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::support::kafka_client::KafkaClient;
+use crate::support::simulated::{Simulated, live};
 use crate::support::{TestNode, with_kafka};
 
 const GROUP: &str = "billing";
@@ -40,7 +42,10 @@ struct Member {
 
 impl Member {
     async fn join(node: &TestNode, id: &str, topics: &str) -> Self {
-        let client = KafkaClient::connect(node).await;
+        Self::join_over(KafkaClient::connect(node).await, id, topics).await
+    }
+
+    async fn join_over(client: KafkaClient, id: &str, topics: &str) -> Self {
         let (assigned, owned) = (BTreeSet::new(), BTreeSet::new());
         let mut member = Self { client, id: id.to_owned(), epoch: 0, assigned, owned };
         eventually("the member joins", async || {
@@ -312,26 +317,28 @@ async fn incomplete_joins_and_unknown_members_are_rejected() {
     }
 }
 
-#[tokio::test]
-async fn a_silent_member_is_removed_after_the_groups_own_session_timeout() {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let node = TestNode::start_in(directory, |config| {
-        let groups = config.groups.clone().with_session_timeout(Duration::from_secs(600));
-        with_kafka(NodeConfig { groups, ..config })
-    })
-    .await;
-    node.create("orders", 2, &[]).await;
-    // Long enough for the active member, even if the machine is busy.
-    let settings = [("consumer.heartbeat.interval.ms", "200"), ("consumer.session.timeout.ms", "6000")];
-    KafkaClient::connect(&node).await.alter_group(GROUP, &settings).await;
-    let silent = Member::join(&node, "a", "orders").await;
-    assert_eq!(silent.assigned.len(), 2);
-    let mut other = Member::join(&node, "b", "orders").await;
-    let request = other.complete("orders");
-    let response: ConsumerGroupHeartbeatResponse =
-        other.client.call(Api::ConsumerGroupHeartbeat, &request).await;
-    assert_eq!(response.heartbeat_interval_ms, 200);
-    other.wait_for(2).await;
+#[test]
+fn a_silent_member_is_removed_after_the_groups_own_session_timeout() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| {
+            let groups = config.groups.clone().with_session_timeout(Duration::from_secs(600));
+            NodeConfig { groups, ..config }
+        })
+        .await;
+        node.create("orders", 2).await;
+        let settings = [("consumer.heartbeat.interval.ms", "200"), ("consumer.session.timeout.ms", "6000")];
+        node.kafka_client().alter_group(GROUP, &settings).await;
+        let began = Instant::now();
+        let silent = Member::join_over(node.kafka_client(), "a", "orders").await;
+        assert_eq!(silent.assigned.len(), 2);
+        let mut other = Member::join_over(node.kafka_client(), "b", "orders").await;
+        let request = other.complete("orders");
+        let response: ConsumerGroupHeartbeatResponse =
+            other.client.call(Api::ConsumerGroupHeartbeat, &request).await;
+        assert_eq!(response.heartbeat_interval_ms, 200);
+        other.wait_for(2).await;
+        assert!((6..15).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+    });
 }
 
 #[tokio::test]

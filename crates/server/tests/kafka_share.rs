@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use highwater_harness::{soon, timeout_without_stalls};
+use highwater_harness::soon;
 use highwater_kafka_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use highwater_kafka_wire::messages::share_group_describe::{
     ShareGroupDescribeRequest, ShareGroupDescribeResponse,
@@ -11,9 +11,11 @@ use highwater_kafka_wire::messages::share_group_describe::{
 use highwater_kafka_wire::{Api, ErrorCode as Kafka};
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
+use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_server::NodeConfig;
 use highwater_types::NodeId;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::support;
@@ -21,7 +23,8 @@ use crate::support::clusters::leader;
 use crate::support::kafka_client::KafkaClient;
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
 use crate::support::share_member::{ACCEPT, GROUP, Member, REJECT, RELEASE, deliveries};
-use crate::support::{TestNode, append, batch, produce, with_kafka};
+use crate::support::simulated::{NOW, Simulated, live};
+use crate::support::{TestNode, append, append_at, batch, produce, with_kafka};
 
 /// Starts a node with the topic "jobs".
 async fn with_jobs(partitions: u32) -> TestNode {
@@ -243,21 +246,25 @@ async fn a_member_needs_the_right_to_read_the_topic() {
     assert_eq!(data.error_code, Kafka::TopicAuthorizationFailed.code(), "{data:?}");
 }
 
-#[tokio::test]
-async fn a_record_comes_again_after_the_groups_own_lock_duration() {
-    let node = with_jobs(1).await;
-    append(&mut node.log().await, "jobs", 0, b"a").await;
-    let mut first = Member::join(&node, "a", "jobs").await;
-    first.client.alter_group(GROUP, &[("share.record.lock.duration.ms", "1000")]).await;
-    let response = first.fetch(&[]).await;
-    assert_eq!(response.acquisition_lock_timeout_ms, 1000);
-    if deliveries(response).is_empty() {
-        assert_eq!(first.receive().await, [(0, 0, 1)]);
-    }
-    let mut second = Member::join(&node, "b", "jobs").await;
-    // With the default, the record would come again after 30 seconds.
-    let received = timeout_without_stalls(Duration::from_secs(25), second.receive()).await;
-    assert_eq!(received.expect("the lock expires"), [(0, 0, 2)]);
+#[test]
+fn a_record_comes_again_after_the_groups_own_lock_duration() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        node.create("jobs", 1).await;
+        append_at(&mut LogServiceClient::new(node.channel()), "jobs", 0, b"a", NOW).await;
+        let mut first = Member::join_over(node.kafka_client(), "a", "jobs").await;
+        first.client.alter_group(GROUP, &[("share.record.lock.duration.ms", "1000")]).await;
+        let began = Instant::now();
+        let response = first.fetch(&[]).await;
+        assert_eq!(response.acquisition_lock_timeout_ms, 1000);
+        if deliveries(response).is_empty() {
+            assert_eq!(first.receive().await, [(0, 0, 1)]);
+        }
+        let mut second = Member::join_over(node.kafka_client(), "b", "jobs").await;
+        assert_eq!(second.receive().await, [(0, 0, 2)]);
+        // With the default, the record would come again after 30 seconds.
+        assert!((1..10).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+    });
 }
 
 #[tokio::test]

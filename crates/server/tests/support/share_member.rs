@@ -42,7 +42,11 @@ pub(crate) struct Member {
 impl Member {
     /// Joins the group, and starts a share session.
     pub(crate) async fn join(node: &TestNode, id: &str, topic: &str) -> Self {
-        let client = KafkaClient::connect(node).await;
+        Self::join_over(KafkaClient::connect(node).await, id, topic).await
+    }
+
+    /// Like [`Self::join`], on an open connection.
+    pub(crate) async fn join_over(client: KafkaClient, id: &str, topic: &str) -> Self {
         let mut member = Self {
             client,
             id: id.to_owned(),
