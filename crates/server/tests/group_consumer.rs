@@ -11,13 +11,15 @@ use highwater_client::{
 };
 use highwater_harness::{soon, until};
 use highwater_proto::v1;
+use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_server::NodeConfig;
+use highwater_types::TimestampMs;
 use parking_lot::Mutex;
-use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::support::{TestNode, append, three_nodes};
+use crate::support::simulated::{Simulated, live, seeded};
+use crate::support::{AnyNode, TestNode, append_at, three_nodes};
 
 const GROUP: &str = "g";
 const TOPIC: &str = "orders";
@@ -72,17 +74,15 @@ struct Member {
 
 impl Member {
     fn join(nodes: &[TestNode]) -> Self {
-        Self::join_on(&Handle::current(), nodes)
+        let servers: Vec<String> = nodes.iter().map(|node| node.node.grpc_address().to_string()).collect();
+        Self::join_with(Client::connect(servers).expect("addresses"))
     }
 
-    /// Starts a member on the given runtime. Dropping the runtime kills the member.
-    fn join_on(runtime: &Handle, nodes: &[TestNode]) -> Self {
-        let servers: Vec<String> = nodes.iter().map(|node| node.node.grpc_address().to_string()).collect();
+    fn join_with(client: Client) -> Self {
         let notes = Notes::default();
         let (commits, mut asked) = mpsc::channel::<oneshot::Sender<Outcome>>(1);
         let told = notes.clone();
-        let task = runtime.spawn(async move {
-            let client = Client::connect(servers).expect("addresses");
+        let task = tokio::spawn(async move {
             let config =
                 GroupConsumerConfig { commit: CommitMode::ByHand, ..GroupConsumerConfig::new(GROUP, [TOPIC]) };
             let mut consumer = client.group_consumer(config, told.clone()).expect("a consumer");
@@ -123,11 +123,14 @@ impl Member {
     }
 }
 
-/// Starts a node with the given session timeout for groups, and creates a topic with four partitions.
-async fn node_with_orders(session_timeout: Duration) -> Vec<TestNode> {
+fn with_session_timeout(timeout: Duration) -> impl FnOnce(NodeConfig) -> NodeConfig {
+    move |config| NodeConfig { groups: config.groups.clone().with_session_timeout(timeout), ..config }
+}
+
+/// Starts a node, and creates a topic with four partitions.
+async fn node_with_orders() -> Vec<TestNode> {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let groups = |config: &NodeConfig| config.groups.clone().with_session_timeout(session_timeout);
-    let node = TestNode::start_in(directory, |config| NodeConfig { groups: groups(&config), ..config }).await;
+    let node = TestNode::start_in(directory, with_session_timeout(FOR_LONG)).await;
     node.create(TOPIC, 4, &[]).await;
     vec![node]
 }
@@ -138,11 +141,11 @@ async fn share(first: &Member, second: &Member, each: usize) {
 }
 
 /// Appends `records` records to each partition.
-async fn append_orders(nodes: &[TestNode], partitions: std::ops::Range<u32>, records: usize) {
-    let mut log = nodes[0].log().await;
+async fn append_orders(node: &impl AnyNode, partitions: std::ops::Range<u32>, records: usize) {
+    let mut log = LogServiceClient::new(node.grpc().await);
     for partition in partitions {
         for _ in 0..records {
-            append(&mut log, TOPIC, partition, b"order").await;
+            append_at(&mut log, TOPIC, partition, b"order", TimestampMs::NONE).await;
         }
     }
 }
@@ -164,41 +167,47 @@ async fn each_once(members: &[&Member], records: usize) {
 
 #[tokio::test]
 async fn a_leaving_consumer_hands_over_its_partitions_and_no_record_comes_twice() {
-    let nodes = node_with_orders(FOR_LONG).await;
+    let nodes = node_with_orders().await;
     let (first, second) = (Member::join(&nodes), Member::join(&nodes));
     share(&first, &second, 2).await;
-    append_orders(&nodes, 0..4, 5).await;
+    append_orders(&nodes[0], 0..4, 5).await;
     each_once(&[&first, &second], 20).await;
     first.commit().await.expect("committed");
     let left = first.leave().await;
-    append_orders(&nodes, 0..4, 5).await;
+    append_orders(&nodes[0], 0..4, 5).await;
     until("the other has all", || handed_out(&[left.clone(), second.seen()]).len() == 40).await;
     assert!(handed_out(&[left, second.seen()]).values().all(|times| *times == 1));
     assert_eq!(second.seen().owned.len(), 4);
 }
 
-#[tokio::test]
-async fn only_uncommitted_records_of_a_killed_consumer_come_again() {
-    let nodes = node_with_orders(Duration::from_secs(3)).await;
-    let process = Runtime::new().expect("a runtime");
-    let (killed, other) = (Member::join_on(process.handle(), &nodes), Member::join(&nodes));
-    share(&killed, &other, 2).await;
-    append_orders(&nodes, 0..4, 5).await;
-    each_once(&[&killed, &other], 20).await;
-    killed.commit().await.expect("committed");
-    append_orders(&nodes, 0..4, 3).await;
-    each_once(&[&killed, &other], 32).await;
-    let had = killed.seen().owned;
-    process.shutdown_background();
-    until("the other has all", || other.seen().owned.len() == 4).await;
-    let of_killed = || {
-        let records = other.seen().records.into_iter().filter(|(partition, _)| had.contains(partition));
-        records.collect::<BTreeSet<_>>()
-    };
-    until("what was not committed comes", || of_killed().len() >= 6).await;
-    let uncommitted = had.iter().flat_map(|partition| (5..8).map(|offset| (*partition, offset)));
-    assert_eq!(of_killed(), uncommitted.collect());
-    assert_eq!(other.seen().lost, 0, "who lives loses nothing");
+#[test]
+fn only_uncommitted_records_of_a_killed_consumer_come_again() {
+    live(async {
+        let node = Simulated::with_running_clock(with_session_timeout(Duration::from_secs(3))).await;
+        node.create(TOPIC, 4).await;
+        let (client, link) = node.client_with_link(seeded(2));
+        let (killed, other) = (Member::join_with(client), Member::join_with(node.client(seeded(3))));
+        share(&killed, &other, 2).await;
+        append_orders(&node, 0..4, 5).await;
+        each_once(&[&killed, &other], 20).await;
+        killed.commit().await.expect("committed");
+        append_orders(&node, 0..4, 3).await;
+        each_once(&[&killed, &other], 32).await;
+        let had = killed.seen().owned;
+        // The link goes first, because a consumer that is dropped would leave its group.
+        link.abort();
+        link.await.expect_err("aborted");
+        killed.task.abort();
+        until("the other has all", || other.seen().owned.len() == 4).await;
+        let of_killed = || {
+            let records = other.seen().records.into_iter().filter(|(partition, _)| had.contains(partition));
+            records.collect::<BTreeSet<_>>()
+        };
+        until("what was not committed comes", || of_killed().len() >= 6).await;
+        let uncommitted = had.iter().flat_map(|partition| (5..8).map(|offset| (*partition, offset)));
+        assert_eq!(of_killed(), uncommitted.collect());
+        assert_eq!(other.seen().lost, 0, "who lives loses nothing");
+    });
 }
 
 #[tokio::test]
@@ -207,7 +216,7 @@ async fn consumers_whose_coordinator_dies_keep_their_partitions_and_commit_at_th
     nodes[0].create_replicated(TOPIC, 4, 3, &[]).await;
     let (first, second) = (Member::join(&nodes), Member::join(&nodes));
     share(&first, &second, 2).await;
-    append_orders(&nodes, 0..4, 5).await;
+    append_orders(&nodes[0], 0..4, 5).await;
     each_once(&[&first, &second], 20).await;
     let client = Client::connect([nodes[0].node.grpc_address().to_string()]).expect("an address");
     let coordinator = client.admin().describe_group(GROUP, false).await.expect("known").coordinator;
@@ -218,7 +227,7 @@ async fn consumers_whose_coordinator_dies_keep_their_partitions_and_commit_at_th
     for member in [&first, &second] {
         member.commit().await.expect("the next coordinator takes it");
     }
-    append_orders(&nodes, 0..4, 5).await;
+    append_orders(&nodes[0], 0..4, 5).await;
     each_once(&[&first, &second], 40).await;
     assert_eq!([first.seen().taken, second.seen().taken], before, "nothing was taken from anybody");
     drop(directory);
@@ -226,28 +235,28 @@ async fn consumers_whose_coordinator_dies_keep_their_partitions_and_commit_at_th
 
 #[tokio::test]
 async fn added_partitions_are_assigned_and_read_from_their_first_record() {
-    let nodes = node_with_orders(FOR_LONG).await;
+    let nodes = node_with_orders().await;
     let (first, second) = (Member::join(&nodes), Member::join(&nodes));
     share(&first, &second, 2).await;
     let add = v1::AddPartitionsRequest { topic: TOPIC.to_owned(), total_partitions: 8, ..Default::default() };
     nodes[0].admin().await.add_partitions(add).await.expect("added");
-    append_orders(&nodes, 4..8, 5).await;
+    append_orders(&nodes[0], 4..8, 5).await;
     share(&first, &second, 4).await;
     each_once(&[&first, &second], 20).await;
 }
 
 #[tokio::test]
 async fn a_recreated_topic_is_read_from_its_start() {
-    let nodes = node_with_orders(FOR_LONG).await;
+    let nodes = node_with_orders().await;
     let member = Member::join(&nodes);
-    append_orders(&nodes, 0..4, 5).await;
+    append_orders(&nodes[0], 0..4, 5).await;
     each_once(&[&member], 20).await;
     member.commit().await.expect("committed");
     let delete = v1::DeleteTopicRequest { topic: TOPIC.to_owned(), ..Default::default() };
     nodes[0].admin().await.delete_topic(delete).await.expect("deleted");
     until("it has none", || member.seen().owned.is_empty()).await;
     nodes[0].create(TOPIC, 1, &[]).await;
-    append_orders(&nodes, 0..1, 3).await;
+    append_orders(&nodes[0], 0..1, 3).await;
     let successor = [(0, 0), (0, 1), (0, 2)];
     until("the new records come", || member.seen().records.ends_with(&successor)).await;
     member.commit().await.expect("the group goes on with the new topic");

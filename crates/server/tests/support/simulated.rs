@@ -21,8 +21,9 @@ use highwater_types::{Clock, Random, TimestampMs};
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use tokio::io::DuplexStream;
+use tokio::io::{DuplexStream, copy_bidirectional};
 use tokio::sync::mpsc;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -185,7 +186,25 @@ impl Simulated {
     }
 
     pub(crate) fn client(&self, random: Arc<dyn Random>) -> Client {
-        let port = self.grpc.clone();
+        self.client_at(self.grpc.clone(), random)
+    }
+
+    /// Returns a client, and the task that carries its connections. Aborting the task cuts the client off for good. To
+    /// the node, that looks like a killed process.
+    pub(crate) fn client_with_link(&self, random: Arc<dyn Random>) -> (Client, JoinHandle<()>) {
+        let (sender, mut arrivals) = mpsc::unbounded_channel::<DuplexStream>();
+        let grpc = self.grpc.clone();
+        let link = tokio::spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Some(mut near) = arrivals.recv().await {
+                let mut far = grpc.connect().expect("the node listens");
+                connections.spawn(async move { copy_bidirectional(&mut near, &mut far).await });
+            }
+        });
+        (self.client_at(Port(sender), random), link)
+    }
+
+    fn client_at(&self, port: Port, random: Arc<dyn Random>) -> Client {
         let dial = move |endpoint: Endpoint| endpoint.connect_with_connector_lazy(port.clone());
         let servers = [self.node.grpc_address().to_string()];
         let config = ClientConfig {
