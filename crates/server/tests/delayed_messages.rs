@@ -6,6 +6,7 @@ use highwater_amqp_wire::methods::{BasicPublish, ExchangeDeclare, QueueBind};
 use highwater_amqp_wire::{Array, Properties, ReplyCode, Table, Value};
 use highwater_client::{ClientError, ErrorCode};
 use highwater_harness::soon;
+use highwater_storage::disk::SimDisk;
 use tokio::time::Instant;
 
 use crate::support::TestNode;
@@ -69,27 +70,30 @@ fn messages_with_equal_delays_stay_in_order() {
     });
 }
 
-#[tokio::test]
-async fn delayed_messages_survive_a_restart() {
-    let node = start().await;
-    let mut client = AmqpClient::connect(&node).await;
-    client.declare("jobs", Table::default()).await;
-    client.bind_delayed("later", "jobs").await;
-    client.confirm().await;
-    let published_at = Instant::now();
-    for delay_ms in [4000, 1] {
-        client.publish_delayed("later", "jobs", delay_ms).await;
-    }
-    client.all_confirmed().await;
-    let node = TestNode::start_in(node.stop().await, with_amqp).await;
-    let mut client = AmqpClient::connect(&node).await;
-    client.consume("jobs", 0).await.expect("a consumer");
-    let mut last = String::new();
-    while last != "4000" {
-        // The other message may come twice, if the node stopped while it was on its way to the queue.
-        last = client.delivery().await.body;
-    }
-    assert!(published_at.elapsed() >= Duration::from_secs(4));
+#[test]
+fn delayed_messages_survive_a_restart() {
+    live(async {
+        let disk = SimDisk::new(1);
+        let node = Simulated::with_running_clock_on(&disk, |config| config).await;
+        let mut client = connect(&node).await;
+        client.declare("jobs", Table::default()).await;
+        client.bind_delayed("later", "jobs").await;
+        client.confirm().await;
+        let published_at = Instant::now();
+        for delay_ms in [4000, 1] {
+            client.publish_delayed("later", "jobs", delay_ms).await;
+        }
+        client.all_confirmed().await;
+        let node = node.restart(&disk, |config| config).await;
+        let mut client = connect(&node).await;
+        client.consume("jobs", 0).await.expect("a consumer");
+        let mut last = String::new();
+        while last != "4000" {
+            // The other message may come twice, if the node stopped while it was on its way to the queue.
+            last = client.delivery().await.body;
+        }
+        assert!(published_at.elapsed() >= Duration::from_secs(4));
+    });
 }
 
 #[test]

@@ -12,6 +12,7 @@ use highwater_proto::v1::record_service_client::RecordServiceClient;
 use highwater_proto::v1::start_position::Position;
 use highwater_proto::v1::transaction_service_client::TransactionServiceClient;
 use highwater_server::NodeConfig;
+use highwater_storage::disk::SimDisk;
 use prost::Message as _;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -249,20 +250,26 @@ fn a_lease_lasts_through_a_long_wait_and_then_expires() {
     });
 }
 
-#[tokio::test]
-async fn a_new_coordinator_keeps_a_lease_that_is_longer_than_its_session_timeout() {
-    let node = node_with_orders(1, 2).await;
-    let mut member = Member::new(&node).await;
-    member.request.max_records = 1;
-    assert_eq!(member.next().await, [(0, 0)]);
-    let node = TestNode::start_in(node.stop().await, |config| NodeConfig {
-        groups: config.groups.clone().with_session_timeout(Duration::from_millis(500)),
-        ..config
-    })
-    .await;
-    sleep(Duration::from_millis(1500)).await;
-    member.client = client(&node).await;
-    assert_eq!(member.next().await, [(0, 1)]);
+#[test]
+fn a_new_coordinator_keeps_a_lease_that_is_longer_than_its_session_timeout() {
+    live(async {
+        let disk = SimDisk::new(1);
+        let node = Simulated::with_running_clock_on(&disk, |config| config).await;
+        node.create("orders", 1).await;
+        fill(&node, 1, 2).await;
+        let mut member = Member::new(&node).await;
+        member.request.max_records = 1;
+        assert_eq!(member.next().await, [(0, 0)]);
+        let node = node
+            .restart(&disk, |config| NodeConfig {
+                groups: config.groups.clone().with_session_timeout(Duration::from_millis(500)),
+                ..config
+            })
+            .await;
+        sleep(Duration::from_millis(1500)).await;
+        member.client = RecordServiceClient::new(node.channel());
+        assert_eq!(member.next().await, [(0, 1)]);
+    });
 }
 
 #[tokio::test]

@@ -138,7 +138,22 @@ impl Simulated {
 
     /// Starts a node with an empty disk and a wall clock that runs. `change` modifies its configuration.
     pub(crate) async fn with_running_clock(change: impl FnOnce(NodeConfig) -> NodeConfig) -> Self {
-        Self::start_on(&SimDisk::new(1), seeded(1), Arc::new(Running(Instant::now())), change).await
+        Self::with_running_clock_on(&SimDisk::new(1), change).await
+    }
+
+    /// Like [`Self::with_running_clock`], on the given disk.
+    pub(crate) async fn with_running_clock_on(
+        disk: &SimDisk,
+        change: impl FnOnce(NodeConfig) -> NodeConfig,
+    ) -> Self {
+        Self::start_on(disk, seeded(1), Arc::new(Running(Instant::now())), change).await
+    }
+
+    /// Shuts the node down, and starts it again on its disk. The wall clock goes on.
+    pub(crate) async fn restart(self, disk: &SimDisk, change: impl FnOnce(NodeConfig) -> NodeConfig) -> Self {
+        self.node.shutdown().await.expect("a clean shutdown");
+        // With the seed of the first start, the node would draw the same ids again.
+        Self::start_on(disk, seeded(u64::MAX), self.clock, change).await
     }
 
     async fn start_on(
