@@ -19,10 +19,6 @@ async fn start() -> TestNode {
     TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_amqp).await
 }
 
-async fn connect_simulated(simulated: &Simulated) -> AmqpClient {
-    AmqpClient::start(simulated.connect_to_amqp()).await.enter_as_guest().await
-}
-
 fn text(text: &str) -> Value<'_> {
     Value::LongString(text.as_bytes())
 }
@@ -143,7 +139,7 @@ async fn each_exchange_on_the_way_of_a_message_uses_all_of_its_routing_keys() {
 fn a_cancelled_consumer_does_not_count_while_its_client_holds_a_message() {
     live(async {
         let simulated = Simulated::start(&SimDisk::new(1), seeded(1)).await;
-        let mut client = connect_simulated(&simulated).await;
+        let mut client = simulated.amqp_client().await;
         let mut held = Vec::new();
         for (queue, auto_delete) in [("jobs", false), ("events", true)] {
             let declare = QueueDeclare { queue: queue.to_owned(), auto_delete, ..Default::default() };
@@ -164,7 +160,7 @@ fn a_cancelled_consumer_does_not_count_while_its_client_holds_a_message() {
                 began.elapsed()
             );
         }
-        let mut other = connect_simulated(&simulated).await;
+        let mut other = simulated.amqp_client().await;
         assert_eq!(other.count("jobs").await, Ok((0, 0)));
         other.consume("jobs", 0).await.expect("the exclusive consumer has ended");
         assert_eq!(other.count("events").await, Err(404), "the last consumer has ended");
@@ -215,7 +211,7 @@ fn a_client_that_reconnects_can_consume_its_auto_delete_queue_again() {
     live(async {
         let simulated = Simulated::start(&SimDisk::new(1), seeded(1)).await;
         for _ in 0..5 {
-            let mut client = connect_simulated(&simulated).await;
+            let mut client = simulated.amqp_client().await;
             let declare = QueueDeclare { queue: "events".to_owned(), auto_delete: true, ..Default::default() };
             client.call(declare).await.expect("the queue is new, or still exists");
             // In this time, the node looks for unused queues.
@@ -342,7 +338,7 @@ async fn invalid_declarations_and_messages_get_the_reply_codes_of_rabbitmq() {
 fn a_shared_prefetch_limit_is_used_up_by_one_queue_and_starves_no_other() {
     live(async {
         let simulated = Simulated::start(&SimDisk::new(1), seeded(1)).await;
-        let mut client = connect_simulated(&simulated).await;
+        let mut client = simulated.amqp_client().await;
         client
             .call(BasicQos { prefetch_count: 12, global: true, ..Default::default() })
             .await
@@ -386,7 +382,7 @@ fn a_shared_prefetch_limit_is_used_up_by_one_queue_and_starves_no_other() {
 fn a_consumer_without_acknowledgements_waits_while_the_shared_prefetch_limit_is_reached() {
     live(async {
         let simulated = Simulated::start(&SimDisk::new(1), seeded(1)).await;
-        let mut client = connect_simulated(&simulated).await;
+        let mut client = simulated.amqp_client().await;
         client.call(BasicQos { prefetch_count: 1, global: true, ..Default::default() }).await.expect("a limit");
         for (queue, no_ack) in [("jobs", false), ("events", true)] {
             client.declare(queue, Table::default()).await;

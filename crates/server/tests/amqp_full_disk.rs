@@ -14,15 +14,11 @@ use crate::support::simulated::{Simulated, live, seeded};
 /// Longer than a node retries a message after any other error.
 const FULL_FOR: Duration = Duration::from_secs(40);
 
-async fn connect(simulated: &Simulated) -> AmqpClient {
-    AmqpClient::start(simulated.connect_to_amqp()).await.enter_as_guest().await
-}
-
 /// Starts a node with the queue "jobs", which has one message. Its disk has no room for a large one.
 async fn full() -> (SimDisk, Simulated, AmqpClient) {
     let disk = SimDisk::new(1);
     let simulated = Simulated::start(&disk, seeded(1)).await;
-    let mut client = connect(&simulated).await;
+    let mut client = simulated.amqp_client().await;
     client.declare("jobs", Table::default()).await;
     client.publish("jobs", "first").await;
     client.until_count("jobs", 1, 0).await;
@@ -66,7 +62,7 @@ fn the_close_of_a_blocked_connection_is_confirmed_once_its_messages_are_stored()
             matches!(answers, [Ok(Method::ConnectionUnblocked(_)), Ok(Method::ConnectionCloseOk(_))]),
             "{answers:?}"
         );
-        assert_eq!(connect(&simulated).await.count("jobs").await, Ok((2, 0)));
+        assert_eq!(simulated.amqp_client().await.count("jobs").await, Ok((2, 0)));
     });
 }
 

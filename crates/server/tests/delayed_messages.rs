@@ -17,10 +17,6 @@ async fn start() -> TestNode {
     TestNode::start_in(tempfile::tempdir().expect("a temporary directory"), with_amqp).await
 }
 
-async fn connect(node: &Simulated) -> AmqpClient {
-    AmqpClient::start(node.connect_to_amqp()).await.enter_as_guest().await
-}
-
 /// Returns the header that says for how long a message was delayed.
 fn delay_header(delivery: &Delivery) -> Option<i64> {
     delivery.properties.headers.as_ref()?.get("x-delay")?.as_integer()
@@ -30,7 +26,7 @@ fn delay_header(delivery: &Delivery) -> Option<i64> {
 fn messages_arrive_in_the_order_of_their_delays_and_never_too_early() {
     live(async {
         let node = Simulated::with_running_clock(|config| config).await;
-        let mut client = connect(&node).await;
+        let mut client = node.amqp_client().await;
         client.declare("jobs", Table::default()).await;
         client.bind_delayed("later", "jobs").await;
         client.confirm().await;
@@ -53,7 +49,7 @@ fn messages_arrive_in_the_order_of_their_delays_and_never_too_early() {
 fn messages_with_equal_delays_stay_in_order() {
     live(async {
         let node = Simulated::with_running_clock(|config| config).await;
-        let mut client = connect(&node).await;
+        let mut client = node.amqp_client().await;
         client.declare("jobs", Table::default()).await;
         client.bind_delayed("later", "jobs").await;
         client.consume("jobs", 0).await.expect("a consumer");
@@ -75,7 +71,7 @@ fn delayed_messages_survive_a_restart() {
     live(async {
         let disk = SimDisk::new(1);
         let node = Simulated::with_running_clock_on(&disk, |config| config).await;
-        let mut client = connect(&node).await;
+        let mut client = node.amqp_client().await;
         client.declare("jobs", Table::default()).await;
         client.bind_delayed("later", "jobs").await;
         client.confirm().await;
@@ -85,7 +81,7 @@ fn delayed_messages_survive_a_restart() {
         }
         client.all_confirmed().await;
         let node = node.restart(&disk, |config| config).await;
-        let mut client = connect(&node).await;
+        let mut client = node.amqp_client().await;
         client.consume("jobs", 0).await.expect("a consumer");
         let mut last = String::new();
         while last != "4000" {
@@ -100,7 +96,7 @@ fn delayed_messages_survive_a_restart() {
 fn a_message_is_routed_when_its_delay_is_over() {
     live(async {
         let node = Simulated::with_running_clock(|config| config).await;
-        let mut client = connect(&node).await;
+        let mut client = node.amqp_client().await;
         for queue in ["jobs", "copies", "hidden"] {
             client.declare(queue, Table::default()).await;
         }
@@ -138,7 +134,7 @@ fn a_message_is_routed_when_its_delay_is_over() {
 fn a_rejected_message_returns_after_a_delay() {
     live(async {
         let node = Simulated::with_running_clock(|config| config).await;
-        let mut client = connect(&node).await;
+        let mut client = node.amqp_client().await;
         let arguments = [("x-dead-letter-exchange", Value::LongString(b"later"))];
         client.declare("jobs", arguments.into_iter().collect()).await;
         client.bind_delayed("later", "jobs").await;
@@ -189,7 +185,7 @@ fn messages_of_the_api_are_delayed_too() {
         let queue = client.queue("jobs");
         let missing = soon("an answer", queue.put_delayed("lost", Duration::from_secs(1))).await;
         assert_eq!(missing.as_ref().err().and_then(ClientError::code), Some(ErrorCode::UnknownQueue));
-        connect(&node).await.declare("jobs", Table::default()).await;
+        node.amqp_client().await.declare("jobs", Table::default()).await;
         let put_at = Instant::now();
         let delay = Duration::from_millis(1800);
         soon("the messages are durable", queue.put_all_delayed(["1", "2"], delay)).await.expect("put");

@@ -31,6 +31,7 @@ use tonic::transport::{Channel, Endpoint};
 use tower_service::Service;
 
 use super::AnyNode;
+use super::amqp_client::AmqpClient;
 use super::kafka_client::KafkaClient;
 
 /// Capacity of a connection in each direction.
@@ -244,6 +245,11 @@ impl Simulated {
     /// Opens a connection to the Kafka listener.
     pub(crate) fn kafka_client(&self) -> KafkaClient {
         KafkaClient::over(self.kafka.connect().expect("the node listens"))
+    }
+
+    /// Connects to the AMQP listener, logs in and opens a channel.
+    pub(crate) async fn amqp_client(&self) -> AmqpClient {
+        AmqpClient::start(self.connect_to_amqp()).await.enter_as_guest().await
     }
 
     /// Opens a connection to the AMQP listener.
