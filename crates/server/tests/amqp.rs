@@ -1,7 +1,7 @@
 //! Tests AMQP clients on a single node: work queues, exchanges, dead letters, and clients that violate the
 //! protocol. `amqp_access.rs` tests logins and rights.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use highwater_amqp_wire::methods::{
     BasicAck, BasicConsume, BasicPublish, ChannelOpen, ConnectionOpen, ConnectionStartOk, ConnectionTuneOk,
@@ -12,13 +12,15 @@ use highwater_amqp_wire::{
     ChannelNumber, FrameWriter, Method, PROTOCOL_HEADER, Properties, ReplyCode, Secret, Table, Value,
 };
 use highwater_harness::{eventually, soon, until};
+use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::{DeleteRecordsPartition, DeleteRecordsRequest};
 use highwater_server::NodeConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::support::amqp_client::{AmqpClient, Delivery, FRAME_BYTES_MAX, with_amqp};
+use crate::support::simulated::{Simulated, live};
 use crate::support::{TestNode, bounds};
 
 async fn start() -> TestNode {
@@ -220,81 +222,90 @@ async fn a_client_that_holds_more_messages_than_fit_into_memory_can_reject_them_
     }
 }
 
-#[tokio::test]
-async fn rejected_expired_and_often_returned_messages_become_dead_letters() {
-    let node = start().await;
-    let mut client = AmqpClient::connect(&node).await;
-    client.confirm().await;
-    client.declare("dead", Table::default()).await;
-    client.declare("work", with_dead_letters([("x-delivery-limit", Value::I32(1))])).await;
-    client.declare("brief", with_dead_letters([("x-message-ttl", Value::I32(1))])).await;
-    let mut dead = AmqpClient::connect(&node).await;
-    dead.consume("dead", 0).await.expect("a consumer");
-    let mut next_death = async |body: &str| {
-        let letter = dead.delivery().await;
-        assert_eq!(letter.body, body);
-        assert_eq!(letter.properties.expiration, None, "it would expire again");
-        death(&letter)
-    };
+#[test]
+fn rejected_expired_and_often_returned_messages_become_dead_letters() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        let mut client = node.amqp_client().await;
+        client.confirm().await;
+        client.declare("dead", Table::default()).await;
+        client.declare("work", with_dead_letters([("x-delivery-limit", Value::I32(1))])).await;
+        client.declare("brief", with_dead_letters([("x-message-ttl", Value::I32(1))])).await;
+        let mut dead = node.amqp_client().await;
+        dead.consume("dead", 0).await.expect("a consumer");
+        let mut next_death = async |body: &str| {
+            let letter = dead.delivery().await;
+            assert_eq!(letter.body, body);
+            assert_eq!(letter.properties.expiration, None, "it would expire again");
+            death(&letter)
+        };
 
-    client.publish("work", "bad").await;
-    let delivery = client.get("work").await.expect("a message");
-    client.reject(&delivery, false).await;
-    assert_eq!(next_death("bad").await, ("rejected".to_owned(), "work".to_owned(), 1));
+        client.publish("work", "bad").await;
+        let delivery = client.get("work").await.expect("a message");
+        client.reject(&delivery, false).await;
+        assert_eq!(next_death("bad").await, ("rejected".to_owned(), "work".to_owned(), 1));
 
-    client.publish("work", "poison").await;
-    client.consume("work", 0).await.expect("a consumer");
-    for redelivered in [false, true] {
-        let delivery = client.delivery().await;
-        assert_eq!((delivery.body.as_str(), delivery.redelivered), ("poison", redelivered));
-        client.reject(&delivery, true).await;
-    }
-    assert_eq!(next_death("poison").await, ("delivery_limit".to_owned(), "work".to_owned(), 1));
+        client.publish("work", "poison").await;
+        client.consume("work", 0).await.expect("a consumer");
+        for redelivered in [false, true] {
+            let delivery = client.delivery().await;
+            assert_eq!((delivery.body.as_str(), delivery.redelivered), ("poison", redelivered));
+            client.reject(&delivery, true).await;
+        }
+        assert_eq!(next_death("poison").await, ("delivery_limit".to_owned(), "work".to_owned(), 1));
 
-    client.declare("patient", with_dead_letters([])).await;
-    client.publish("brief", "late").await;
-    let expiring = Properties { expiration: Some("1".into()), ..Properties::default() };
-    let publish = BasicPublish { routing_key: "patient".to_owned(), ..Default::default() };
-    client.publish_with(publish, expiring, "stale").await;
-    client.publish("patient", "fresh").await;
-    client.all_confirmed().await;
-    let confirmed_at = Instant::now();
-    until("both have expired", || confirmed_at.elapsed() > Duration::from_millis(2)).await;
-    assert!(client.get("brief").await.is_none(), "an expired message was delivered");
-    assert_eq!(next_death("late").await, ("expired".to_owned(), "brief".to_owned(), 1));
-    assert_eq!(client.get("patient").await.expect("a message").body, "fresh");
-    assert_eq!(next_death("stale").await, ("expired".to_owned(), "patient".to_owned(), 1));
+        client.declare("patient", with_dead_letters([])).await;
+        client.publish("brief", "late").await;
+        let expiring = Properties { expiration: Some("1".into()), ..Properties::default() };
+        let publish = BasicPublish { routing_key: "patient".to_owned(), ..Default::default() };
+        client.publish_with(publish, expiring, "stale").await;
+        client.publish("patient", "fresh").await;
+        client.all_confirmed().await;
+        // Both expire in this time.
+        sleep(Duration::from_millis(3)).await;
+        assert!(client.get("brief").await.is_none(), "an expired message was delivered");
+        assert_eq!(next_death("late").await, ("expired".to_owned(), "brief".to_owned(), 1));
+        assert_eq!(client.get("patient").await.expect("a message").body, "fresh");
+        assert_eq!(next_death("stale").await, ("expired".to_owned(), "patient".to_owned(), 1));
+    });
 }
 
-#[tokio::test]
-async fn expired_messages_reach_the_dead_letter_exchange_although_nobody_consumes_their_queue() {
-    let node = start().await;
-    let mut client = AmqpClient::connect(&node).await;
-    client.declare("dead", Table::default()).await;
-    client.declare("wait", with_dead_letters([("x-message-ttl", Value::I32(300))])).await;
-    client.declare("mixed", with_dead_letters([])).await;
-    client.consume("dead", 0).await.expect("a consumer");
-    let published_at = Instant::now();
-    client.publish("wait", "retry").await;
-    let letter = client.delivery().await;
-    assert!(published_at.elapsed() >= Duration::from_millis(300), "it was dead-lettered before its time");
-    assert_eq!((letter.body.as_str(), death(&letter)), ("retry", ("expired".to_owned(), "wait".to_owned(), 1)));
-    client.until_count("wait", 0, 0).await;
+#[test]
+fn expired_messages_reach_the_dead_letter_exchange_although_nobody_consumes_their_queue() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        let mut client = node.amqp_client().await;
+        client.declare("dead", Table::default()).await;
+        client.declare("wait", with_dead_letters([("x-message-ttl", Value::I32(300))])).await;
+        client.declare("mixed", with_dead_letters([])).await;
+        client.consume("dead", 0).await.expect("a consumer");
+        let published_at = Instant::now();
+        client.publish("wait", "retry").await;
+        let letter = client.delivery().await;
+        assert!(published_at.elapsed() >= Duration::from_millis(300), "it was dead-lettered before its time");
+        assert_eq!(
+            (letter.body.as_str(), death(&letter)),
+            ("retry", ("expired".to_owned(), "wait".to_owned(), 1))
+        );
+        client.until_count("wait", 0, 0).await;
 
-    let mut publish = async |body: &str, ttl: Option<&'static str>| {
-        let properties = Properties { expiration: ttl.map(Into::into), ..Properties::default() };
-        let publish = BasicPublish { routing_key: "mixed".to_owned(), ..Default::default() };
-        client.publish_with(publish, properties, body).await;
-    };
-    for (body, ttl) in [("first", Some("1")), ("second", Some("200")), ("stays", None), ("behind", Some("1"))] {
-        publish(body, ttl).await;
-    }
-    assert_eq!(client.delivery().await.body, "first");
-    assert_eq!(client.delivery().await.body, "second");
-    client.until_count("mixed", 2, 0).await;
-    assert_eq!(client.get("mixed").await.expect("a message").body, "stays");
-    assert_eq!(client.delivery().await.body, "behind");
-    client.until_count("mixed", 0, 0).await;
+        let mut publish = async |body: &str, ttl: Option<&'static str>| {
+            let properties = Properties { expiration: ttl.map(Into::into), ..Properties::default() };
+            let publish = BasicPublish { routing_key: "mixed".to_owned(), ..Default::default() };
+            client.publish_with(publish, properties, body).await;
+        };
+        for (body, ttl) in
+            [("first", Some("1")), ("second", Some("200")), ("stays", None), ("behind", Some("1"))]
+        {
+            publish(body, ttl).await;
+        }
+        assert_eq!(client.delivery().await.body, "first");
+        assert_eq!(client.delivery().await.body, "second");
+        client.until_count("mixed", 2, 0).await;
+        assert_eq!(client.get("mixed").await.expect("a message").body, "stays");
+        assert_eq!(client.delivery().await.body, "behind");
+        client.until_count("mixed", 0, 0).await;
+    });
 }
 
 #[tokio::test]
@@ -635,50 +646,57 @@ async fn no_rejected_message_is_lost_when_the_connection_breaks_at_once() {
     }
 }
 
-#[tokio::test]
-async fn finished_messages_leave_the_disk_and_unused_queues_expire() {
-    let node = start().await;
-    let mut client = AmqpClient::connect(&node).await;
-    let expires = || [("x-expires", Value::I32(1000))].into_iter().collect();
-    client.declare("unused", expires()).await;
-    client.declare("used", expires()).await;
-    client.consume("used", 0).await.expect("a consumer");
-    client.declare("jobs", Table::default()).await;
-    client.consume("jobs", 0).await.expect("a consumer");
-    for number in 0..10 {
-        client.publish("jobs", &number.to_string()).await;
-    }
-    for _ in 0..9 {
-        let delivery = client.delivery().await;
-        client.acknowledge(&delivery).await;
-    }
-    let mut log = node.log().await;
-    eventually("the finished messages are deleted", async || bounds(&mut log, "jobs", 0).await == Ok((9, 10)))
+#[test]
+fn finished_messages_leave_the_disk_and_unused_queues_expire() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        let mut client = node.amqp_client().await;
+        let expires = || [("x-expires", Value::I32(1000))].into_iter().collect();
+        client.declare("unused", expires()).await;
+        client.declare("used", expires()).await;
+        client.consume("used", 0).await.expect("a consumer");
+        client.declare("jobs", Table::default()).await;
+        client.consume("jobs", 0).await.expect("a consumer");
+        for number in 0..10 {
+            client.publish("jobs", &number.to_string()).await;
+        }
+        for _ in 0..9 {
+            let delivery = client.delivery().await;
+            client.acknowledge(&delivery).await;
+        }
+        let mut log = LogServiceClient::new(node.channel());
+        eventually("the finished messages are deleted", async || {
+            bounds(&mut log, "jobs", 0).await == Ok((9, 10))
+        })
         .await;
 
-    let queues = || node.node.broker().queues().queues();
-    until("the unused queue is deleted", || queues().iter().all(|queue| &*queue.queue.name != "unused")).await;
-    assert_eq!(client.count("used").await, Ok((0, 1)));
-    assert_eq!(client.count("unused").await, Err(ReplyCode::NotFound.code()));
+        let queues = || node.node.broker().queues().queues();
+        until("the unused queue is deleted", || queues().iter().all(|queue| &*queue.queue.name != "unused"))
+            .await;
+        assert_eq!(client.count("used").await, Ok((0, 1)));
+        assert_eq!(client.count("unused").await, Err(ReplyCode::NotFound.code()));
+    });
 }
 
-#[tokio::test]
-async fn a_queue_that_is_polled_or_declared_again_does_not_expire() {
-    let node = start().await;
-    let mut client = AmqpClient::connect(&node).await;
-    for name in ["declared", "polled", "unused"] {
-        client.declare(name, [("x-expires", Value::I32(3000))].into_iter().collect()).await;
-    }
-    let queues = || node.node.broker().queues().queues();
-    soon("the unused queue is deleted", async {
-        while queues().iter().any(|queue| &*queue.queue.name == "unused") {
-            assert_eq!(client.count("declared").await, Ok((0, 0)));
-            assert!(client.get("polled").await.is_none());
-            sleep(Duration::from_millis(20)).await;
+#[test]
+fn a_queue_that_is_polled_or_declared_again_does_not_expire() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        let mut client = node.amqp_client().await;
+        for name in ["declared", "polled", "unused"] {
+            client.declare(name, [("x-expires", Value::I32(3000))].into_iter().collect()).await;
         }
-    })
-    .await;
-    assert_eq!(queues().len(), 2);
+        let queues = || node.node.broker().queues().queues();
+        soon("the unused queue is deleted", async {
+            while queues().iter().any(|queue| &*queue.queue.name == "unused") {
+                assert_eq!(client.count("declared").await, Ok((0, 0)));
+                assert!(client.get("polled").await.is_none());
+                sleep(Duration::from_millis(20)).await;
+            }
+        })
+        .await;
+        assert_eq!(queues().len(), 2);
+    });
 }
 
 #[tokio::test]

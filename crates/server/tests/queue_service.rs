@@ -11,7 +11,8 @@ use highwater_proto::v1::take_messages_request::Message as Wanted;
 use tokio::time::sleep;
 
 use crate::support::amqp_client::{AmqpClient, with_amqp};
-use crate::support::work_queues::{Taker, body, create, describe, put, queues, until_length};
+use crate::support::simulated::{Simulated, live};
+use crate::support::work_queues::{Queues, Taker, body, create, describe, put, queues, until_length};
 use crate::support::{TestNode, code, three_nodes, until_healthy};
 
 #[tokio::test]
@@ -205,33 +206,37 @@ async fn queues_are_listed_purged_and_deleted_and_errors_name_the_queue() {
     assert_eq!(code(&queues.put_messages(request).await.expect_err("it is gone")), "UNKNOWN_QUEUE");
 }
 
-#[tokio::test]
-async fn messages_that_expired_or_were_returned_too_often_become_dead_letters() {
-    let node = TestNode::start().await;
-    let mut queues = queues(&node).await;
-    let request = |name: &str| v1::CreateQueueRequest {
-        name: name.to_owned(),
-        dead_letter_queue: "failed".to_owned(),
-        ..Default::default()
-    };
-    let expiring = v1::CreateQueueRequest { message_ttl_ms: Some(1), ..request("expiring") };
-    queues.create_queue(expiring).await.expect("created");
-    let limited = v1::CreateQueueRequest { delivery_limit: Some(1), ..request("limited") };
-    queues.create_queue(limited).await.expect("created");
-    put(&mut queues, "expiring", &["late"]).await;
-    until_length(&mut queues, "failed", 1, 0).await;
+#[test]
+fn messages_that_expired_or_were_returned_too_often_become_dead_letters() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        let mut queues = Queues::new(node.channel());
+        let request = |name: &str| v1::CreateQueueRequest {
+            name: name.to_owned(),
+            dead_letter_queue: "failed".to_owned(),
+            ..Default::default()
+        };
+        let expiring = v1::CreateQueueRequest { message_ttl_ms: Some(1), ..request("expiring") };
+        queues.create_queue(expiring).await.expect("created");
+        let limited = v1::CreateQueueRequest { delivery_limit: Some(1), ..request("limited") };
+        queues.create_queue(limited).await.expect("created");
+        put(&mut queues, "expiring", &["late"]).await;
+        until_length(&mut queues, "failed", 1, 0).await;
 
-    put(&mut queues, "limited", &["poison"]).await;
-    let mut taker = Taker::start(&mut queues, "limited", 1).await;
-    for returns in 0..2 {
-        let poison = taker.next().await;
-        assert_eq!(poison.returns, returns);
-        taker
-            .send(Wanted::Requeue(v1::RequeueMessages { delivery_ids: vec![poison.delivery_id], delay_ms: 0 }));
-    }
-    let letters = until_length(&mut queues, "failed", 2, 0).await.dead_letters;
-    let reasons: BTreeSet<_> = letters.iter().map(|letter| letter.reason.as_str()).collect();
-    assert_eq!(reasons, BTreeSet::from(["delivery_limit", "expired"]));
+        put(&mut queues, "limited", &["poison"]).await;
+        let mut taker = Taker::start(&mut queues, "limited", 1).await;
+        for returns in 0..2 {
+            let poison = taker.next().await;
+            assert_eq!(poison.returns, returns);
+            taker.send(Wanted::Requeue(v1::RequeueMessages {
+                delivery_ids: vec![poison.delivery_id],
+                delay_ms: 0,
+            }));
+        }
+        let letters = until_length(&mut queues, "failed", 2, 0).await.dead_letters;
+        let reasons: BTreeSet<_> = letters.iter().map(|letter| letter.reason.as_str()).collect();
+        assert_eq!(reasons, BTreeSet::from(["delivery_limit", "expired"]));
+    });
 }
 
 /// The same rule as for RabbitMQ's clients.
