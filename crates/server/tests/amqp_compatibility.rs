@@ -182,28 +182,22 @@ async fn a_client_needs_no_password_if_the_cluster_requires_no_login() {
     client.declare("jobs", Table::default()).await;
 }
 
-#[tokio::test]
-async fn an_auto_delete_queue_is_gone_when_its_last_consumer_is_cancelled() {
-    let node = start().await;
-    let mut client = AmqpClient::connect(&node).await;
-    let declare = QueueDeclare { queue: "events".to_owned(), auto_delete: true, ..Default::default() };
-    client.call(declare).await.expect("a new queue");
-    for tag in ["a", "b"] {
-        let (queue, consumer_tag) = ("events".to_owned(), tag.to_owned());
-        client.call(BasicConsume { queue, consumer_tag, ..Default::default() }).await.expect("a consumer");
-    }
-    client.call(BasicCancel { consumer_tag: "a".to_owned(), nowait: false }).await.expect("cancelled");
-    client.until_count("events", 0, 1).await;
-    // On a busy machine, the consumer may leave too late. The queue then stays for some seconds.
-    for _ in 0..20 {
-        client.call(BasicCancel { consumer_tag: "b".to_owned(), nowait: false }).await.expect("cancelled");
-        if client.count("events").await == Err(404) {
-            return;
+#[test]
+fn an_auto_delete_queue_is_gone_when_its_last_consumer_is_cancelled() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        let mut client = node.amqp_client().await;
+        let declare = QueueDeclare { queue: "events".to_owned(), auto_delete: true, ..Default::default() };
+        client.call(declare).await.expect("a new queue");
+        for tag in ["a", "b"] {
+            let (queue, consumer_tag) = ("events".to_owned(), tag.to_owned());
+            client.call(BasicConsume { queue, consumer_tag, ..Default::default() }).await.expect("a consumer");
         }
-        let (queue, consumer_tag) = ("events".to_owned(), "b".to_owned());
-        client.call(BasicConsume { queue, consumer_tag, ..Default::default() }).await.expect("a consumer");
-    }
-    panic!("the queue still exists");
+        client.call(BasicCancel { consumer_tag: "a".to_owned(), nowait: false }).await.expect("cancelled");
+        client.until_count("events", 0, 1).await;
+        client.call(BasicCancel { consumer_tag: "b".to_owned(), nowait: false }).await.expect("cancelled");
+        assert_eq!(client.count("events").await, Err(404));
+    });
 }
 
 #[test]
