@@ -8,8 +8,9 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::amqp_failover::{cluster, coordinator};
-use crate::support::TestNode;
+use crate::support::simulated::{Simulated, live};
 use crate::support::work_queues::{Queues, create, describe, put, queues, until_length};
+use crate::support::{AnyNode, TestNode};
 
 const QUEUE: &str = "jobs";
 
@@ -17,8 +18,8 @@ const QUEUE: &str = "jobs";
 struct Worker(WorkServiceClient<Channel>);
 
 impl Worker {
-    async fn on(node: &TestNode) -> Self {
-        Self(WorkServiceClient::new(node.connect().await))
+    async fn on(node: &impl AnyNode) -> Self {
+        Self(WorkServiceClient::new(node.grpc().await))
     }
 
     async fn ask(&mut self, request: v1::TakeRequest) -> v1::TakeResponse {
@@ -63,8 +64,15 @@ fn offsets_and_returns(response: &v1::TakeResponse) -> Vec<(i64, u32)> {
 }
 
 async fn start(settings: v1::CreateQueueRequest) -> (TestNode, Queues, Worker) {
-    let node = TestNode::start().await;
-    let (mut queues, worker) = (queues(&node).await, Worker::on(&node).await);
+    with_queue(TestNode::start().await, settings).await
+}
+
+async fn start_simulated(settings: v1::CreateQueueRequest) -> (Simulated, Queues, Worker) {
+    with_queue(Simulated::with_running_clock(|config| config).await, settings).await
+}
+
+async fn with_queue<N: AnyNode>(node: N, settings: v1::CreateQueueRequest) -> (N, Queues, Worker) {
+    let (mut queues, worker) = (Queues::new(node.grpc().await), Worker::on(&node).await);
     let request =
         v1::CreateQueueRequest { name: QUEUE.to_owned(), dead_letter_queue: "dead".to_owned(), ..settings };
     queues.create_queue(request).await.expect("created");
@@ -98,41 +106,48 @@ async fn a_lease_survives_the_pause_of_the_node_that_has_served_and_coordinated_
     assert_eq!(offsets_and_returns(&other.ask(at_once(10)).await), [(1, 1)]);
 }
 
-#[tokio::test]
-async fn an_expired_lease_counts_toward_the_delivery_limit_and_its_receipt_changes_nothing() {
-    let (_node, mut queues, mut worker) =
-        start(v1::CreateQueueRequest { delivery_limit: Some(1), ..Default::default() }).await;
-    put(&mut queues, QUEUE, &["a"]).await;
-    let (expired, again) = (worker.wait_for_one(1).await, worker.wait_for_one(0).await);
-    assert_eq!((again.returns, again.is_redelivered), (1, true));
-    assert!(!worker.renew(&expired).await);
-    for outcome in [v1::Outcome::Finish, v1::Outcome::Requeue, v1::Outcome::Reject] {
-        assert!(!worker.settle(&expired, outcome).await);
-    }
-    let described = until_length(&mut queues, QUEUE, 0, 1).await;
-    assert!(described.held[0].client.starts_with("ada@") && described.dead_letters.is_empty(), "{described:?}");
+#[test]
+fn an_expired_lease_counts_toward_the_delivery_limit_and_its_receipt_changes_nothing() {
+    live(async {
+        let (_node, mut queues, mut worker) =
+            start_simulated(v1::CreateQueueRequest { delivery_limit: Some(1), ..Default::default() }).await;
+        put(&mut queues, QUEUE, &["a"]).await;
+        let (expired, again) = (worker.wait_for_one(1).await, worker.wait_for_one(0).await);
+        assert_eq!((again.returns, again.is_redelivered), (1, true));
+        assert!(!worker.renew(&expired).await);
+        for outcome in [v1::Outcome::Finish, v1::Outcome::Requeue, v1::Outcome::Reject] {
+            assert!(!worker.settle(&expired, outcome).await);
+        }
+        let described = until_length(&mut queues, QUEUE, 0, 1).await;
+        assert!(
+            described.held[0].client.starts_with("ada@") && described.dead_letters.is_empty(),
+            "{described:?}"
+        );
 
-    assert!(worker.settle(&again, v1::Outcome::Requeue).await);
-    put(&mut queues, QUEUE, &["b"]).await;
-    assert_eq!(offsets_and_returns(&worker.ask(at_once(1)).await), [(1, 0)]);
-    until_length(&mut queues, "dead", 1, 0).await;
+        assert!(worker.settle(&again, v1::Outcome::Requeue).await);
+        put(&mut queues, QUEUE, &["b"]).await;
+        assert_eq!(offsets_and_returns(&worker.ask(at_once(1)).await), [(1, 0)]);
+        until_length(&mut queues, "dead", 1, 0).await;
+    });
 }
 
-#[tokio::test]
-async fn the_length_limit_expiry_and_a_purge_leave_a_leased_message_alone() {
-    let settings =
-        v1::CreateQueueRequest { message_ttl_ms: Some(4_000), max_messages: Some(1), ..Default::default() };
-    let (_node, mut queues, mut worker) = start(settings).await;
-    put(&mut queues, QUEUE, &["leased"]).await;
-    let message = worker.wait_for_one(0).await;
-    put(&mut queues, QUEUE, &["pushed out", "expired"]).await;
-    until_length(&mut queues, "dead", 2, 0).await;
-    until_length(&mut queues, QUEUE, 0, 1).await;
-    put(&mut queues, QUEUE, &["purged"]).await;
-    let purge = queues.purge_queue(v1::PurgeQueueRequest { name: QUEUE.to_owned() }).await;
-    assert_eq!(purge.expect("purged").into_inner().purged, 1);
-    assert!(worker.settle(&message, v1::Outcome::Finish).await);
-    assert_eq!(until_length(&mut queues, QUEUE, 0, 0).await.dead_letters.len(), 2);
+#[test]
+fn the_length_limit_expiry_and_a_purge_leave_a_leased_message_alone() {
+    live(async {
+        let settings =
+            v1::CreateQueueRequest { message_ttl_ms: Some(4_000), max_messages: Some(1), ..Default::default() };
+        let (_node, mut queues, mut worker) = start_simulated(settings).await;
+        put(&mut queues, QUEUE, &["leased"]).await;
+        let message = worker.wait_for_one(0).await;
+        put(&mut queues, QUEUE, &["pushed out", "expired"]).await;
+        until_length(&mut queues, "dead", 2, 0).await;
+        until_length(&mut queues, QUEUE, 0, 1).await;
+        put(&mut queues, QUEUE, &["purged"]).await;
+        let purge = queues.purge_queue(v1::PurgeQueueRequest { name: QUEUE.to_owned() }).await;
+        assert_eq!(purge.expect("purged").into_inner().purged, 1);
+        assert!(worker.settle(&message, v1::Outcome::Finish).await);
+        assert_eq!(until_length(&mut queues, QUEUE, 0, 0).await.dead_letters.len(), 2);
+    });
 }
 
 #[tokio::test]
