@@ -6,9 +6,11 @@ use highwater_proto::v1;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_records::split_batches;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use v1::subscribe_request::Message;
 
+use crate::support::simulated::{Simulated, live};
 use crate::support::{TestNode, at, batch, code, data, fetch, idempotent, produce};
 
 #[tokio::test]
@@ -134,17 +136,21 @@ async fn a_long_poll_ends_when_its_partitions_have_enough_records_together() {
     assert!(bytes >= 150, "{bytes}");
 }
 
-#[tokio::test]
-async fn a_long_poll_returns_the_available_records_at_its_deadline() {
-    let node = TestNode::start().await;
-    node.create("orders", 1, &[]).await;
-    let mut log = node.log().await;
-    log.produce(produce("orders", 0, batch(1, 10).into_bytes())).await.expect("appended");
-    let mut request = fetch("orders", 0, 0);
-    (request.min_bytes, request.max_wait_ms) = (1 << 20, 50);
-    let polled = log.fetch(request).await.expect("answered").into_inner();
-    let data = data(polled.results.into_iter().next().expect("one")).expect("records");
-    assert_eq!(data.next_offset, 1);
+#[test]
+fn a_long_poll_returns_the_available_records_at_its_deadline() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        node.create("orders", 1).await;
+        let mut log = LogServiceClient::new(node.channel());
+        log.produce(produce("orders", 0, batch(1, 10).into_bytes())).await.expect("appended");
+        let mut request = fetch("orders", 0, 0);
+        (request.min_bytes, request.max_wait_ms) = (1 << 20, 50);
+        let began = Instant::now();
+        let polled = log.fetch(request).await.expect("answered").into_inner();
+        assert!((50..100).contains(&began.elapsed().as_millis()), "{:?}", began.elapsed());
+        let data = data(polled.results.into_iter().next().expect("one")).expect("records");
+        assert_eq!(data.next_offset, 1);
+    });
 }
 
 #[tokio::test]
