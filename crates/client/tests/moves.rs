@@ -308,11 +308,13 @@ async fn a_client_reads_its_own_changes_from_nodes_that_are_behind() {
     assert!(state.metadata_lag.values().any(|lag| *lag == 0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_hanging_server_is_skipped_by_reads_and_changes() {
-    let (node, running) = cluster().await;
+    let node = FakeNode::new(PARTITIONS);
+    let running = [1, 2, 3].map(|id| node.with_id(id).start_in_memory());
     node.state().silent.insert(1);
-    let mut config = ClientConfig::new((1..=3).map(|id| running[&id].address.to_string()));
+    let mut config = ClientConfig::new(running.iter().map(|running| running.address.to_string()));
+    config.dial = node.dial_in_memory();
     // Only the missing response reveals the hung node, since its connection still works.
     config.request_timeout = Duration::from_secs(60 * 60);
     let admin = Client::with_config(config.clone()).expect("addresses").admin();

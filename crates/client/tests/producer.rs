@@ -253,10 +253,10 @@ async fn a_producer_survives_the_restart_of_its_node() {
     assert_eq!(node.values(0), expected(200));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn records_fail_after_the_delivery_timeout_if_no_node_is_reachable() {
     let node = FakeNode::new(1);
-    let running = node.start().await;
+    let running = node.start_in_memory();
     let config = ProducerConfig { delivery_timeout: Duration::from_millis(300), ..small_batches() };
     let producer = running.client().producer(config).expect("a producer");
     let first = in_time(producer.send("t", record(0))).await.expect("buffered");
@@ -271,10 +271,11 @@ async fn records_fail_after_the_delivery_timeout_if_no_node_is_reachable() {
     assert!(last_error.is_some_and(|error| matches!(*error, ClientError::Connection { .. })));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn records_wait_if_a_login_is_refused_for_a_moment_and_fail_if_it_stays_refused() {
-    let (node, running) = FakeNode::cluster(2, 1).await;
-    let producer = running[&1].client().producer(small_batches()).expect("a producer");
+    let node = FakeNode::new(1);
+    let running = [1, 2].map(|id| node.with_id(id).start_in_memory());
+    let producer = running[0].client().producer(small_batches()).expect("a producer");
     let break_stream_and_refuse_new_ones = || {
         let mut state = node.state();
         let next = state.produce_requests;
@@ -299,10 +300,10 @@ async fn records_wait_if_a_login_is_refused_for_a_moment_and_fail_if_it_stays_re
     assert!(error.is_outcome_unknown(), "the node may have stored the record before the stream broke");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_buffer_makes_senders_wait_and_a_record_beyond_it_is_refused() {
     let node = FakeNode::with_faults(1, [(0, Fault::NoAnswer)]);
-    let running = node.start().await;
+    let running = node.start_in_memory();
     let config = ProducerConfig {
         batch_bytes: 1 << 10,
         buffer_bytes: 4 << 10,

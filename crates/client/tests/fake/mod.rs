@@ -1,10 +1,11 @@
-//! Fake nodes for testing the client. They serve the API over real connections, detect duplicates and
+//! Fake nodes for testing the client. They serve the API over TCP or in memory, detect duplicates and
 //! sequence gaps like real nodes, and fail on demand. The nodes of a cluster share the committed data, and
 //! each serves the partitions it leads.
 
 mod admin;
 pub(crate) mod coordination;
 mod groups;
+mod in_memory;
 mod log;
 mod partition;
 
@@ -13,17 +14,20 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use highwater_client::{Client, ClientConfig};
+use highwater_client::{Client, ClientConfig, Dial};
 use highwater_harness::in_time;
 use highwater_proto::v1::admin_service_server::AdminServiceServer;
 use highwater_proto::v1::group_service_server::GroupServiceServer;
 use highwater_proto::v1::log_service_server::LogServiceServer;
 use highwater_proto::v1::{ErrorDetail, LeaderHint};
 use highwater_types::ErrorCode;
+use tokio::io::DuplexStream;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc};
+use tokio::task::JoinSet;
 use tokio_stream::wrappers::TcpListenerStream;
+use tonic::transport::server::{Router, Server};
 
 pub(crate) use coordination::Groups;
 pub(crate) use partition::Partition;
@@ -56,6 +60,8 @@ pub(crate) struct State {
     pub(crate) leaders: Vec<(Option<u64>, u64)>,
     /// Addresses of all started nodes.
     pub(crate) addresses: BTreeMap<u64, String>,
+    /// Where the nodes that run in memory accept connections, by address.
+    ports: BTreeMap<String, mpsc::UnboundedSender<DuplexStream>>,
     /// Nodes that accept produce and subscribe requests but never respond.
     pub(crate) frozen: BTreeSet<u64>,
     /// Nodes that never respond to metadata requests, although their connections work.
@@ -98,7 +104,15 @@ pub(crate) struct FakeNode {
 /// A running node.
 pub(crate) struct Running {
     pub(crate) address: SocketAddr,
-    runtime: Option<Runtime>,
+    host: Host,
+}
+
+/// What runs the tasks of a node.
+enum Host {
+    /// A runtime of its own, until the node stops.
+    Runtime(Option<Runtime>),
+    /// The test's runtime. Dropping the tasks stops the node.
+    Memory { dial: Dial, _tasks: JoinSet<()> },
 }
 
 impl FakeNode {
@@ -171,15 +185,19 @@ impl FakeNode {
         runtime.spawn(self.clone().tick());
         runtime.spawn(async move {
             let listener = TcpListener::from_std(listener).expect("a listener");
-            tonic::transport::Server::builder()
-                .add_service(LogServiceServer::new(node.clone()))
-                .add_service(GroupServiceServer::new(node.clone()))
-                .add_service(AdminServiceServer::new(node))
+            node.router()
                 .serve_with_incoming(TcpListenerStream::new(listener))
                 .await
                 .expect("the fake node serves");
         });
-        Running { address, runtime: Some(runtime) }
+        Running { address, host: Host::Runtime(Some(runtime)) }
+    }
+
+    fn router(&self) -> Router {
+        Server::builder()
+            .add_service(LogServiceServer::new(self.clone()))
+            .add_service(GroupServiceServer::new(self.clone()))
+            .add_service(AdminServiceServer::new(self.clone()))
     }
 
     /// Returns the values in a partition, in order.
@@ -206,13 +224,18 @@ impl Running {
         config.backoff_max = Duration::from_millis(20);
         config.leader_retry = Duration::from_millis(5);
         config.stall_timeout = Duration::from_millis(50);
+        if let Host::Memory { dial, .. } = &self.host {
+            config.dial = Arc::clone(dial);
+        }
         Client::with_config(config).expect("a client")
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
+        if let Host::Runtime(runtime) = &mut self.host
+            && let Some(runtime) = runtime.take()
+        {
             runtime.shutdown_background();
         }
     }
