@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use highwater_client::{
     Client, ClientError, CommitMode, GroupConsumer, GroupConsumerConfig, GroupRecord, OffsetCommit,
     RebalanceListener, Revocation, StartPosition, TopicPartition,
@@ -23,14 +24,32 @@ const GROUP: &str = "g";
 
 /// Starts a node. Each of its partitions contains `batches` batches of three records.
 async fn filled(partitions: usize, batches: usize) -> (FakeNode, Running) {
+    let node = with_batches(partitions, batches);
+    let running = node.start().await;
+    (node, running)
+}
+
+/// Like [`filled`], for a test that pauses time.
+fn filled_in_memory(partitions: usize, batches: usize) -> (FakeNode, Running) {
+    let node = with_batches(partitions, batches);
+    let running = node.start_in_memory();
+    (node, running)
+}
+
+fn with_batches(partitions: usize, batches: usize) -> FakeNode {
     let node = FakeNode::new(partitions);
     for partition in 0..partitions {
         for _ in 0..batches {
             append(&node, partition);
         }
     }
-    let running = node.start().await;
-    (node, running)
+    node
+}
+
+/// Lets time pass while no task runs, as after SIGSTOP. The caller goes on first, before any timer fires.
+fn suspend(time: Duration) {
+    // The first poll moves the clock. The rest of the future only yields to the other tasks.
+    let _ = tokio::time::advance(time).now_or_never();
 }
 
 fn append(node: &FakeNode, partition: usize) {
@@ -277,9 +296,9 @@ async fn a_member_that_is_dropped_leaves() {
     assert_eq!(next(&mut b).await.record.offset, Offset(0), "it was not processed");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_consumer_that_is_dropped_while_it_joins_leaves_no_member() {
-    let (node, running) = filled(1, 1).await;
+    let (node, running) = filled_in_memory(1, 1);
     node.state().groups.unheard.insert("a".to_owned());
     let (a, _) = join(&node, &running.client(), "a");
     until(&node, |node| node.state().groups.joins.0 == 1).await;
@@ -314,23 +333,22 @@ async fn a_consumer_that_always_has_records_still_yields_to_other_tasks() {
     assert!(other.is_finished());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_was_suspended_longer_than_its_session_loses_its_partitions() {
-    let (node, running) = filled(1, 1).await;
+    let (node, running) = filled_in_memory(1, 1);
     node.state().groups.take_over(Duration::from_millis(500));
     let told = Told::new(&node);
     let by_hand = GroupConsumerConfig { commit: CommitMode::ByHand, ..config("a") };
     let mut a = running.client().group_consumer(by_hand, told.clone()).expect("a consumer");
     assert_eq!(next(&mut a).await.record.offset, Offset(0));
-    // Simulate SIGSTOP by blocking the thread that runs the member's tasks.
-    std::thread::sleep(Duration::from_millis(600));
+    suspend(Duration::from_millis(600));
     assert_eq!(next(&mut a).await.record.offset, Offset(0), "it is not committed, and read again");
     assert_eq!(told.all(), ["assigned 0", "lost 0", "assigned 0"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_gets_a_lost_partition_back_starts_after_the_commit_that_was_on_its_way() {
-    let (node, running) = filled(1, 1).await;
+    let (node, running) = filled_in_memory(1, 1);
     node.state().groups.take_over(Duration::from_secs(1));
     let by_hand = GroupConsumerConfig { commit: CommitMode::ByHand, ..config("a") };
     let told = Told::new(&node);
@@ -339,7 +357,7 @@ async fn a_member_that_gets_a_lost_partition_back_starts_after_the_commit_that_w
     node.state().groups.commit_delay = Duration::from_secs(1);
     let (committer, offsets) = (a.committer(), [OffsetCommit::new(partition(0), Offset(1))]);
     let suspended = async {
-        std::thread::sleep(Duration::from_millis(1100));
+        suspend(Duration::from_millis(1100));
         // A new coordinator renews all sessions, so only the member believes that its own has expired.
         node.state().groups.take_over(Duration::from_secs(20));
         next(&mut a).await
@@ -349,9 +367,9 @@ async fn a_member_that_gets_a_lost_partition_back_starts_after_the_commit_that_w
     assert_eq!((committed, first.record.offset), (Ok(()), Offset(1)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_without_contact_loses_its_partitions_and_cannot_commit() {
-    let (node, running) = filled(2, 2).await;
+    let (node, running) = filled_in_memory(2, 2);
     node.state().groups.take_over(Duration::from_secs(2));
     let client = running.client();
     let told = Told::new(&node);
@@ -379,14 +397,15 @@ async fn a_member_without_contact_loses_its_partitions_and_cannot_commit() {
     assert_eq!(b.told.all().last().map(|line| line.split(' ').count()), Some(2), "{:?}", b.told.all());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_application_that_takes_long_for_a_record_stays_a_member() {
-    let (node, running) = filled(1, 2).await;
+    let (node, running) = filled_in_memory(1, 2);
     node.state().groups.take_over(Duration::from_secs(2));
     let (mut a, told) = join(&node, &running.client(), "a");
     assert_eq!(next(&mut a).await.record.offset, Offset(0));
-    // Wait for about as long as the session timeout. Heartbeats are sent every half second.
-    until(&node, |node| node.state().groups.heartbeats > 5).await;
+    // Three times the session timeout. Heartbeats are sent every half second.
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    assert!(node.state().groups.heartbeats > 5);
     assert_eq!(next(&mut a).await.record.offset, Offset(1));
     assert_eq!(told.all(), ["assigned 0"]);
 }

@@ -227,7 +227,7 @@ async fn a_stopping_handler_finishes_started_records_and_starts_no_more() {
     in_time(handler.stop()).await.expect("stopped");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_reassigned_partition_starts_again_while_old_records_are_still_handled() {
     let node = FakeNode::new(2);
     let append = |partition: usize| {
@@ -240,7 +240,7 @@ async fn a_reassigned_partition_starts_again_while_old_records_are_still_handled
         node.changed.notify_waiters();
     };
     (0..2).for_each(append);
-    let running = node.start().await;
+    let running = node.start_in_memory();
     let config = || {
         let mut config = config();
         // With a short timeout, members that do not release a partition lose it quickly.
