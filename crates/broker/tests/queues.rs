@@ -173,7 +173,7 @@ async fn an_exclusive_queue_is_gone_with_its_connection() {
     broker.shutdown().await.expect("stopped");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn exclusive_queues_of_a_killed_node_are_deleted_after_its_restart() {
     let disk = SimDisk::new(1);
     let broker = start(&disk, 1).await;
