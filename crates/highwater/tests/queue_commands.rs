@@ -69,13 +69,15 @@ fn all_messages_are_taken_in_order_from_a_distant_cluster() {
 fn a_delayed_message_comes_after_later_ones() {
     let (_folder, node) = started();
     node.stdout(&["queue", "create", "jobs"]);
-    let put_at = Instant::now();
-    let put = node.stdout(&["queue", "put", "jobs", "later", "--delay", "5s"]);
-    assert_eq!(put, "put 1 message into queue jobs, delayed by 5s\n");
+    // This one is still delayed at the end of the test, however slow the machine is.
+    node.stdout(&["queue", "put", "jobs", "much later", "--delay", "1h"]);
     node.stdout(&["queue", "put", "jobs", "now"]);
     assert_eq!(json(&node, &["queue", "list"])[0]["waiting"], 1);
     let listed = node.run(&["queue", "list"]);
     assert!(stderr(&listed).contains("not in a queue yet"), "{}", stderr(&listed));
+    let put_at = Instant::now();
+    let put = node.stdout(&["queue", "put", "jobs", "later", "--delay", "5s"]);
+    assert_eq!(put, "put 1 message into queue jobs, delayed by 5s\n");
     assert_eq!(node.stdout(&["queue", "take", "jobs", "-n", "2"]), "now\nlater\n");
     assert!(put_at.elapsed() >= Duration::from_secs(5));
 }
