@@ -9,7 +9,7 @@ use highwater_amqp_wire::methods::{
 };
 use highwater_amqp_wire::{Properties, ReplyCode, Table, Value};
 use highwater_consumer_groups::GroupName;
-use highwater_harness::soon;
+use highwater_harness::{eventually, soon};
 use highwater_server::{NodeConfig, NodeEnvironment};
 use highwater_types::NodeId;
 use tokio::runtime::{Builder, Runtime};
@@ -263,21 +263,27 @@ async fn messages_do_not_wait_for_direct_replies_to_a_node_that_hangs() {
 #[tokio::test]
 async fn messages_without_a_consumer_expire_on_time_although_the_coordinator_of_their_queue_dies() {
     const MESSAGES: usize = 20;
+    const TTL_MS: u16 = 4000;
     let mut nodes = cluster().await;
     let mut producer = AmqpClient::connect(&nodes[0].node).await;
     let text = |text: &'static str| Value::LongString(text.as_bytes());
     let arguments = [
-        ("x-message-ttl", Value::I32(4000)),
+        ("x-message-ttl", Value::I32(TTL_MS.into())),
         ("x-dead-letter-exchange", text("")),
         ("x-dead-letter-routing-key", text(QUEUE)),
     ];
     producer.confirm().await;
     producer.declare("wait", arguments.into_iter().collect()).await;
+    let published_at = Instant::now();
     for number in 0..MESSAGES {
         producer.publish("wait", &number.to_string()).await;
     }
     producer.all_confirmed().await;
-    producer.until_count("wait", MESSAGES as u32, 0).await;
+    eventually("all messages wait, unless the machine has stalled for their time to live", async || {
+        producer.count("wait").await.expect("the queue exists") == (MESSAGES as u32, 0)
+            || published_at.elapsed() >= Duration::from_millis(TTL_MS.into())
+    })
+    .await;
     let coordinator = coordinator(&nodes[0].node, "wait").await;
     let at = nodes.iter().position(|node| node.id() == coordinator).expect("a node of the cluster");
     drop(nodes.remove(at));
