@@ -42,7 +42,7 @@ impl Member {
             JoinGroupRequestProtocol { name: "eager".to_owned(), metadata: Bytes::from_static(b"url") };
         let request = JoinGroupRequest {
             group_id: GROUP.to_owned(),
-            session_timeout_ms: 10_000,
+            session_timeout_ms: 600_000,
             rebalance_timeout_ms: 60_000,
             member_id: self.id.clone(),
             protocol_type: "connect".to_owned(),
