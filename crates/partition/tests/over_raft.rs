@@ -1,9 +1,9 @@
 //! Tests partitions with a real Raft group, journal and segments, on a simulated disk.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use highwater_consensus::{Durability, HostParts, InitialState, Member, NoPeers, RaftHost, RaftLogOptions};
+use highwater_harness::PATIENCE;
 use highwater_partition::{
     DeleteBefore, LogStartReason, NewRecord, OffsetQuery, Partition, PartitionApplier, PartitionError,
 };
@@ -71,7 +71,7 @@ impl Node {
         let id = RaftGroupId::Partition(ID);
         let origin = if is_first { InitialState::New([ALONE].into()) } else { InitialState::Existing };
         let group = host.start_group(id, group_options, origin, Box::new(applier)).await.unwrap();
-        group.wait_serving(Duration::from_secs(20)).await.unwrap();
+        group.wait_serving(PATIENCE).await.unwrap();
         let config = watch::Sender::new(Arc::new(TopicConfig::default()));
         let clock = Arc::new(StoppedClock);
         let partition = Partition::new(ID, group, applied, config.subscribe(), clock, Arc::default());
@@ -109,7 +109,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 fn soon() -> Instant {
-    Instant::now() + Duration::from_secs(60)
+    Instant::now() + PATIENCE
 }
 
 /// Creates a batch with a single record from an idempotent producer.
@@ -255,7 +255,7 @@ async fn a_full_disk_refuses_producers_serves_readers_and_recovers_by_itself() {
             }
         }
     };
-    let resumed = tokio::time::timeout(Duration::from_secs(60), resumed).await.unwrap();
+    let resumed = tokio::time::timeout(PATIENCE, resumed).await.unwrap();
     assert_eq!(resumed, Ok(Offset(i64::from(sequence))));
 }
 

@@ -2,10 +2,10 @@
 //! and real segments.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_consensus::{Durability, HostParts, InitialState, Member, NoPeers, RaftHost, RaftLogOptions};
+use highwater_harness::PATIENCE;
 use highwater_partition::{NewRecord, Partition, PartitionApplier};
 use highwater_storage::disk::SimDisk;
 use highwater_storage::journal::JournalOptions;
@@ -58,14 +58,14 @@ async fn records_free_the_part_of_their_reservation_that_the_batch_does_not_need
         )
         .await
         .unwrap();
-    group.wait_serving(Duration::from_secs(20)).await.unwrap();
+    group.wait_serving(PATIENCE).await.unwrap();
     let config = watch::Sender::new(Arc::new(TopicConfig::default()));
     let clock = Arc::new(SystemClock);
     let partition = Partition::new(ID, group.clone(), applied, config.subscribe(), clock, Arc::default());
 
     let record = NewRecord { value: Some(Bytes::from_static(b"value")), ..NewRecord::default() };
     for count in [1, 2, 3, 100, 1000] {
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + PATIENCE;
         partition.append_records(vec![record.clone(); count], deadline).await.unwrap();
         // The response is sent after the batch is applied, so no reservation remains.
         assert_eq!(group.log().segments().unwrap().reserved_bytes(), 0, "after {count} records");
