@@ -120,7 +120,7 @@ fn an_expired_lease_counts_toward_the_delivery_limit_and_its_receipt_changes_not
         }
         let described = until_length(&mut queues, QUEUE, 0, 1).await;
         assert!(
-            described.held[0].client.starts_with("ada@") && described.dead_letters.is_empty(),
+            described.held[0].client.starts_with("ada") && described.dead_letters.is_empty(),
             "{described:?}"
         );
 
@@ -155,6 +155,8 @@ async fn a_repeated_rejection_writes_one_dead_letter_and_wrong_requests_change_n
     let (_node, mut queues, mut worker) = start(Default::default()).await;
     put(&mut queues, QUEUE, &["a"]).await;
     let message = worker.wait_for_one(0).await;
+    let held = until_length(&mut queues, QUEUE, 0, 1).await.held;
+    assert!(held[0].client.starts_with("ada@"), "the worker's address is missing: {held:?}");
     let finish = settlement(&message, v1::Outcome::Finish);
     for wrong in [
         settlement(&message, v1::Outcome::Unspecified),
