@@ -68,7 +68,7 @@ impl Bookmarks {
 }
 
 impl Bookmark {
-    /// For a reader that has read `block` up to `position`.
+    /// Creates the bookmark of a reader that has read `block` up to `position`.
     pub(crate) fn new(
         object: &ObjectRecord,
         block: &Block,

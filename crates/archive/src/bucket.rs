@@ -57,7 +57,7 @@ pub enum BucketError {
     /// The store is not reachable, or has refused the request.
     #[error("{reason}")]
     Failed {
-        /// Has no credentials.
+        /// The reason contains no credentials, because clients and logs show it.
         reason: String,
     },
 }

@@ -40,11 +40,11 @@ pub trait Answer: Sized {
 /// One step for some of the partitions that a node leads.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StepCall {
-    /// The same for all partitions.
+    /// The step that all these partitions take.
     pub step: Step,
     /// The node first waits for this version, so that it knows all the partitions.
     pub metadata_version: MetadataVersion,
-    /// As the earlier steps have left them.
+    /// The partitions' entries, as the earlier steps have left them.
     pub partitions: Vec<PartitionEntry>,
 }
 
@@ -109,7 +109,7 @@ pub enum PointKind {
 /// Asks a node whether its replicas have all restored records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReturnCall {
-    /// Those that all nodes so far have confirmed.
+    /// The partitions that all nodes so far have confirmed.
     pub partitions: Vec<ReturnedPartition>,
     /// With older metadata, a node may not know yet that it has a replica.
     pub metadata_version: MetadataVersion,
@@ -120,9 +120,10 @@ pub struct ReturnCall {
 /// A partition whose leader has all restored records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReturnedPartition {
-    /// In the restored cluster.
+    /// The partition's id in the restored cluster.
     pub id: PartitionId,
-    /// Of the leader. A replica that has come this far ignores the earlier snapshots, which would take records from it.
+    /// The leader's last applied entry. A replica that has come this far ignores the earlier snapshots, which would take
+    /// records from it.
     pub applied_index: RaftIndex,
 }
 

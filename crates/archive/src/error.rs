@@ -13,9 +13,9 @@ pub enum ArchiveError {
     /// A later attempt may succeed.
     #[error("cannot {action} {bucket}: {reason}")]
     Unavailable {
-        /// Such as `read from`.
+        /// What the node has tried, such as `read from`.
         action: &'static str,
-        /// Its address.
+        /// The bucket's address.
         bucket: String,
         /// What the store or the network has said.
         reason: String,
@@ -23,13 +23,13 @@ pub enum ArchiveError {
     /// Somebody else has deleted an object, or this is the wrong bucket.
     #[error("the object {key} is missing from the bucket")]
     Missing {
-        /// Relative to `storage.url`.
+        /// The object's key, relative to `storage.url`.
         key: String,
     },
     /// An object has other bytes than were uploaded.
     #[error("the object {key} in the bucket cannot be used: {reason}")]
     Damaged {
-        /// Relative to `storage.url`.
+        /// The object's key, relative to `storage.url`.
         key: String,
         /// What is wrong with it.
         reason: FormatError,

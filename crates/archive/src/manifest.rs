@@ -24,7 +24,7 @@ pub struct Manifest {
     pub version: ManifestVersion,
     /// Which offsets the objects cover.
     pub bounds: Bounds,
-    /// Oldest first.
+    /// The objects, oldest first.
     pub objects: Vec<ObjectRecord>,
 }
 

@@ -24,7 +24,7 @@ const PART_BYTES: usize = 1 << 20;
 /// An object as a manifest lists it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ObjectRecord {
-    /// Relative to `storage.url`.
+    /// The object's key, relative to `storage.url`.
     pub key: String,
     /// Tombstones are counted only once a pass of compaction has read the object.
     pub file: FileRecord,
@@ -35,9 +35,9 @@ pub struct ObjectRecord {
 /// A whole object whose checksums are right.
 #[derive(Debug, Clone)]
 pub struct Object {
-    /// As the object describes itself.
+    /// The description that is stored in the object.
     pub file: FileRecord,
-    /// In order.
+    /// The batches, ordered by offset.
     pub batches: Vec<Batch>,
 }
 

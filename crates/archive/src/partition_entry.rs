@@ -15,7 +15,7 @@ use crate::{Bounds, FormatError, Manifest, ManifestVersion, ObjectRecord};
 /// The leaders fill an entry in [step by step](crate::Step).
 #[derive(Debug, Clone, PartialEq)]
 pub struct PartitionEntry {
-    /// In the cluster that took the point.
+    /// The partition's id in the cluster that took the point.
     pub id: PartitionId,
     /// The log start, inclusive.
     pub start: Offset,
@@ -23,7 +23,7 @@ pub struct PartitionEntry {
     pub end: Offset,
     /// The term of the leader that filled the entry in. A restored partition continues above it.
     pub term: Term,
-    /// As the partition's log had it.
+    /// The manifest, as the partition's log had it.
     pub manifest: Manifest,
     /// The records from the manifest's end to `end`, which did not fill an object yet.
     pub tail: Vec<ObjectRecord>,

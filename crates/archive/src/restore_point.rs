@@ -25,7 +25,7 @@ pub struct RestorePoint {
     pub previous: Option<RestorePointId>,
     /// A snapshot of the cluster's metadata.
     pub metadata: Bytes,
-    /// Ordered by id. A partition without an entry is restored empty.
+    /// The entries are ordered by id. A partition without an entry is restored empty.
     pub partitions: Vec<PartitionEntry>,
     /// For each name that no topic has any more, the last point with such a topic.
     pub deleted_topics: BTreeMap<String, RestorePointId>,
@@ -44,7 +44,7 @@ pub struct RestorePoint {
 pub struct SavedDraft {
     /// Says which point the draft is for.
     pub name: String,
-    /// Ordered by id.
+    /// The entries are ordered by id.
     pub partitions: Vec<PartitionEntry>,
 }
 

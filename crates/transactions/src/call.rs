@@ -114,7 +114,7 @@ pub enum TransactionFilter {
 /// The answer to a [`List`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listing {
-    /// Ordered by id. Their participants are left out, because they may be many.
+    /// The transactions are ordered by id. Their participants are left out, because they may be many.
     pub transactions: Vec<Transaction>,
     /// The markers that complete transactions owe to deleted topics (T7). Only for [`TransactionFilter::Unfinished`].
     pub owed: Vec<Markers>,

@@ -71,7 +71,7 @@ pub struct Now {
 /// The connection of a Kafka client, on which requests keep their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Connection {
-    /// Tells it from the other connections of this process.
+    /// Tells this connection from the others of this process.
     pub serial: u64,
     /// The [uptime](Now::uptime) at which it was opened. It may be too early, but never too late (T3).
     pub opened_at: Duration,

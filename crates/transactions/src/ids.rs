@@ -64,7 +64,7 @@ impl Producer {
 pub struct TransactionKey {
     /// The producer id in its records.
     pub producer: ProducerId,
-    /// Tells it from the producer's other transactions.
+    /// Tells this transaction from the producer's others.
     pub number: TransactionNumber,
 }
 

@@ -14,7 +14,7 @@ use super::draft::Draft;
 use super::{Backups, RETRY_PAUSE, Work, unavailable};
 use crate::error::BrokerError;
 
-/// Longer than an election. After that, a partition keeps its entry of the previous point.
+/// The wait outlasts an election. After that, a partition keeps its entry of the previous point.
 pub(super) const ANSWER_WAIT: Duration = Duration::from_secs(10);
 /// A cut outlasts throttling. During an outage it is given up, because it keeps deleted records on the disks.
 const FAILURE_WAIT: Duration = Duration::from_secs(60);
@@ -38,7 +38,7 @@ struct Progress {
 }
 
 impl Backups {
-    /// For a step that does not use the bucket. Returns the answers of the partitions that have one.
+    /// Lets the partitions take a step that does not use the bucket. Returns the entries of those that have answered.
     pub(super) async fn gather(&self, step: Step, mut open: Entries) -> Result<Entries, BrokerError> {
         let mut done = Entries::new();
         let mut advanced_at = Instant::now();

@@ -8,17 +8,17 @@ use highwater_types::{ClusterId, RestorePointId};
 use super::{Backups, metadata_of};
 use crate::error::BrokerError;
 
-/// A damaged point does not take a cluster's name away, and a folder full of them is not downloaded.
+/// The search for a name skips a damaged point, but does not download a whole folder of them.
 const POINTS_TRIED_MAX: usize = 3;
 
 /// A cluster that has restore points.
 #[derive(Debug, Clone)]
 pub struct SavedCluster {
-    /// Names its folder.
+    /// The id is also the name of the cluster's folder.
     pub id: ClusterId,
-    /// Other clusters may have the same one.
+    /// Other clusters may have the same name.
     pub name: String,
-    /// From oldest to newest.
+    /// The cluster's restore points, from oldest to newest.
     pub points: Vec<RestorePointId>,
 }
 

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use super::{Backups, Work};
 use crate::error::BrokerError;
 
-/// The highest would do, but the listing of a directory may miss files that come and go meanwhile.
+/// The highest stamp would do, but the listing of a directory may miss files that come and go meanwhile.
 const STAMPS_KEPT: usize = 32;
 const STAMP_TEXT: &[u8] = b"A Highwater cluster recognizes copies of its disks by these objects.\n";
 const FORK_TEXT: &str = "two histories share this cluster's folder in the bucket, because a copy of its disks was started, so \

@@ -22,11 +22,11 @@ use crate::topics::refused;
 pub struct RestoreTopic {
     /// If the chosen point lacks the topic, the last earlier one with it is used.
     pub point: PointChoice,
-    /// Its name in the point.
+    /// The topic's name in the point.
     pub name: String,
-    /// Its name from now on.
+    /// The name that the restored topic gets.
     pub new_name: String,
-    /// Replace the saved settings of the same names.
+    /// These settings replace the saved ones of the same names.
     pub configs: ConfigOverrides,
 }
 
@@ -44,7 +44,7 @@ pub enum RestoreMode {
 pub struct Restored {
     /// The point that was chosen.
     pub point: RestorePointId,
-    /// Of the cluster that took the point.
+    /// The name of the cluster that took the point.
     pub cluster_name: String,
     /// See [`RestorePoint::is_consistent`].
     pub is_consistent: bool,
@@ -70,7 +70,7 @@ pub struct Restored {
 struct Chosen {
     point: Arc<RestorePoint>,
     saved: MetadataImage,
-    /// `None` if that point has expired.
+    /// The point's last consistent predecessor. `None` if that has expired.
     last_consistent: Option<RestorePointId>,
 }
 
@@ -93,12 +93,12 @@ impl Backups {
                 choice.number = Some(begun.number);
                 choice.until = Some(begun.at);
             }
-            let is_named = choice.number.is_some();
+            let is_chosen_by_number = choice.number.is_some();
             let id = self.choose_point(choice, Source::OtherCluster).await?;
             let cluster_name = self.name_of(id.cluster).await?;
             let Chosen { point, saved, last_consistent } = self.download_chosen(id).await?;
             if begun != Some(id) {
-                if point.may_tear_transactions && !is_named {
+                if point.may_tear_transactions && !is_chosen_by_number {
                     return Err(torn(id, last_consistent));
                 }
                 // This plan only validates. The metadata leader makes the one that it commits from its own metadata.

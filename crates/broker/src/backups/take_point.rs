@@ -110,7 +110,7 @@ impl Backups {
         }
     }
 
-    /// Also true if a coordinator does not answer, because its transactions are then unknown.
+    /// A coordinator that does not answer counts as having transactions, because they are unknown.
     async fn may_have_transactions(&self) -> bool {
         let listed = timeout(ANSWER_WAIT, self.transactions.list(TransactionFilter::All)).await;
         !listed.is_ok_and(|list| list.transactions.is_empty() && list.errors.is_empty())

@@ -23,11 +23,11 @@ const PROBLEMS_PER_CALL: usize = 1000;
 pub struct Verified {
     /// The point that was chosen.
     pub point: RestorePointId,
-    /// Of the cluster that took the point.
+    /// The name of the cluster that took the point.
     pub cluster_name: String,
-    /// Number of all its objects.
+    /// Number of all objects in the point.
     pub objects: usize,
-    /// Size of all its records.
+    /// Size of all records in the point.
     pub bytes: u64,
     /// The next call skips this many objects.
     pub checked_objects: usize,

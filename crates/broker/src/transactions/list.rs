@@ -13,7 +13,7 @@ use crate::BrokerError;
 /// The transactions of the shards that have answered.
 #[derive(Debug, Default)]
 pub struct TransactionList {
-    /// Ordered by id, and without their participants.
+    /// The transactions are ordered by id, and lack their participants.
     pub transactions: Vec<Transaction>,
     /// One error for each shard that is missing.
     pub errors: Vec<BrokerError>,

@@ -20,7 +20,7 @@ use super::{Transactions, undecodable};
 use crate::replicas::Decided;
 use crate::{BrokerError, LeaderHint};
 
-/// Shorter than the timeout of a call to another node, so that one stuck partition does not hide the confirmations of others.
+/// A write gives up before a call to another node does, so that one stuck partition does not hide the confirmations of others.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Most failures are changes of leader, which take milliseconds, and the producer waits meanwhile.
 const RETRY_INTERVAL_MIN: Duration = Duration::from_millis(10);
