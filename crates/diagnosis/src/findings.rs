@@ -51,6 +51,10 @@ pub enum FindingKind {
     ClockWrong,
     /// One running node cannot reach another.
     LinkBroken,
+    /// A node's links to its followers are too slow for its records.
+    LinkSlow,
+    /// A node runs, but no other node can connect to one of its client ports.
+    PortBlocked,
     MemoryShort,
     PartitionsUnderReplicated,
     /// The nodes report a problem that this program does not recognize.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use highwater_broker::NodeFault;
+use highwater_diagnosis::FindingKind;
 use highwater_harness::{free_address, soon};
 use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataResponse};
@@ -38,6 +40,14 @@ async fn until_given_way(witness: &TestNode, node: u64, kind: &str) -> String {
         }
     })
     .await
+}
+
+#[test]
+fn the_cluster_status_knows_each_fault_by_its_own_kind() {
+    for kind in NodeFault::KINDS {
+        let known = serde_json::from_value::<FindingKind>(kind.into());
+        assert!(known.is_ok(), "`cluster status` would report {kind} as `other`");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
