@@ -53,6 +53,7 @@ pub use highwater_archive::{BucketReport, PointKind};
 pub use self::choose_point::PointChoice;
 pub use self::cluster_names::SavedCluster;
 pub use self::restore::{RestoreMode, RestoreTopic, Restored};
+pub use self::schedule_points::RequestedPoint;
 pub use self::status::BackupStatus;
 pub use self::verify::Verified;
 use crate::cluster::Cluster;

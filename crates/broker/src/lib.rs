@@ -58,8 +58,8 @@ pub use admin::{
     ReplicationMetrics, StopCheck, StuckPartition, TopicMetrics,
 };
 pub use backups::{
-    BackupStatus, Backups, BucketReport, PointChoice, PointKind, RestoreMode, RestoreTopic, Restored,
-    SavedCluster, Verified,
+    BackupStatus, Backups, BucketReport, PointChoice, PointKind, RequestedPoint, RestoreMode, RestoreTopic,
+    Restored, SavedCluster, Verified,
 };
 pub use broker::Broker;
 pub use cluster::{

@@ -18,18 +18,17 @@ impl BackupService for Api {
         request: Request<v1::CreateRestorePointRequest>,
     ) -> Result<Response<v1::CreateRestorePointResponse>, Status> {
         let session = self.session(&request);
-        let (grant, request) =
-            (session.grant(to::AlterCluster, "CreateRestorePoint").map_err(status)?, request.into_inner());
+        let grant = session.grant(to::AlterCluster, "CreateRestorePoint").map_err(status)?;
+        let request = request.into_inner();
         if request.takes_over {
             grant.take_over().await.map_err(status)?;
             return Ok(Response::new(v1::CreateRestorePointResponse::default()));
         }
         let kind = if request.is_full { PointKind::Full } else { PointKind::Incremental };
-        let (since, taken) =
-            grant.create_point(request.since_ms.map(TimestampMs), kind).await.map_err(status)?;
+        let requested = grant.create_point(request.since_ms.map(TimestampMs), kind).await.map_err(status)?;
         let status = grant.backup_status().await.map(backup_status);
-        let taken = taken.map(|id| point(id, &grant.own_name()));
-        Ok(Response::new(v1::CreateRestorePointResponse { since_ms: since.0, point: taken, status }))
+        let taken = requested.point.map(|id| point(id, &grant.own_name()));
+        Ok(Response::new(v1::CreateRestorePointResponse { since_ms: requested.since.0, point: taken, status }))
     }
 
     async fn list_restore_points(
@@ -37,8 +36,8 @@ impl BackupService for Api {
         request: Request<v1::ListRestorePointsRequest>,
     ) -> Result<Response<v1::ListRestorePointsResponse>, Status> {
         let session = self.session(&request);
-        let (grant, request) =
-            (session.grant(to::DescribeCluster, "ListRestorePoints").map_err(status)?, request.into_inner());
+        let grant = session.grant(to::DescribeCluster, "ListRestorePoints").map_err(status)?;
+        let request = request.into_inner();
         let clusters = grant.saved_clusters(cluster(request.cluster_id)).await.map_err(status)?;
         let points = clusters
             .iter()
@@ -52,8 +51,8 @@ impl BackupService for Api {
         request: Request<v1::VerifyRestorePointRequest>,
     ) -> Result<Response<v1::VerifyRestorePointResponse>, Status> {
         let session = self.session(&request);
-        let (grant, request) =
-            (session.grant(to::AlterCluster, "VerifyRestorePoint").map_err(status)?, request.into_inner());
+        let grant = session.grant(to::AlterCluster, "VerifyRestorePoint").map_err(status)?;
+        let request = request.into_inner();
         let verified =
             grant.verify(choice(request.choice), request.checked_objects as usize).await.map_err(status)?;
         Ok(Response::new(v1::VerifyRestorePointResponse {
@@ -70,8 +69,8 @@ impl BackupService for Api {
         request: Request<v1::RestoreClusterRequest>,
     ) -> Result<Response<v1::RestoreClusterResponse>, Status> {
         let session = self.session(&request);
-        let (grant, request) =
-            (session.grant(to::AlterCluster, "RestoreCluster").map_err(status)?, request.into_inner());
+        let grant = session.grant(to::AlterCluster, "RestoreCluster").map_err(status)?;
+        let request = request.into_inner();
         let mode = if request.validate_only { RestoreMode::ValidateOnly } else { RestoreMode::Apply };
         let restored = grant.restore_cluster(choice(request.choice), mode).await.map_err(status)?;
         Ok(Response::new(v1::RestoreClusterResponse { restore: Some(restore(&restored)) }))
@@ -82,10 +81,11 @@ impl BackupService for Api {
         request: Request<v1::RestoreTopicRequest>,
     ) -> Result<Response<v1::RestoreTopicResponse>, Status> {
         let session = self.session(&request);
-        let (grant, request) =
-            (session.grant(to::AlterCluster, "RestoreTopic").map_err(status)?, request.into_inner());
+        let grant = session.grant(to::AlterCluster, "RestoreTopic").map_err(status)?;
+        let request = request.into_inner();
         let new_name = if request.new_name.is_empty() { request.topic.clone() } else { request.new_name };
-        let (point, configs) = (choice(request.choice), request.configs.into_iter().gather());
+        let point = choice(request.choice);
+        let configs = request.configs.into_iter().gather();
         let restored = grant
             .restore_topic(RestoreTopic { point, name: request.topic, new_name, configs })
             .await

@@ -14,6 +14,15 @@ use super::draft::Draft;
 use super::{Backups, RETRY_PAUSE, Work};
 use crate::error::BrokerError;
 
+/// The answer to a request for a restore point. The caller repeats the request with `since` until it has the point.
+#[derive(Debug, Clone, Copy)]
+pub struct RequestedPoint {
+    /// The earliest time that the point may have, by the metadata leader's clock.
+    pub since: TimestampMs,
+    /// `None` while the point is under way.
+    pub point: Option<RestorePointId>,
+}
+
 /// A point that an operator waits for. Of two, the greater one serves both.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct WantedPoint {
@@ -41,7 +50,7 @@ impl WantedPoint {
 }
 
 impl Backups {
-    /// Asks for a point that begins at `since` or later, by default now. Returns that time, and the point if it exists already.
+    /// Asks for a point that begins at `since` or later, by default now.
     ///
     /// # Errors
     /// Returns an error if backup is off, or the metadata has no leader.
@@ -49,7 +58,7 @@ impl Backups {
         &self,
         since: Option<TimestampMs>,
         kind: PointKind,
-    ) -> BoxFuture<'_, Result<(TimestampMs, Option<RestorePointId>), BrokerError>> {
+    ) -> BoxFuture<'_, Result<RequestedPoint, BrokerError>> {
         Box::pin(async move {
             self.require_bucket()?;
             self.cluster.refresh().await?;
@@ -65,7 +74,7 @@ impl Backups {
             let request = PointRequest { since: since.filter(|since| *since != TimestampMs(0)), kind };
             let since: TimestampMs = self.call_metadata_leader(Call::WantPoint(request)).await?;
             let exists = WantedPoint { kind, since }.exists(&image);
-            Ok((since, if exists { image.backup().newest } else { None }))
+            Ok(RequestedPoint { since, point: if exists { image.backup().newest } else { None } })
         })
     }
 

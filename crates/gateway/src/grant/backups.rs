@@ -1,10 +1,10 @@
 //! What a client may do with backups. A restore can reveal any record and create any user, so it needs the highest right.
 
 use highwater_broker::{
-    BackupStatus, BrokerError, PointChoice, PointKind, RestoreMode, RestoreTopic, Restored, SavedCluster,
-    Verified,
+    BackupStatus, BrokerError, PointChoice, PointKind, RequestedPoint, RestoreMode, RestoreTopic, Restored,
+    SavedCluster, Verified,
 };
-use highwater_types::{RestorePointId, TimestampMs};
+use highwater_types::TimestampMs;
 
 use super::Grant;
 use crate::delegate::delegate;
@@ -22,8 +22,7 @@ impl<'a> Grant<'a, to::AlterCluster> {
         async fn backup_status() -> Option<BackupStatus>;
         fn own_name() -> String;
         async fn take_over() -> Result<(), BrokerError>;
-        async fn create_point(since: Option<TimestampMs>, kind: PointKind)
-            -> Result<(TimestampMs, Option<RestorePointId>), BrokerError>;
+        async fn create_point(since: Option<TimestampMs>, kind: PointKind) -> Result<RequestedPoint, BrokerError>;
         async fn verify(choice: PointChoice, skipped: usize) -> Result<Verified, BrokerError>;
         async fn restore_cluster(choice: PointChoice, mode: RestoreMode) -> Result<Restored, BrokerError>;
         async fn restore_topic(request: RestoreTopic) -> Result<Restored, BrokerError>;
