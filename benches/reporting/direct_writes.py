@@ -1,4 +1,7 @@
-"""What direct writes cost or gain where the CPUs are the limit. The other cluster is held at the level before them."""
+"""What direct writes cost or gain where the CPUs are the limit.
+
+The other cluster is held at the level before them, or runs the baseline.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +22,9 @@ READ_RECORDS = 400_000
 
 
 def direct_writes(servers: Servers, rounds: int) -> Iterator[str]:
-    clusters = [servers.highwater_services(3), servers.highwater_services(3, feature_level_max=LEVEL_WITHOUT)]
-    yield heading("partitions", "values", "records/s", "to without", "CPU time to without", "written directly")
+    other, level_max = ("the baseline", None) if servers.baseline else ("without", LEVEL_WITHOUT)
+    clusters = [servers.highwater_services(3), servers.highwater_services(3, binary=servers.baseline, feature_level_max=level_max)]
+    yield heading("partitions", "values", "records/s", f"to {other}", f"CPU time to {other}", "written directly")
     for partitions, size in WORKLOADS:
         load = functools.partial(kafka_load, f"direct-{partitions}-{size}")
         for cluster in clusters:
@@ -34,7 +38,7 @@ def direct_writes(servers: Servers, rounds: int) -> Iterator[str]:
         share = f"{direct / committed:.0%}"
         yield row(f"{partitions:,}", SIZES[size], turns.ours("rate"), turns.ratio("rate"), turns.ratio("cpu_us"), share)
     yield ""
-    yield heading("workload", "figure", "with direct writes", "to without")
+    yield heading("workload", "figure", "with direct writes", f"to {other}")
     yield from queues(clusters, rounds)
     yield from reading(clusters, rounds)
     yield from restart(servers, clusters, rounds)
