@@ -4674,7 +4674,7 @@ pub struct ListUsersResponse {
 }
 /// Allows a user to perform an operation, or denies it. Operations that no rule allows are denied. The user
 /// "admin" has full access. On a node without logins, all clients count as the user "ANONYMOUS", and only deny
-/// rules for topics and groups apply.
+/// rules for topics, groups and transactional ids apply.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccessRule {
     /// Name of the user, or "*" for all users.
