@@ -11,6 +11,22 @@ use tokio::task::{JoinError, block_in_place, spawn_blocking};
 #[derive(Debug)]
 pub struct ComputeThreads(Semaphore);
 
+/// Whether a computation is worth the switch to another thread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effort {
+    /// The other tasks of the worker hardly notice it.
+    Short,
+    /// It would hold up the other tasks of the worker.
+    Long,
+}
+
+impl Effort {
+    /// For a computation whose effort depends on its input.
+    pub fn long_if(condition: bool) -> Self {
+        if condition { Self::Long } else { Self::Short }
+    }
+}
+
 impl ComputeThreads {
     /// Starts no thread: they are borrowed from tokio's blocking pool.
     pub const fn new(threads_max: usize) -> Self {
@@ -21,10 +37,10 @@ impl ComputeThreads {
     /// place. The work goes on if the future is dropped, so it should own its memory reservation.
     pub async fn run<T: Send + 'static>(
         &'static self,
-        is_long: bool,
+        effort: Effort,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        if !is_long || Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+        if effort == Effort::Short || Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
             return work();
         }
         // A task waits for the turn, because a caller that is not being polled would keep it from everybody else.

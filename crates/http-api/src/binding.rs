@@ -62,10 +62,12 @@ pub(crate) fn wait_time(wait_ms: u32) -> Result<Duration, Failure> {
 }
 
 fn bind_query(route: &Route, query: &str, message: &mut DynamicMessage) -> Result<(), Failure> {
-    let (parameters, mut seen) = (route.parameters(), Vec::new());
+    let parameters = route.parameters();
+    let mut seen = Vec::new();
     for pair in query.replace('+', " ").split('&').filter(|pair| !pair.is_empty()) {
         let (name, text) = pair.split_once('=').unwrap_or((pair, ""));
-        let (name, text) = (decode(name)?, decode(text)?);
+        let name = decode(name)?;
+        let text = decode(text)?;
         let Some(field) = parameters.iter().find(|field| field.name() == name) else {
             let known = parameters.iter().map(FieldDescriptor::name).collect::<Vec<_>>().join(", ");
             let known = if known.is_empty() { "none" } else { &known };
@@ -143,7 +145,8 @@ pub(crate) fn count_values(json: &[u8]) -> usize {
 
 /// Returns the commas and brackets that are not in a string, with their positions.
 pub(crate) fn punctuation(json: &[u8]) -> impl Iterator<Item = (usize, u8)> {
-    let (mut is_in_string, mut is_escaped) = (false, false);
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     json.iter().copied().enumerate().filter(move |&(_, byte)| {
         match byte {
             _ if is_escaped => is_escaped = false,

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use highwater_gateway::BytesPermit;
+use highwater_gateway::compute::Effort;
 use highwater_proto::v1;
 use highwater_types::text_file::bytes_as_utf8;
 use http::Uri;
@@ -31,22 +32,22 @@ pub(crate) async fn execute(
     received: Option<BytesPermit>,
     caller: Caller,
 ) -> Result<Response, Failure> {
-    let (surveyed, received) =
-        PARSERS.run(route.input != Input::Raw, move || (survey(route, body), received)).await;
+    // A raw body is passed on without a look at its bytes.
+    let effort = Effort::long_if(route.input != Input::Raw);
+    let (surveyed, received) = PARSERS.run(effort, move || (survey(route, body), received)).await;
     let Survey { body, list, values_at_once } = surveyed?;
     let bytes = body.len() * MEMORY_PER_BYTE + values_at_once * MEMORY_PER_VALUE;
     let memory = request_body::reserve(&caller.api.budgets.http_parsed, bytes).await?;
     drop(received);
     let Some(list) = list else {
-        let (message, _memory) =
-            PARSERS.run(route.input != Input::Raw, move || (bind(route, &uri, body), memory)).await;
-        return route.execute(caller, message?, true).await;
+        let (message, _memory) = PARSERS.run(effort, move || (bind(route, &uri, body), memory)).await;
+        return route.execute(caller, message?, Effort::Long).await;
     };
     drop(body);
     let parse = move || {
         (bind(route, &uri, list.envelope()).map(schema::typed::<v1::WriteRecordsRequest>), list, memory)
     };
-    let (envelope, list, memory) = PARSERS.run(true, parse).await;
+    let (envelope, list, memory) = PARSERS.run(Effort::Long, parse).await;
     let envelope = envelope?;
     if !envelope.records.is_empty() {
         return Err(Failure::invalid("the body has 'records' twice"));

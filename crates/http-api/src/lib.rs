@@ -32,6 +32,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use highwater_gateway::Gateway;
 use highwater_gateway::access::Login;
+use highwater_gateway::compute::Effort;
 use highwater_listener::Budgets;
 use highwater_listener::connection::ConnectionInfo;
 use highwater_types::ErrorCode;
@@ -156,6 +157,6 @@ impl HttpApi {
         let message = binding::bind(route, &head.uri, body)?;
         // The call reserves its own memory from the same budget.
         drop(memory);
-        route.execute(caller, message, false).await
+        route.execute(caller, message, Effort::Short).await
     }
 }

@@ -17,7 +17,8 @@ pub(crate) fn document() -> Bytes {
 }
 
 fn generate() -> Value {
-    let (mut schemas, mut paths) = (Schemas::default(), json!({}));
+    let mut schemas = Schemas::default();
+    let mut paths = json!({});
     for route in ROUTES {
         paths[route.path][route.method.to_lowercase()] = schemas.operation(route);
     }

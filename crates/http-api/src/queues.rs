@@ -52,11 +52,13 @@ pub(crate) async fn take(
     request: v1::TakeMessageRequest,
 ) -> Result<v1::TakeMessageResponse, Failure> {
     let v1::TakeMessageRequest { queue, wait_ms, hold_ms } = request;
-    let (lease_ms, wait) = (lease_ms(hold_ms)?, wait_time(wait_ms)?);
+    let lease_ms = lease_ms(hold_ms)?;
+    let wait = wait_time(wait_ms)?;
     let cluster = caller.api.gateway.cluster();
     // Like `basic.get`, this route neither waits for a single active consumer nor stops it. A lease would do both.
     let taken = if cluster.supports_leases() && !cluster.has_single_active_consumer(&queue).await {
-        let (wait_ms, client_id) = (Some(wait_ms), "http".to_owned());
+        let wait_ms = Some(wait_ms);
+        let client_id = "http".to_owned();
         let request = v1::TakeRequest {
             queue,
             max_messages: 1,

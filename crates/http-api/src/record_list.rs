@@ -23,7 +23,9 @@ pub(crate) struct RecordList {
 impl RecordList {
     /// Returns `None` unless the body has a long list of records.
     pub(crate) fn find(json: &Bytes) -> Option<Self> {
-        let (mut depth, mut field_start, mut bounds) = (0_usize, 0, Vec::new());
+        let mut depth = 0_usize;
+        let mut field_start = 0;
+        let mut bounds = Vec::new();
         for (position, byte) in punctuation(json) {
             match (depth, byte) {
                 (0, b'{') | (1, b',') => field_start = position + 1,

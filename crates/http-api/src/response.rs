@@ -1,7 +1,7 @@
 //! Builds responses. A browser must never take one for a page or a script, because records are untrusted.
 
 use bytes::Bytes;
-use highwater_gateway::compute::ComputeThreads;
+use highwater_gateway::compute::{ComputeThreads, Effort};
 use highwater_listener::slow_readers::OutboundPermit;
 use http::HeaderValue;
 use http_body_util::Full;
@@ -58,7 +58,8 @@ pub(crate) async fn print(
 
     let budget = &caller.api.budgets.outbound;
     let printing = budget.count(bytes * MEMORY_PER_PRINTED_BYTE);
-    let (text, _printing) = PRINTERS.run(bytes > SMALL_BYTES_MAX, move || (to_text(), printing)).await;
+    let effort = Effort::long_if(bytes > SMALL_BYTES_MAX);
+    let (text, _printing) = PRINTERS.run(effort, move || (to_text(), printing)).await;
     if text.len() <= SMALL_BYTES_MAX {
         return text.into();
     }

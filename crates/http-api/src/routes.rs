@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_gateway::compute::Effort;
 use highwater_proto::v1;
 use http::{Method, StatusCode};
 use prost::Message as _;
@@ -47,15 +48,15 @@ pub(crate) enum Handler {
     Tail,
 }
 
-/// Takes a request and whether its body was large. Returns the response's JSON.
-type OwnHandler = fn(&Caller, DynamicMessage, bool) -> BoxFuture<'_, Result<Bytes, Failure>>;
+/// Takes a request and the effort of converting it to its type. Returns the response's JSON.
+type OwnHandler = fn(&Caller, DynamicMessage, Effort) -> BoxFuture<'_, Result<Bytes, Failure>>;
 
 macro_rules! own {
     ($module:ident::$function:ident -> $response:ident) => {
         Handler::Own(
-            |caller, request, is_large| {
+            |caller, request, effort| {
                 Box::pin(async move {
-                    let request = schema::PARSERS.run(is_large, move || schema::typed(request)).await;
+                    let request = schema::PARSERS.run(effort, move || schema::typed(request)).await;
                     let answer: v1::$response = $module::$function(caller, request).await?;
                     let bytes = answer.encoded_len();
                     let to_text =
@@ -247,14 +248,14 @@ impl Route {
         &self,
         caller: Caller,
         request: DynamicMessage,
-        is_large: bool,
+        effort: Effort,
     ) -> Result<Response, Failure> {
         let json = match self.handler {
             Handler::Grpc => {
                 let answer = caller.unary(self.grpc_method(), request).await?;
                 response::print(&caller, answer.encoded_len(), move || schema::to_json(answer) + "\n").await
             }
-            Handler::Own(function, _) => function(&caller, request, is_large).await?,
+            Handler::Own(function, _) => function(&caller, request, effort).await?,
             Handler::Tail => return records::tail(caller, schema::typed(request)).await,
         };
         Ok(response::with_json(json))

@@ -10,7 +10,7 @@ use highwater_types::{ErrorCode, Offset, TimestampMs, limits};
 use parking_lot::Mutex;
 use prost::Message as _;
 
-use crate::compute::{ComputeThreads, in_place};
+use crate::compute::{ComputeThreads, Effort, in_place};
 
 /// Also bounds the number of large batches that are being decompressed.
 static CONVERTERS: ComputeThreads = ComputeThreads::new(4);
@@ -78,7 +78,8 @@ impl RecordFormat {
         // The result carries the reservations until the caller continues.
         let work = move || (render(converted.bytes() / factor), converted, stored);
         // Splitting a batch decompresses and compresses it, whatever its stored size.
-        CONVERTERS.run(self == Self::Batches || stored_bytes > CONVERTED_IN_PLACE_BYTES_MAX, work).await.0
+        let effort = Effort::long_if(self == Self::Batches || stored_bytes > CONVERTED_IN_PLACE_BYTES_MAX);
+        CONVERTERS.run(effort, work).await.0
     }
 
     /// Converts the records, starting at offset `from`, and returns them with their total size. In the

@@ -23,7 +23,7 @@ use tonic::body::Body;
 
 use super::InboundBody;
 use super::message_lengths::PREFIX_BYTES;
-use crate::compute::ComputeThreads;
+use crate::compute::{ComputeThreads, Effort};
 use crate::inbound_budget::InboundBudget;
 
 /// Header that names the compression of a request's messages.
@@ -97,14 +97,14 @@ impl Messages {
             self.current = Some(message);
             return Ok(Some((prefix, self)));
         }
-        let is_long = message.is_long;
+        let effort = Effort::long_if(message.is_long);
         // The step owns `wire`, and with it the reservation of the compressed bytes.
         let step = move || {
             let piece = message.read_piece();
             self.current = (message.missing_bytes > 0).then_some(message);
             (piece, self)
         };
-        let (piece, messages) = THREADS.run(is_long, step).await;
+        let (piece, messages) = THREADS.run(effort, step).await;
         Ok(Some((piece.map_err(|error| malformed(&error.to_string()))?, messages)))
     }
 

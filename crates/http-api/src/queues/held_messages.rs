@@ -52,6 +52,12 @@ struct Consumer {
     events: Streaming<v1::TakeMessagesResponse>,
 }
 
+/// What a consumer does if its queue has no message.
+enum IfEmpty {
+    Return,
+    Wait,
+}
+
 impl HeldMessages {
     /// Returns the next message of a queue and its receipt.
     pub(super) async fn take(
@@ -68,21 +74,24 @@ impl HeldMessages {
             ));
         }
         // This comes first even if the client would wait, so that a short wait cannot hide a message or an error.
-        let mut taken = Consumer::take(caller, &queue, true).await?;
+        let mut taken = Consumer::take(caller, &queue, IfEmpty::Return).await?;
         if taken.is_none() && !wait.is_zero() {
-            taken = timeout(wait, Consumer::take(caller, &queue, false)).await.unwrap_or(Ok(None))?;
+            taken = timeout(wait, Consumer::take(caller, &queue, IfEmpty::Wait)).await.unwrap_or(Ok(None))?;
         }
         let Some((consumer, message)) = taken else { return Ok(None) };
         let random = caller.api.gateway.random();
         let receipt = format!("{}-{:016x}{:016x}", node_of(caller), random.next_u64(), random.next_u64());
         // The lock keeps the expiry from running before the message is registered.
         let mut receipts = self.0.lock();
-        let (all, expiring, stopping) = (Arc::clone(&self.0), receipt.clone(), caller.api.stopping.clone());
+        let all = Arc::clone(&self.0);
+        let expiring = receipt.clone();
+        let stopping = caller.api.stopping.clone();
         let _expiry = AbortOnDropHandle::new(tokio::spawn(async move {
             let _ = timeout(hold, stopping.cancelled()).await;
             all.lock().remove(&expiring);
         }));
-        let (user, bytes) = (caller.rights.user().map(str::to_owned), STREAM_BYTES + message.encoded_len());
+        let user = caller.rights.user().map(str::to_owned);
+        let bytes = STREAM_BYTES + message.encoded_len();
         receipts.bytes += bytes;
         receipts.held.insert(
             receipt.clone(),
@@ -129,7 +138,8 @@ impl Receipts {
 impl Held {
     /// Returns once the outcome is stored.
     pub(super) async fn settle(mut self, request: v1::SettleRequest) -> Result<v1::StoredOutcome, Failure> {
-        let (delivery_ids, delay_ms) = (vec![self.delivery_id], request.delay_ms);
+        let delivery_ids = vec![self.delivery_id];
+        let delay_ms = request.delay_ms;
         self.consumer.send(match request.outcome() {
             v1::Outcome::Unspecified | v1::Outcome::Finish => {
                 Request::Finish(v1::FinishMessages { delivery_ids })
@@ -156,21 +166,19 @@ impl Held {
 }
 
 impl Consumer {
-    /// With `takes_one`, returns `None` instead of waiting for a message.
     async fn take(
         caller: &Caller,
         queue: &str,
-        takes_one: bool,
+        if_empty: IfEmpty,
     ) -> Result<Option<(Self, v1::TakenMessage)>, Failure> {
         let (requests, unsent) = mpsc::unbounded_channel();
         let events = caller.queues().take_messages(UnboundedReceiverStream::new(unsent)).await?.into_inner();
         let mut consumer = Self { requests, events };
-        let (queue, client_id) = (queue.to_owned(), "http".to_owned());
         consumer.send(Request::Start(v1::TakeMessagesStart {
-            queue,
+            queue: queue.to_owned(),
             capacity: 1,
-            takes_one,
-            client_id,
+            takes_one: matches!(if_empty, IfEmpty::Return),
+            client_id: "http".to_owned(),
             max_message_bytes: u32::MAX,
             lease_ms: 0,
         }));

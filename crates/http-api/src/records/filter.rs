@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_gateway::compute::ComputeThreads;
+use highwater_gateway::compute::{ComputeThreads, Effort};
 use highwater_proto::v1;
 use regex::bytes::{Regex, RegexBuilder};
 use serde::de::IgnoredAny;
@@ -32,9 +32,9 @@ pub(super) struct Filter {
 impl Filter {
     /// Returns `None` if the request has no condition.
     pub(super) async fn of(request: &v1::ReadRecordsRequest) -> Result<Option<Arc<Self>>, Failure> {
-        let is_long = !request.regex.is_empty() || !request.contains.is_empty();
+        let effort = Effort::long_if(!request.regex.is_empty() || !request.contains.is_empty());
         let request = request.clone();
-        COMPILERS.run(is_long, move || Self::compile(&request)).await
+        COMPILERS.run(effort, move || Self::compile(&request)).await
     }
 
     fn compile(request: &v1::ReadRecordsRequest) -> Result<Option<Arc<Self>>, Failure> {
@@ -115,7 +115,8 @@ fn value_at(mut json: &[u8], pointer: &str, wanted: &str) -> Option<Value> {
 
 /// Returns a member of a valid object or array. Of equal names, the last one counts.
 fn child<'a>(json: &'a [u8], name: &str) -> Option<&'a [u8]> {
-    let (mut depth, mut start) = (0_usize, 1);
+    let mut depth = 0_usize;
+    let mut start = 1;
     let mut members = punctuation(json).filter_map(|(position, byte)| {
         let ends_member = depth == 1 && matches!(byte, b',' | b']' | b'}');
         depth = (depth + usize::from(matches!(byte, b'[' | b'{')))

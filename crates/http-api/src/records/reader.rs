@@ -62,7 +62,8 @@ impl Reader {
 
 fn judge_by(filter: Arc<Filter>, threads: Arc<Semaphore>) -> Judge {
     Box::new(move |records, deadline| {
-        let (filter, threads) = (Arc::clone(&filter), Arc::clone(&threads));
+        let filter = Arc::clone(&filter);
+        let threads = Arc::clone(&threads);
         async move { filter.judge(records, &threads, deadline).await }.boxed()
     })
 }

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use highwater_gateway::BytesPermit;
 use highwater_gateway::calls::write::{Resend, TopicWrite};
+use highwater_gateway::compute::Effort;
 use highwater_gateway::forward::Origin;
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
@@ -45,7 +46,7 @@ pub(crate) async fn write_list(
 ) -> Result<Bytes, Failure> {
     let written = async move {
         let write = begin(caller, envelope).await?;
-        let (write, memory) = PARSERS.run(true, move || (with_list(write, &list), memory)).await;
+        let (write, memory) = PARSERS.run(Effort::Long, move || (with_list(write, &list), memory)).await;
         Ok::<_, Failure>((finish(write?).await?, memory))
     };
     let (v1::WriteRecordsResponse { records, token }, _memory) = caller.counted_as(PRODUCE, written).await?;
