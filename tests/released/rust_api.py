@@ -188,7 +188,7 @@ class Api:
         return f"{path}: has only the {what} {{{', '.join(sorted(item['name'] for item in items))}}}"
 
 
-def facts_of(source: Path) -> set[str]:
+def facts_of(source: Path, lint_flags: str) -> set[str]:
     target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
     for stale in (target / "doc").glob("highwater_*.json"):
         stale.unlink()
@@ -200,10 +200,12 @@ def facts_of(source: Path) -> set[str]:
     environment = os.environ | {
         "CARGO_TARGET_DIR": str(target),
         "RUSTDOC": str(rustdoc),
-        "RUSTDOCFLAGS": "-Z unstable-options --output-format json --cap-lints allow",
+        "RUSTDOCFLAGS": f"-Z unstable-options --output-format json {lint_flags}",
     }
-    command = ["cargo", "doc", "--quiet", "--locked", "--workspace", "--no-deps", "--lib"]
-    subprocess.run(command, cwd=source, env=environment, check=True)
+    # With the examples, the libraries get the features that they have in the tests, so cargo has already checked them.
+    command = ["cargo", "doc", "--locked", "--workspace", "--no-deps", "--lib", "--bins", "--examples"]
+    if subprocess.run(command, cwd=source, env=environment).returncode != 0:
+        sys.exit("rustdoc failed, so the API was not checked")
     return Api(target / "doc").facts()
 
 
@@ -225,14 +227,14 @@ def record(commit: str) -> None:
     with tempfile.TemporaryDirectory() as source:
         archive = subprocess.run(["git", "archive", commit], cwd=ROOT, check=True, stdout=subprocess.PIPE)
         subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-        facts = set(filter(is_promised, facts_of(Path(source)))) | read_facts(RELEASED)
+        facts = set(filter(is_promised, facts_of(Path(source), "--cap-lints allow"))) | read_facts(RELEASED)
     comments = [line for line in RELEASED.read_text().splitlines() if line.startswith("#")]
     RELEASED.write_text("".join(f"{line}\n" for line in comments + sorted(facts)))
 
 
 def check() -> None:
     released = set(map(with_current_names, read_facts(RELEASED)))
-    current, exceptions = facts_of(ROOT), read_facts(EXCEPTIONS)
+    current, exceptions = facts_of(ROOT, os.environ.get("RUSTDOCFLAGS", "")), read_facts(EXCEPTIONS)
     if needless := sorted(exceptions - (released - current)):
         sys.exit(f"remove these lines from {EXCEPTIONS.name}:\n" + "\n".join(needless))
     broken = sorted(released - current - exceptions)
