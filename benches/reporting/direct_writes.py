@@ -67,8 +67,11 @@ def restart(servers: Servers, clusters: Sequence[Cluster], rounds: int) -> Itera
     """The clusters still have the partitions of the other rows."""
     def load_and_crash(cluster: Cluster) -> str:
         servers.command_line(cluster, "cluster", "status", "--wait=healthy")
-        figures = json.loads(kafka_load("direct-12-1024", cluster, "-size=1024", "-for=3s"))
+        figures = json.loads(kafka_load("restart", cluster, "-size=1024", "-for=3s"))
         return json.dumps(figures | {"seconds": servers.crash(cluster, len(cluster.pids))})
 
+    # In the topics of the other rows, retention could delete records that the load's consumer still waits for.
+    for cluster in clusters:
+        kafka_load("restart", cluster, "-create", "-partitions=12")
     turns = Turns(clusters, load_and_crash, rounds, warm_ups=0)
     yield row("restart after `kill -9` behind a full load", "seconds until ready", turns.ours("seconds"), turns.ratio("seconds"))
