@@ -6,6 +6,7 @@ mod compacted;
 mod fake_replica;
 mod leader_epochs;
 mod producers;
+mod prompt_retries;
 mod read;
 mod retention;
 mod topic_codec;

@@ -244,6 +244,7 @@ impl<R: Replica> Appender<R> {
     /// are proposed.
     fn give_up(&mut self, error: &PartitionError) {
         let unknown = PartitionError::OutcomeUnknown { reason: error.to_string() };
+        self.partition.queue.drain_into(&mut self.waiting);
         for (proposed, _) in &mut self.outstanding {
             let again = self.duplicates.remove(&proposed.number).unwrap_or_default();
             for reply in proposed.replies.drain(..).map(|(reply, _)| reply).chain(again) {
@@ -255,7 +256,6 @@ impl<R: Replica> Appender<R> {
         self.partition.queue.require_barrier();
         // Reject the waiting requests too. Otherwise, a later batch could be appended before an outstanding
         // batch is retried.
-        self.partition.queue.drain_into(&mut self.waiting);
         self.refuse_waiting(error);
     }
 
@@ -326,12 +326,12 @@ impl<R: Replica> Appender<R> {
             }
             Err(error) => {
                 self.partition.queue.require_barrier();
+                self.partition.queue.drain_into(&mut self.waiting);
                 for (reply, _) in replies {
                     respond(reply, Err(error.clone()));
                 }
                 // Reject the waiting requests too. Otherwise, a later batch could be appended before the failed
                 // batch is retried.
-                self.partition.queue.drain_into(&mut self.waiting);
                 self.refuse_waiting(&error);
             }
         }

@@ -263,8 +263,8 @@ impl<R: Replica> Appender<R> {
     /// batches would fail anyway because of the sequence gap, but with a misleading error.
     pub(super) fn refuse_head(&mut self, error: &PartitionError) {
         let producer = self.waiting.front().and_then(producer_of);
-        self.answer_head(Err(error.clone()));
         if producer.is_none() {
+            self.answer_head(Err(error.clone()));
             return;
         }
         self.partition.queue.drain_into(&mut self.waiting);

@@ -97,6 +97,9 @@ impl<R: Replica> NewAppend<R> {
 
 impl AppendQueue {
     /// Moves all queued requests to the end of `requests`.
+    ///
+    /// To reject the requests behind a failed one, call this before answering any. Afterwards, the queue may already
+    /// have a retry, which must not inherit the error.
     pub(crate) fn drain_into(&self, requests: &mut VecDeque<Request>) {
         let mut state = self.state.lock();
         state.is_released = false;
