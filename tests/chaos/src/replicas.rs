@@ -1,5 +1,8 @@
-//! Compares the segment files of all nodes after the nodes have stopped. Batches at the same offset must be
-//! identical on every replica, byte for byte.
+//! Compares the segment files of all nodes after the nodes have stopped. Committed batches at the same offset
+//! must be identical on every replica, byte for byte.
+//!
+//! A direct write puts a batch into its segment before it is committed. If the topic is deleted while a deposed leader
+//! has such batches, no successor replaces them.
 //!
 //! The comparison is independent of Highwater's own code for reading segments. A batch starts with its base
 //! offset and the number of bytes that follow, both big-endian:
@@ -16,6 +19,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use highwater_crash::TestError;
+use serde::Deserialize;
 
 /// Total size of the offset field and the length field. The length field counts only the bytes after these two
 /// fields.
@@ -23,6 +27,39 @@ const HEAD_BYTES: usize = 12;
 
 /// Segment files of a partition on one node, in offset order.
 type Segments = BTreeMap<String, PathBuf>;
+
+/// The data directory of a node that has stopped in good order.
+#[derive(Debug, Clone)]
+pub struct DataDirectory {
+    node: u8,
+    path: PathBuf,
+    inspection: Inspection,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+struct Inspection {
+    partitions: Vec<InspectedLog>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+struct InspectedLog {
+    directory: PathBuf,
+    next_offset: i64,
+}
+
+impl DataDirectory {
+    /// `inspection` is the output of `highwater inspect --output json`, if that command has succeeded.
+    pub fn new(node: u8, path: &Path, inspection: Option<&str>) -> Self {
+        let inspection = inspection.map(|json| serde_json::from_str(json).expect("the released fields"));
+        Self { node, path: path.to_owned(), inspection: inspection.unwrap_or_default() }
+    }
+
+    /// Returns the offset after a partition's last committed record. If that is unknown, all batches count.
+    fn committed_end(&self, partition: &Path) -> i64 {
+        let log = self.inspection.partitions.iter().find(|log| log.directory.ends_with(partition));
+        log.map_or(i64::MAX, |log| log.next_offset)
+    }
+}
 
 /// Result of a comparison.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -37,24 +74,26 @@ pub struct Comparison {
 ///
 /// # Errors
 /// Returns an error if a file cannot be read.
-pub fn compare(directories: &[(u8, PathBuf)]) -> Result<Comparison, TestError> {
-    let mut partitions: BTreeMap<PathBuf, Vec<(u8, Segments)>> = BTreeMap::new();
-    for (node, directory) in directories {
-        let topics = directory.join("topics");
+pub fn compare(directories: &[DataDirectory]) -> Result<Comparison, TestError> {
+    let mut partitions: BTreeMap<PathBuf, Vec<(&DataDirectory, Segments)>> = BTreeMap::new();
+    for directory in directories {
+        let topics = directory.path.join("topics");
         for topic in entries(&topics)? {
             for partition in entries(&topic)? {
                 let name = partition.strip_prefix(&topics).unwrap_or(&partition).to_path_buf();
-                partitions.entry(name).or_default().push((*node, segments(&partition)?));
+                partitions.entry(name).or_default().push((directory, segments(&partition)?));
             }
         }
     }
     let mut comparison = Comparison::default();
     for (partition, replicas) in partitions {
         let mut seen: BTreeMap<i64, Replica> = BTreeMap::new();
-        for (node, segments) in replicas {
+        for (directory, segments) in replicas {
+            let node = directory.node;
+            let end = directory.committed_end(&partition);
             for path in segments.values() {
                 let bytes = fs::read(path).map_err(TestError::io(format!("reading {}", path.display())))?;
-                for (offset, batch) in batches(&bytes) {
+                for (offset, batch) in batches(&bytes).take_while(|(offset, _)| *offset < end) {
                     let replica = Replica { node, hash: hash(batch), bytes: batch.len() };
                     let Some(other) = seen.insert(offset, replica) else { continue };
                     comparison.compared += 1;
@@ -127,11 +166,24 @@ mod tests {
         [&offset.to_be_bytes()[..], &length.to_be_bytes()[..], body].concat()
     }
 
-    fn node(directory: &Path, number: u8, bytes: &[u8]) -> (u8, PathBuf) {
+    fn node(directory: &Path, number: u8, bytes: &[u8]) -> DataDirectory {
         let own = directory.join(format!("node-{number}"));
         fs::create_dir_all(own.join("topics/t/0")).unwrap();
         fs::write(own.join("topics/t/0/00.log"), bytes).unwrap();
-        (number, own)
+        let inspection = r#"{"partitions": [{"directory": "topics/t/0", "next_offset": 4}]}"#;
+        DataDirectory::new(number, &own, Some(inspection))
+    }
+
+    #[test]
+    fn batches_behind_the_committed_end_may_differ() {
+        let directory = tempfile::tempdir().unwrap();
+        let committed = batch(3, b"committed");
+        let deposed = node(directory.path(), 1, &[&committed[..], &batch(4, b"term 2")].concat());
+        let successor = node(directory.path(), 2, &[&committed[..], &batch(4, b"term 3")].concat());
+        assert_eq!(
+            compare(&[deposed, successor]).unwrap(),
+            Comparison { compared: 1, differences: Vec::new() }
+        );
     }
 
     #[test]

@@ -382,15 +382,19 @@ async fn stop_and_compare(cluster: &mut Cluster, state: &RunState) -> Result<u64
     for machine in &mut cluster.machines {
         machine.is_supervised = false;
         let status = machine.node.stop().await?;
-        let inspected = machine.node.inspect();
+        let inspected = machine.node.inspect_as_json();
         if !status.success() {
             state.add(Violation::NotHealed, format!("node {} was stopped and ended with {status}", machine.id));
         }
-        if let Err(error) = inspected {
+        if let Err(error) = &inspected {
             state.add(Violation::NotHealed, format!("node {}: {error}", machine.id));
         }
         compacted_topic::check_erased(machine.node.data(), state)?;
-        directories.push((machine.id, machine.node.data().to_owned()));
+        directories.push(replicas::DataDirectory::new(
+            machine.id,
+            machine.node.data(),
+            inspected.ok().as_deref(),
+        ));
     }
     let comparison = replicas::compare(&directories)?;
     if comparison.compared == 0 {

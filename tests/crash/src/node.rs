@@ -193,6 +193,11 @@ impl Node {
         run(Command::new(binary()?).arg("inspect").arg(&self.data))
     }
 
+    /// Like [`Node::inspect`], with `--output json`.
+    pub fn inspect_as_json(&self) -> Result<String, TestError> {
+        run(Command::new(binary()?).args(["inspect", "--output=json"]).arg(&self.data))
+    }
+
     /// Runs a subcommand of the binary against this node, with `input` on its standard input. If the command
     /// runs but fails, this function succeeds, and the returned output contains the exit status.
     ///
