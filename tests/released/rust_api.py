@@ -203,7 +203,9 @@ def facts_of(source: Path, lint_flags: str) -> set[str]:
         "RUSTDOCFLAGS": f"-Z unstable-options --output-format json {lint_flags}",
     }
     # With the examples, the libraries get the features that they have in the tests, so cargo has already checked them.
-    command = ["cargo", "doc", "--locked", "--workspace", "--no-deps", "--lib", "--bins", "--examples"]
+    command = ["cargo", "doc", "--locked", "--workspace", "--no-deps", "--lib", "--examples"]
+    # The programs named highwater-* would overwrite the output of their libraries.
+    command += ["--bin=highwater", "--bin=[!h]*"]
     if subprocess.run(command, cwd=source, env=environment).returncode != 0:
         sys.exit("rustdoc failed, so the API was not checked")
     return Api(target / "doc").facts()
