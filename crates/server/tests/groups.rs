@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use highwater_harness::{eventually, soon};
+use highwater_harness::{Wait, eventually, soon};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_server::NodeConfig;
@@ -40,9 +40,10 @@ impl Member {
             topics: topics.iter().map(|topic| (*topic).to_owned()).collect(),
             ..Default::default()
         };
+        let wait = Wait::new("the group has a coordinator");
         let joined = loop {
             match member.client.join_group(request.clone()).await {
-                Err(status) if is_leaderless(&status) => sleep(Duration::from_millis(20)).await,
+                Err(status) if is_leaderless(&status) => wait.pause().await.expect("an election ends"),
                 joined => break joined?.into_inner(),
             }
         };

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use highwater_amqp_wire::methods::{BasicPublish, BasicQos, ConnectionUpdateSecret};
 use highwater_amqp_wire::{Method, Properties, ReplyCode, Secret, Table};
 use highwater_client::{ClientConfig, Login};
-use highwater_harness::{HttpRequest, soon};
+use highwater_harness::{HttpRequest, eventually_some, soon};
 use highwater_kafka_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use highwater_kafka_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use highwater_kafka_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
@@ -185,12 +185,8 @@ async fn a_rabbitmq_client_sends_its_token_as_the_password_and_renews_it_on_the_
     publish(&mut renewing, "early").await;
     let renewed = renew(&mut renewing, provider.token("first", "billing", HOUR)).await;
     assert!(matches!(renewed, Ok(Method::ConnectionUpdateSecretOk(_))), "{renewed:?}");
-    let refused = loop {
-        match expiring.call(BasicQos::default()).await {
-            Ok(_) => tokio::time::sleep(Duration::from_millis(50)).await,
-            Err(code) => break code,
-        }
-    };
+    let refused =
+        eventually_some("the token has expired", async || expiring.call(BasicQos::default()).await.err()).await;
     assert_eq!(refused, ReplyCode::ConnectionForced.code(), "the client has to log in again");
     publish(&mut renewing, "late").await;
     renewing.consume("orders", 0).await.expect("it may read");

@@ -7,6 +7,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
+use highwater_harness::eventually_some;
 use highwater_tls::{
     Application, Authority, CertificateOwner, ClientTls, CredentialsError, NodeTls, PemSource, PlainClients,
     Reloaded, TlsFiles,
@@ -196,12 +197,8 @@ async fn an_expired_certificate_is_replaced_without_a_restart() {
         serving.abort();
         connected
     };
-    let refused = loop {
-        match connect().await {
-            Ok(()) => tokio::time::sleep(Duration::from_millis(50)).await,
-            Err(error) => break error.to_string(),
-        }
-    };
+    let refused =
+        eventually_some("the certificate has expired", async || connect().await.err()).await.to_string();
     assert!(refused.contains("its certificate has expired"), "{refused}");
     assert_eq!(tls.reload(&node_files(&authority, 1)).unwrap(), Reloaded::Replaced);
     connect().await.unwrap();

@@ -74,9 +74,13 @@ class BucketCluster(Cluster):
         return self.status()["backup"]
 
     def local_bytes(self) -> int:
-        while True:
+        def sizes() -> list[int] | None:
             with suppress(FileNotFoundError):
-                return sum(file.stat().st_size for file in self.folder.glob("node-*/topics/**/*.log"))
+                # An empty list would count as a failed attempt.
+                return [0, *(file.stat().st_size for file in self.folder.glob("node-*/topics/**/*.log"))]
+            return None
+
+        return sum(wait_for("no segment is deleted while they are measured", sizes))
 
     def replace(self, node: int) -> None:
         """Gives a node an empty disk, and waits until it has caught up."""
