@@ -101,7 +101,8 @@ impl Terminal {
             }
             let expected: Vec<String> = lines.map(normalized).collect();
             let (code, printed) = self.type_in(&command);
-            let found: Vec<String> = printed.lines().map(normalized).collect();
+            let found: Vec<String> =
+                printed.lines().filter(|line| !is_retry_notice(line)).map(normalized).collect();
             assert!(
                 matches(&expected, &found),
                 "{command}\nprinted, with exit code {code}:\n{printed}\n\nnot:\n{step}"
@@ -116,6 +117,11 @@ impl Drop for Terminal {
         let _ = self.shell.kill();
         let _ = self.shell.wait();
     }
+}
+
+/// A command says this whenever a busy machine makes it wait for some seconds. No document shows it.
+fn is_retry_notice(line: &str) -> bool {
+    line.ends_with("; trying again") || line == "working again"
 }
 
 /// Removes the parts of a line that can differ between two runs: numbers, ids and column widths.
