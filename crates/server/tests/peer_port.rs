@@ -31,14 +31,20 @@ use crate::support::{TestNode, append, bounds, until_healthy};
 /// Number of connections that never finish their handshake. Exceeds the limit on concurrent handshakes.
 const STRANGERS: usize = highwater_types::limits::PEER_HANDSHAKES_MAX + 10;
 
-/// Records which ports a node opens gRPC connections to.
+/// A node asks its seeds again whenever another node seems unreachable for a moment. This name tells those calls apart
+/// from the others, which use the addresses in the metadata.
+const SEED_HOST: &str = "localhost";
+
+/// Records which ports a node opens gRPC connections to, except as those of seeds.
 #[derive(Clone, Default)]
 struct Dialled(Arc<Mutex<BTreeSet<u16>>>);
 
 impl Dialled {
     async fn record(self, parts: NodeEnvironment) -> NodeEnvironment {
         let dial = move |endpoint: Endpoint| {
-            self.0.lock().insert(endpoint.uri().port_u16().expect("each node's address has a port"));
+            if endpoint.uri().host() != Some(SEED_HOST) {
+                self.0.lock().insert(endpoint.uri().port_u16().expect("each node's address has a port"));
+            }
             endpoint.connect_lazy()
         };
         NodeEnvironment { dial: Arc::new(dial), ..parts }
@@ -50,8 +56,8 @@ async fn nodes_that_have_joined_call_each_other_only_on_the_port_for_nodes() {
     let mut nodes: Vec<TestNode> = Vec::new();
     let mut dialled = Vec::new();
     for id in 1..=3 {
-        let seeds = nodes.first().map(|first| first.node.grpc_address().to_string()).into_iter().collect();
-        let change = |config| NodeConfig { node: NodeId(id), seeds, ..config };
+        let seed = nodes.first().map(|first| format!("{SEED_HOST}:{}", first.node.grpc_address().port()));
+        let change = |config| NodeConfig { node: NodeId(id), seeds: Vec::from_iter(seed), ..config };
         let ports = Dialled::default();
         nodes.push(TestNode::start_on(change, async |parts| ports.clone().record(parts).await).await);
         ports.0.lock().clear();
