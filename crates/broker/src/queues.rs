@@ -385,11 +385,7 @@ impl Queues {
     /// # Errors
     /// Returns an error if no metadata leader responds in time.
     pub async fn catch_up(&self) -> Result<bool, BrokerError> {
-        let is_needed = self.cluster.may_have_missed_changes();
-        if is_needed {
-            self.cluster.refresh().await?;
-        }
-        Ok(is_needed)
+        self.cluster.catch_up().await
     }
 
     /// Returns where a message is routed to, by this node's metadata. `header` returns the value of a message header by

@@ -31,6 +31,7 @@
 mod pinger;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use highwater_types::{NodeId, ProcessEpoch};
@@ -119,6 +120,8 @@ pub(crate) struct Liveness {
     /// Notified when another node starts to support this node, or renews a promise that this node already
     /// considered expired.
     gained: watch::Sender<()>,
+    /// Number of those notifications.
+    gain_count: AtomicU64,
     pub(crate) judge: RwLock<FitnessJudge>,
 }
 
@@ -131,6 +134,7 @@ impl Liveness {
             peers: RwLock::default(),
             withheld_until: Mutex::default(),
             gained: watch::Sender::new(()),
+            gain_count: AtomicU64::new(0),
             judge: RwLock::new(FitnessJudge::new(node)),
         }
     }
@@ -204,6 +208,8 @@ impl Liveness {
                 true
             }
         };
+        // Under the lock, so that whoever sees the new support also sees that it is new.
+        self.gain_count.fetch_add(is_gain.into(), Ordering::Relaxed);
         drop(peers);
         if is_gain {
             self.gained.send_replace(());
@@ -215,6 +221,10 @@ impl Liveness {
     /// to `Some`.
     pub(crate) fn gains(&self) -> watch::Receiver<()> {
         self.gained.subscribe()
+    }
+
+    pub(crate) fn gain_count(&self) -> u64 {
+        self.gain_count.load(Ordering::Relaxed)
     }
 
     /// Waits until `by` supports this node. Cancel-safe.

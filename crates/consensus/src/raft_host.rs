@@ -133,6 +133,16 @@ impl RaftHost {
         self.liveness.support_from(node, Duration::ZERO).is_some()
     }
 
+    /// Returns for how long `node` has not been reachable, which is zero if it is.
+    pub fn unreachable_for(&self, node: NodeId) -> Duration {
+        self.liveness.unsupported_for(node)
+    }
+
+    /// Returns a number that grows whenever a node becomes reachable.
+    pub fn reconnections(&self) -> u64 {
+        self.liveness.gain_count()
+    }
+
     /// Returns the epoch of the process that runs on `node`, or `None` if the two nodes cannot hear each other.
     pub fn process_epoch(&self, node: NodeId) -> Option<ProcessEpoch> {
         if node == self.node() { Some(self.parts.epoch) } else { self.liveness.support_for(node) }

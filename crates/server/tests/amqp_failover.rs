@@ -2,6 +2,7 @@
 //! still be able to acknowledge the messages that they have received.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use highwater_amqp_wire::methods::{
@@ -10,12 +11,13 @@ use highwater_amqp_wire::methods::{
 use highwater_amqp_wire::{Properties, ReplyCode, Table, Value};
 use highwater_consumer_groups::GroupName;
 use highwater_harness::{eventually, soon};
-use highwater_server::{NodeConfig, NodeEnvironment};
+use highwater_server::{NodeConfig, NodeData, NodeEnvironment};
 use highwater_types::NodeId;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::sleep;
 
 use crate::support::amqp_client::{AmqpClient, with_amqp};
+use crate::support::gated_disk::{Gate, GatedDisk};
 use crate::support::{TestNode, describe, until_healthy};
 
 const QUEUE: &str = "jobs";
@@ -30,11 +32,19 @@ pub(crate) struct Process {
 
 impl Process {
     async fn start(id: u64, seeds: Vec<String>) -> Self {
+        Self::start_with(id, seeds, None).await
+    }
+
+    async fn start_with(id: u64, seeds: Vec<String>, data: Option<NodeData>) -> Self {
         let runtime =
             Builder::new_multi_thread().worker_threads(THREADS).enable_all().build().expect("a runtime");
         let change = move |config| NodeConfig { node: NodeId(id), seeds, ..with_amqp(config) };
         // A separate thread would keep running after the runtime has been shut down.
-        let replace = async |parts| NodeEnvironment { own_thread: false, ..parts };
+        let replace = async move |parts: NodeEnvironment| NodeEnvironment {
+            own_thread: false,
+            data: data.unwrap_or(parts.data),
+            ..parts
+        };
         let started = runtime.spawn(async move { TestNode::start_on(change, replace).await });
         Self { node: started.await.expect("the node starts"), runtime: Some(runtime) }
     }
@@ -43,16 +53,20 @@ impl Process {
         self.node.node.id()
     }
 
-    /// Blocks all threads of the node for good. Its connections stay open, as if its machine had lost power.
-    pub(crate) fn hang(&self) {
-        let runtime = self.runtime.as_ref().expect("it runs");
+    /// Blocks all threads of the node until the gate opens. Its connections stay open.
+    fn freeze(&self) -> Arc<Gate> {
+        let gate = Arc::new(Gate::default());
+        gate.close();
         for _ in 0..4 * THREADS {
-            runtime.spawn(async {
-                loop {
-                    std::thread::park();
-                }
-            });
+            let gate = Arc::clone(&gate);
+            self.runtime.as_ref().expect("it runs").spawn(async move { gate.pass() });
         }
+        gate
+    }
+
+    /// Freezes the node for good, as if its machine had lost power.
+    pub(crate) fn hang(&self) {
+        self.freeze();
     }
 }
 
@@ -369,6 +383,41 @@ async fn a_declaration_that_was_answered_holds_on_every_node() {
         publisher.count(QUEUE).await.expect("the channel is open");
     }
     assert_eq!(declaring.count(QUEUE).await, Ok((60, 0)));
+}
+
+#[tokio::test]
+async fn a_node_that_was_frozen_during_a_binding_catches_up_before_it_drops_a_message() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let (disk, _) = GatedDisk::new(directory.path());
+    let writes = Arc::clone(&disk.writes);
+    let first = Process::start(1, Vec::new()).await;
+    let seeds = vec![first.node.node.grpc_address().to_string()];
+    let _second = Process::start(2, seeds.clone()).await;
+    let slow = Process::start_with(3, seeds, Some(NodeData::Disk(Arc::new(disk)))).await;
+    until_healthy(&first.node, 3).await;
+    let mut declaring = AmqpClient::connect(&first.node).await;
+    let mut publisher = AmqpClient::connect(&slow.node).await;
+    declaring.declare(QUEUE, Table::default()).await;
+    let exchange = || "events".to_owned();
+    let declare = ExchangeDeclare { exchange: exchange(), r#type: "fanout".to_owned(), ..Default::default() };
+    publisher.call(declare).await.expect("declared");
+    publisher.until_count(QUEUE, 0, 0).await;
+
+    // The node hears the others again long before its disk lets it apply the binding.
+    writes.close();
+    let frozen = slow.freeze();
+    let bind = QueueBind { queue: QUEUE.to_owned(), exchange: exchange(), ..Default::default() };
+    declaring.call(bind).await.expect("bound");
+    frozen.open();
+    sleep(Duration::from_millis(400)).await;
+    publisher
+        .publish_with(BasicPublish { exchange: exchange(), ..Default::default() }, Properties::default(), "job")
+        .await;
+    sleep(Duration::from_millis(200)).await;
+    writes.open();
+
+    publisher.count(QUEUE).await.expect("the channel is open");
+    assert_eq!(declaring.count(QUEUE).await, Ok((1, 0)));
 }
 
 #[tokio::test]

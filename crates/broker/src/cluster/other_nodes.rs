@@ -3,6 +3,7 @@
 //! A node that has failed or lags behind delays a caller once, for a short time. It never makes a call fail.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -11,12 +12,16 @@ use highwater_types::{NodeId, ProcessEpoch};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Cluster;
+use super::{Cluster, leader_hint};
+use crate::error::BrokerError;
 
 /// Maximum time that a node has to apply a committed change. It normally needs a millisecond.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time for which nobody waits for a node that has missed this timeout, for example because its disk hangs.
 const LAGGING_FOR: Duration = Duration::from_secs(60);
+/// A node that is unreachable for less than this may not have noticed it, and would not catch up by itself. It happens
+/// when one of the two nodes stalls for just longer than a promise of support lasts.
+const UNNOTICED_LAPSE_MAX: Duration = Duration::from_secs(1);
 /// Interval between two looks at a node's liveness. Nodes ping each other every 75 ms.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(25);
 /// Maximum time to find out whether a node is alive. A failed node counts as reachable for less than a second.
@@ -45,7 +50,11 @@ impl Probed {
 
 /// What this node knows about the metadata of the other nodes.
 #[derive(Default)]
-pub(super) struct OtherNodes(Mutex<BTreeMap<NodeId, Progress>>);
+pub(super) struct OtherNodes {
+    progress: Mutex<BTreeMap<NodeId, Progress>>,
+    /// The number of reconnections when this node last caught up.
+    caught_up_after: AtomicU64,
+}
 
 #[derive(Clone, Copy)]
 enum Progress {
@@ -61,13 +70,15 @@ impl Cluster {
     }
 
     async fn wait_for_node(&self, node: NodeId, wanted: u64) {
-        let is_needless = self.other_nodes.0.lock().get(&node).is_some_and(|progress| match progress {
+        let is_needless = self.other_nodes.progress.lock().get(&node).is_some_and(|progress| match progress {
             Progress::Applied { version } => *version >= wanted,
             Progress::Lagging { since } => since.elapsed() < LAGGING_FOR,
         });
-        let Some(other) = self.reachable_node(node).filter(|_| !is_needless) else { return };
+        let may_feel_in_touch = || self.host.unreachable_for(node) < UNNOTICED_LAPSE_MAX;
+        let is_awaited = node != self.node() && !is_needless && may_feel_in_touch();
+        let Some(other) = leader_hint(&self.image(), node).filter(|_| is_awaited) else { return };
         let has_failed = async {
-            while self.is_reachable(node) {
+            while may_feel_in_touch() {
                 sleep(LIVENESS_INTERVAL).await;
             }
         };
@@ -83,7 +94,7 @@ impl Cluster {
             },
             () = has_failed => return,
         };
-        self.other_nodes.0.lock().insert(node, progress);
+        self.other_nodes.progress.lock().insert(node, progress);
     }
 
     /// Finds out which process runs on a node now. A node counts as reachable for a moment after its failure, so this
@@ -121,10 +132,19 @@ impl Cluster {
         self.host.is_out_of_touch()
     }
 
-    /// Returns whether other nodes may have changed the metadata without waiting for this node: because it has
-    /// just started, or is out of touch with the metadata leader.
-    pub(crate) fn may_have_missed_changes(&self) -> bool {
+    /// Refreshes the metadata if other nodes may have changed it without waiting for this node: because it has just
+    /// started, is out of touch with the metadata leader, or has been out of touch with any node. Returns whether it has.
+    pub(crate) async fn catch_up(&self) -> Result<bool, BrokerError> {
         let leader = self.metadata_group.live_leader();
-        !self.is_registered() || leader.is_none_or(|leader| !self.is_reachable(leader))
+        let is_in_touch = self.is_registered() && leader.is_some_and(|leader| self.is_reachable(leader));
+        // Pings return sooner than the changes that were missed.
+        let reconnections = self.host.reconnections();
+        let caught_up_after = &self.other_nodes.caught_up_after;
+        if is_in_touch && reconnections <= caught_up_after.load(Ordering::Acquire) {
+            return Ok(false);
+        }
+        self.refresh().await?;
+        caught_up_after.fetch_max(reconnections, Ordering::Release);
+        Ok(true)
     }
 }

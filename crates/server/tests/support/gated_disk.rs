@@ -62,7 +62,8 @@ impl Gate {
         state.let_through < state.arrived
     }
 
-    fn pass(&self) {
+    /// Blocks the thread while the gate is closed.
+    pub(crate) fn pass(&self) {
         let mut state = self.state.lock();
         if !state.closed {
             return;
