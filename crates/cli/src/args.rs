@@ -7,14 +7,12 @@ mod partition_name;
 mod partitions;
 pub mod position;
 mod size;
-mod timestamp;
 
 pub use global::{GlobalArgs, OutputFormat};
 pub use offset_check::check_offset_within_log;
 pub use partition_name::PartitionName;
 pub use partitions::selected_partitions;
 pub use size::parse_bytes;
-pub use timestamp::{parse_zoned_timestamp, timestamp_from_seconds};
 
 /// Formats the examples at the end of a command's help, under a heading in clap's style.
 #[macro_export]

@@ -5,10 +5,10 @@
 
 use highwater_types::{Offset, PartitionIndex};
 
-use super::timestamp_from_seconds;
 use crate::args::PartitionName;
 use crate::error::CliError;
 use crate::output::say;
+use highwater_types::time_text::timestamp_from_seconds;
 
 /// Rejects an offset that is beyond the log end offset of at least one partition. The log end offset itself
 /// is accepted. Prints a note if a valid offset looks like a time in seconds.

@@ -4,9 +4,9 @@ use std::io::ErrorKind;
 
 use highwater_client::ClientError;
 use highwater_types::ErrorCode;
+use highwater_types::time_text::timestamp_from_seconds;
 
 use super::CliError;
-use crate::args::timestamp_from_seconds;
 
 const END_MEMBERS: &str = "stop its consumers first, and wait until `highwater group describe` shows none; a \
                            killed consumer stays a member until its session times out (15 s, unless the nodes \

@@ -6,12 +6,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use highwater_client::{Header, ProducerRecord};
+use highwater_types::time_text::parse_zoned_timestamp;
 use highwater_types::{PartitionIndex, TimestampMs};
 use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-
-use crate::args::parse_zoned_timestamp;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum JsonRecordError {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use highwater_client::v1::TopicDescription;
 use highwater_types::TimestampMs;
+use highwater_types::time_text::timestamp_from_seconds;
 
 use super::input_location::{FileNames, InputLocation};
-use crate::args::timestamp_from_seconds;
 use crate::output::{counted, span};
 
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::UNIX_EPOCH;
 
-use highwater_types::TimestampMs;
+use crate::TimestampMs;
 
 /// A number in this range is probably a time in seconds since 1970, not an offset or a time in milliseconds.
 /// The range covers the years 1973 to 2286.
@@ -11,7 +11,7 @@ const LIKELY_SECONDS: Range<i64> = 100_000_000..10_000_000_000;
 
 /// How to treat a time without a time zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum MissingZone {
+pub(crate) enum MissingZone {
     MeansUtc,
     /// Used for times written by other programs, because these could be in any time zone.
     IsRejected,
@@ -28,7 +28,7 @@ pub fn parse_zoned_timestamp(text: &str) -> Option<TimestampMs> {
 }
 
 /// Parses a time. A date alone means midnight, and a time without seconds means the start of the minute.
-pub(super) fn parse_timestamp(text: &str, missing_zone: MissingZone) -> Option<TimestampMs> {
+pub(crate) fn parse_timestamp(text: &str, missing_zone: MissingZone) -> Option<TimestampMs> {
     const MIDNIGHT: &str = "T00:00:00";
     let (local, ahead_ms) = match split_zone(text) {
         Some(split) => split,
