@@ -74,7 +74,7 @@ pub struct ProduceArgs {
     /// With --atomic: write nothing if it takes longer than this. Readers wait this long if the command is killed
     #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = humantime::parse_duration, requires = "atomic")]
     transaction_timeout: Duration,
-    /// Print only errors, the warning of --tombstones and, with --print-acks, acknowledgements
+    /// Print only errors, warnings about --tombstones or line endings and, with --print-acks, acknowledgements
     #[arg(long, short)]
     quiet: bool,
 }

@@ -85,7 +85,7 @@ async fn send_all(
                     reason: Cause::TooLong.to_string(),
                 });
             }
-            Item::Note(text) => note(&format!("note: {text}")),
+            Item::Warning(text) => say(&format!("warning: {text}")),
         }
     }
     warnings.summary().iter().for_each(|warning| note(warning));

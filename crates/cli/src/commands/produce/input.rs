@@ -32,8 +32,8 @@ pub(crate) enum Item {
     Record(InputLocation, ProducerRecord),
     /// A record that was skipped because it is too long.
     TooLong(InputLocation),
-    /// A message for the user about the input.
-    Note(String),
+    /// The input may not mean what it was read as. Even `--quiet` prints this.
+    Warning(String),
 }
 
 pub(crate) struct Input {
@@ -177,12 +177,11 @@ impl Reader {
                 break;
             }
             self.bytes_read.fetch_add(as_u64(read), Ordering::Relaxed);
-            let location = InputLocation { file, line: Some(number) };
             let has_end = line.last() == Some(&b'\n');
             if !has_end && line.len() > LINE_BYTES_MAX {
                 let skipped = source.skip_until(b'\n').map_err(unreadable)?;
                 self.bytes_read.fetch_add(as_u64(skipped), Ordering::Relaxed);
-                if !self.send(Item::TooLong(location)) {
+                if !self.send(Item::TooLong(InputLocation { file, line: Some(number) })) {
                     break;
                 }
                 continue;
@@ -190,28 +189,53 @@ impl Reader {
             if has_end {
                 line.pop();
                 ends.strip_carriage_return(&mut line);
-            } else if number == 1 && line.contains(&b'\r') {
-                self.send(Item::Note(format!(
-                    "{name} has carriage returns and no newline, so it was read as a single line; `tr '\\r' \
-                     '\\n'` turns them into lines"
+            }
+            if number == 1 && line.trim_ascii_end().contains(&b'\r') {
+                if !has_end && let Some(records) = self.split_at_carriage_returns(&line) {
+                    records.into_iter().all(|(number, record)| self.send_record(file, number, record));
+                    break;
+                }
+                self.send(Item::Warning(format!(
+                    "the first line of {name} has carriage returns, which stay in its record; if they end lines, \
+                     `tr '\\r' '\\n'` turns them into newlines"
                 )));
             }
-            let record = match self.format {
-                InputFormat::Json if line.trim_ascii().is_empty() => continue,
-                InputFormat::Lines if self.record_options.skips(&line) => continue,
-                InputFormat::Json => json_record::parse(&line).map_err(|error| error.to_string()),
-                InputFormat::Lines | InputFormat::Raw => self.record_options.parse_line(line),
-            };
-            let record = record.map_err(|reason| CliError::InvalidLine {
-                name: name.to_owned(),
-                line: number,
-                reason,
-            })?;
-            if !self.send(Item::Record(location, self.record_options.complete(record))) {
+            let invalid = |reason| CliError::InvalidLine { name: name.to_owned(), line: number, reason };
+            if let Some(record) = self.parse(line).map_err(invalid)?
+                && !self.send_record(file, number, record)
+            {
                 break;
             }
         }
         Ok(())
+    }
+
+    /// Returns `None` for a line that is only a gap between records.
+    fn parse(&self, line: Vec<u8>) -> Result<Option<ProducerRecord>, String> {
+        match self.format {
+            InputFormat::Json if line.trim_ascii().is_empty() => Ok(None),
+            InputFormat::Lines if self.record_options.skips(&line) => Ok(None),
+            InputFormat::Json => json_record::parse(&line).map(Some).map_err(|error| error.to_string()),
+            InputFormat::Lines | InputFormat::Raw => self.record_options.parse_line(line).map(Some),
+        }
+    }
+
+    /// Reads a text whose lines end with carriage returns, as some spreadsheets save it. Returns the records with their
+    /// line numbers, but only if each line proves to be one. A value can contain carriage returns too, as in HL7.
+    fn split_at_carriage_returns(&self, text: &[u8]) -> Option<Vec<(u64, ProducerRecord)>> {
+        if self.format != InputFormat::Json && !self.record_options.needs_key_in_each_line() {
+            return None;
+        }
+        let mut records = Vec::new();
+        for (number, line) in (1..).zip(text.split(|byte| *byte == b'\r')) {
+            records.extend(self.parse(line.to_vec()).ok()?.map(|record| (number, record)));
+        }
+        Some(records)
+    }
+
+    /// Returns false if the receiver has been dropped.
+    fn send_record(&self, file: usize, line: u64, record: ProducerRecord) -> bool {
+        self.send(Item::Record(InputLocation { file, line: Some(line) }, self.record_options.complete(record)))
     }
 
     fn unreadable(&self, file: usize, cause: io::Error) -> CliError {
@@ -257,19 +281,21 @@ mod tests {
 
     use super::*;
 
-    /// Reads records from `text`. Errors and notes are returned as strings.
+    /// Reads records from `text`. Errors and warnings are returned as strings.
     async fn read_text(text: &[u8], format: InputFormat) -> Vec<Result<ProducerRecord, String>> {
+        read_with(text, format, RecordOptions::default()).await
+    }
+
+    async fn read_with(
+        text: &[u8],
+        format: InputFormat,
+        record_options: RecordOptions,
+    ) -> Vec<Result<ProducerRecord, String>> {
         let (items, mut taken) = mpsc::channel(100);
         let source = Cursor::new(text.to_vec());
         let task = tokio::task::spawn_blocking(move || {
             let names = FileNames::new(&["input".into()]);
-            let reader = Reader {
-                format,
-                record_options: RecordOptions::default(),
-                items,
-                names,
-                bytes_read: Arc::default(),
-            };
+            let reader = Reader { format, record_options, items, names, bytes_read: Arc::default() };
             if let Err(error) = reader.read(source, 0) {
                 reader.items.blocking_send(Err(error)).expect("the test listens");
             }
@@ -279,7 +305,7 @@ mod tests {
             all.push(match item {
                 Ok(Item::Record(_, record)) => Ok(record),
                 Ok(Item::TooLong(location)) => Err(format!("too long: {:?}", location.line)),
-                Ok(Item::Note(note)) => Err(note),
+                Ok(Item::Warning(warning)) => Err(warning),
                 Err(error) => Err(error.to_string()),
             });
         }
@@ -316,13 +342,31 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_with_only_carriage_returns_is_one_line_and_a_note_says_so() {
-        let read = read_text(b"a\rb\r", InputFormat::Lines).await;
-        assert!(
-            read[0].as_ref().is_err_and(|note| note.contains("carriage returns and no newline")),
-            "{read:?}"
-        );
-        assert_eq!(read[1..], values([b"a\rb\r"]));
+    async fn plain_values_keep_their_carriage_returns_and_a_warning_says_so() {
+        for (text, value) in [(&b"a\rb\r"[..], &b"a\rb\r"[..]), (b"a\rb\n", b"a\rb")] {
+            let read = read_text(text, InputFormat::Lines).await;
+            assert!(read[0].as_ref().is_err_and(|text| text.contains("has carriage returns")), "{read:?}");
+            assert_eq!(read[1..], values([value]));
+        }
+    }
+
+    #[tokio::test]
+    async fn blank_lines_and_carriage_returns_do_not_change_keyed_records() {
+        let keyed = async |text: &str| {
+            read_with(text.as_bytes(), InputFormat::Lines, RecordOptions::with_separator(":")).await
+        };
+        let records = [("a", "1"), ("b", "2")].map(|(key, value)| Ok(ProducerRecord::key_value(key, value)));
+        for text in ["a:1\nb:2\n\n", "a:1\r\n \r\nb:2\r\n\r\n", "a:1\rb:2", "a:1\r\rb:2\r"] {
+            assert_eq!(keyed(text).await, records, "{text:?}");
+        }
+        let json = read_text(b"{\"value\":\"a\"}\r{\"value\":\"b\"}\r", InputFormat::Json).await;
+        assert_eq!(json, values([b"a", b"b"]));
+
+        for (text, value) in [("a:MSH\rPID", "MSH\rPID"), ("a:1\rx:y\n", "1\rx:y")] {
+            let read = keyed(text).await;
+            assert!(read[0].as_ref().is_err_and(|text| text.contains("has carriage returns")), "{read:?}");
+            assert_eq!(read[1], Ok(ProducerRecord::key_value("a", value)));
+        }
     }
 
     #[tokio::test]

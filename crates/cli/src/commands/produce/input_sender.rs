@@ -70,8 +70,8 @@ impl InputSender {
                     self.failures.add(location, Cause::TooLong);
                     location
                 }
-                Item::Note(note) => {
-                    self.say(&format!("note: {note}"));
+                Item::Warning(warning) => {
+                    say(&format!("warning: {warning}"));
                     continue;
                 }
             };

@@ -30,9 +30,15 @@ impl RecordOptions {
         self.key_separator.is_some()
     }
 
-    /// An empty line is a value, but in a list of keys it is only a gap.
+    pub(super) fn needs_key_in_each_line(&self) -> bool {
+        self.tombstones || (self.has_separator() && self.key.is_none())
+    }
+
+    /// An empty line is a value, but among lines with keys it is only a gap.
     pub(super) fn skips(&self, line: &[u8]) -> bool {
-        self.tombstones && line.is_empty()
+        // Spaces can be a key, and a tab can separate an empty key from an empty value.
+        let is_blank = line.trim_ascii().is_empty() && self.parse_line(line.to_vec()).is_err();
+        self.needs_key_in_each_line() && (line.is_empty() || is_blank)
     }
 
     /// Returns whether tombstones may go to other partitions than the values of their keys.
@@ -96,6 +102,12 @@ pub fn parse_header(text: &str) -> Result<(String, String), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl RecordOptions {
+        pub(crate) fn with_separator(separator: &str) -> Self {
+            Self { key_separator: Some(separator.to_owned()), ..Self::default() }
+        }
+    }
 
     #[test]
     fn a_line_is_split_at_the_first_separator() {
