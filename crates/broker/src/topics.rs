@@ -204,6 +204,7 @@ impl Topics {
         let mut topics: Vec<&Arc<TopicRecord>> = image
             .topics()
             .filter(|topic| topic.name.as_str().starts_with(&request.name_prefix))
+            .filter(|topic| request.name_part.is_in(topic.name.as_str()))
             .filter(|topic| request.include_internal || !topic.name.is_internal())
             .filter(|topic| is_visible(topic.name.as_str()))
             .filter(|topic| request.after.as_deref().is_none_or(|after| topic.name.as_str() > after))

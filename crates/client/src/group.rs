@@ -25,7 +25,8 @@ pub use committer::OffsetCommitter;
 pub use config::{CommitMode, GroupConsumerConfig};
 pub use consumer::GroupConsumer;
 pub use description::{
-    GroupDescription, GroupList, GroupPartition, GroupProtocol, GroupState, GroupSummary, MemberDescription,
+    GroupDescription, GroupList, GroupPartition, GroupProtocol, GroupStall, GroupState, GroupSummary,
+    MemberDescription,
 };
 pub use offsets::{CommittedOffset, OffsetCommit, TopicPartition};
 pub use rebalance_listener::{RebalanceListener, Revocation};

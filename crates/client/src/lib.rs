@@ -233,8 +233,8 @@ pub use consumer::{
 pub use error::ClientError;
 pub use group::{
     CommitMode, CommittedOffset, GroupBatch, GroupConsumer, GroupConsumerConfig, GroupDescription, GroupList,
-    GroupPartition, GroupProtocol, GroupRecord, GroupState, GroupSummary, MemberDescription, OffsetCommit,
-    OffsetCommitter, PartitionLag, RebalanceListener, Revocation, TopicPartition,
+    GroupPartition, GroupProtocol, GroupRecord, GroupStall, GroupState, GroupSummary, MemberDescription,
+    OffsetCommit, OffsetCommitter, PartitionLag, RebalanceListener, Revocation, TopicPartition,
 };
 pub use handler::{AfterFailure, GroupHandler, GroupHandlerConfig, RecordHandler};
 pub use login::{Login, PasswordLogin};

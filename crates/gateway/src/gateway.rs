@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use highwater_broker::Broker;
 use highwater_types::{Clock, Random};
+use parking_lot::Mutex;
 
 use crate::access::{Access, Rights};
 use crate::browser_logins::{BrowserLogins, IssuedLogins};
+use crate::calls::groups::stalls::Stalls;
 use crate::forward::{Forwarding, Origin};
 use crate::{ClusterView, Session};
 
@@ -19,19 +21,26 @@ struct Shared {
     access: Access,
     forwarding: Forwarding,
     issued: IssuedLogins,
+    stalls: Arc<Mutex<Stalls>>,
 }
 
 impl Gateway {
     /// Puts a gateway in front of a broker.
     pub fn new(broker: Arc<Broker>, access: Access, forwarding: Forwarding) -> Self {
-        Self(Arc::new(Shared { broker, access, forwarding, issued: IssuedLogins::default() }))
+        Self(Arc::new(Shared {
+            broker,
+            access,
+            forwarding,
+            issued: IssuedLogins::default(),
+            stalls: Arc::default(),
+        }))
     }
 
     /// Opens a session for a sender with these rights. This is cheap enough to do for each request.
     pub fn session(&self, rights: Rights, origin: Origin) -> Session {
-        let Shared { broker, access, forwarding, .. } = &*self.0;
+        let Shared { broker, access, forwarding, stalls, .. } = &*self.0;
         let (forwarding, quotas) = (forwarding.on_behalf_of(&rights), access.quotas().clone());
-        Session { broker: Arc::clone(broker), forwarding, quotas, rights, origin }
+        Session { broker: Arc::clone(broker), forwarding, quotas, stalls: Arc::clone(stalls), rights, origin }
     }
 
     /// Returns the part that checks logins.
@@ -41,7 +50,7 @@ impl Gateway {
 
     /// Returns the part that keeps browsers logged in.
     pub fn browser_logins(&self) -> BrowserLogins<'_> {
-        let Shared { broker, access, forwarding, issued } = &*self.0;
+        let Shared { broker, access, forwarding, issued, .. } = &*self.0;
         BrowserLogins { broker, access, forwarding, issued }
     }
 

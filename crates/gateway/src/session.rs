@@ -10,8 +10,10 @@ use highwater_broker::{
 };
 use highwater_consumer_groups::{PartitionSet, Subscription, TopicPartitions};
 use highwater_types::{PartitionId, PartitionIndex, TopicName};
+use parking_lot::Mutex;
 
 use crate::access::Rights;
+use crate::calls::groups::stalls::Stalls;
 use crate::forward::{Forwarding, Origin};
 use crate::quotas::meter::Meter;
 use crate::quotas::{Counted, Quotas};
@@ -23,6 +25,7 @@ pub struct Session {
     pub(crate) broker: Arc<Broker>,
     pub(crate) forwarding: Forwarding,
     pub(crate) quotas: Quotas,
+    pub(crate) stalls: Arc<Mutex<Stalls>>,
     pub(crate) rights: Rights,
     pub(crate) origin: Origin,
 }

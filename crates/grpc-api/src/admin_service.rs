@@ -11,7 +11,7 @@ use highwater_gateway::{
 };
 use highwater_proto::v1;
 use highwater_proto::v1::admin_service_server::AdminService;
-use highwater_types::{Gather as _, NodeId, limits};
+use highwater_types::{Gather as _, NamePart, NodeId, limits};
 use tonic::{Request, Response, Status};
 
 use crate::Api;
@@ -58,6 +58,7 @@ impl AdminService for Api {
         let limit = convert::bytes_or(request.page_size, limits::TOPICS_PER_PAGE_MAX);
         let asked = ListTopics {
             name_prefix: request.name_prefix,
+            name_part: NamePart::new(&request.name_contains),
             include_internal: request.include_internal,
             after: Some(request.page_token).filter(|token| !token.is_empty()),
             limit: limit.min(limits::TOPICS_PER_PAGE_MAX),

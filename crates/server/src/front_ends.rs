@@ -61,9 +61,11 @@ impl FrontEnds {
             stopping.clone(),
         );
         let monitor = Monitor::new(Arc::clone(&broker), engine.clone(), forwarding, connections);
+        let own_session = gateway.session(Rights::of_node(), Origin::Client);
         if config.http_api {
-            monitor.start_sampling(gateway.session(Rights::of_node(), Origin::Client), stopping.clone());
+            monitor.start_sampling(own_session.clone(), stopping.clone());
         }
+        tokio::spawn(stopping.clone().run_until_cancelled_owned(own_session.watch_groups()));
         let (grpc_stats, kafka_stats) = (CallStats::new(config.node, config.slow_call), Arc::default());
 
         let budgets = Budgets {

@@ -29,6 +29,7 @@ mod forwarding;
 mod full_disk_start;
 mod group_consumer;
 mod group_session;
+mod group_stalls;
 mod groups;
 mod grpc_conventions;
 mod half_working_links;

@@ -18,6 +18,7 @@ mod last_records;
 pub mod limits;
 mod log_ends;
 pub mod mutant;
+mod name_part;
 pub mod position;
 pub mod position_text;
 pub mod producer;
@@ -41,6 +42,7 @@ pub use ids::{
 };
 pub use last_records::{FetchedOffsets, start_of_last_records};
 pub use log_ends::{HighWatermark, LastStableOffset, LogEnds};
+pub use name_part::NamePart;
 pub use position::{FilePosition, LeaderEpoch, MetadataVersion, Offset, RaftIndex, Term};
 pub use producer::{ProducerEpoch, ProducerId, Sequence};
 pub use random::{Random, RandomRng, SystemRandom};

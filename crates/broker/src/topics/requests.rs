@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use highwater_controller::ChangedDefaults;
-use highwater_types::{ConfigOverrides, NodeId, Offset, PartitionIndex, TopicId};
+use highwater_types::{ConfigOverrides, NamePart, NodeId, Offset, PartitionIndex, TopicId};
 
 use crate::error::BrokerError;
 use crate::node_report::ReplicaState;
@@ -50,6 +50,8 @@ pub struct CreatedTopic {
 pub struct ListTopics {
     /// Only topics whose name starts with this prefix are returned.
     pub name_prefix: String,
+    /// List only topics whose names have this part.
+    pub name_part: NamePart,
     /// Whether to include internal topics.
     pub include_internal: bool,
     /// Only topics whose name sorts after this one are returned.

@@ -1,14 +1,15 @@
 //! Consumer group administration. Each method makes one idempotent API call. While the group has no
 //! coordinator, the call is retried for up to 10 s.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_proto::v1::{
-    CommitOffsetsRequest, DeleteGroupRequest, DeleteOffsetsRequest, DescribeGroupRequest, FetchOffsetsRequest,
-    GroupOffsetResult, ListGroupsRequest, OffsetReset, ResetOffsetsRequest,
+    self, CommitOffsetsRequest, DeleteGroupRequest, DeleteOffsetsRequest, DescribeGroupRequest,
+    FetchOffsetsRequest, GroupOffsetResult, ListGroupsRequest, OffsetReset, ResetOffsetsRequest,
 };
-use highwater_types::{ErrorCode, Offset};
+use highwater_types::{ErrorCode, Gather as _, Offset, PartitionIndex};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::{Response, Status};
@@ -17,7 +18,7 @@ use super::Admin;
 use crate::connections::Server;
 use crate::error::ClientError;
 use crate::group::{
-    CommittedOffset, CoordinatorClient, GroupDescription, GroupList, GroupSummary, OffsetCommit,
+    CommittedOffset, CoordinatorClient, GroupDescription, GroupList, GroupStall, GroupSummary, OffsetCommit,
     TopicPartition, by_topic, outcomes,
 };
 
@@ -127,10 +128,45 @@ impl Admin {
     /// Returns an error if the cluster rejects the request or is unreachable. If only some coordinators are
     /// unreachable, the call succeeds and [`GroupList::errors`] contains their errors.
     pub async fn list_groups(&self, prefix: &str) -> Result<GroupList, ClientError> {
-        let mut list = GroupList::default();
+        let (groups, errors) = self.all_groups(prefix).await?;
+        Ok(GroupList { groups: groups.into_iter().map(GroupSummary::from).collect(), errors })
+    }
+
+    /// Returns the groups that make no progress and whose name starts with `prefix`, each with its most serious stall.
+    /// Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster rejects the request or is unreachable. The groups of an unreachable coordinator
+    /// are missing, as in [`Admin::list_groups`].
+    pub async fn stalled_groups(&self, prefix: &str) -> Result<BTreeMap<String, GroupStall>, ClientError> {
+        let (groups, _) = self.all_groups(prefix).await?;
+        Ok(groups.into_iter().filter_map(|listed| Some((listed.group, listed.stall?.into()))).gather())
+    }
+
+    /// Returns the partitions in which a group makes no progress. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns the errors of [`Admin::describe_group`].
+    pub async fn stalled_partitions(
+        &self,
+        group: &str,
+    ) -> Result<BTreeMap<TopicPartition, GroupStall>, ClientError> {
+        let described =
+            self.described(DescribeGroupRequest { group: group.to_owned(), include_lag: false }).await?;
+        let stalled = |of: v1::GroupPartition| {
+            Some((TopicPartition::new(of.topic, PartitionIndex(of.partition)), of.stall?.into()))
+        };
+        Ok(described.partitions.into_iter().filter_map(stalled).gather())
+    }
+
+    /// Returns the groups of all pages, and the errors of the coordinators whose groups are missing.
+    async fn all_groups(&self, prefix: &str) -> Result<(Vec<v1::GroupSummary>, Vec<ClientError>), ClientError> {
+        let mut groups = Vec::new();
+        let mut errors = Vec::new();
         let mut page_token = String::new();
         loop {
-            let request = ListGroupsRequest { name_prefix: prefix.to_owned(), page_token, page_size: 0 };
+            let request =
+                ListGroupsRequest { name_prefix: prefix.to_owned(), page_token, ..Default::default() };
             let call = |server: Server| {
                 let request = request.clone();
                 async move { server.groups().list_groups(request).await }
@@ -139,16 +175,16 @@ impl Admin {
             if page.groups.is_empty() && !page.next_page_token.is_empty() {
                 return Err(self.protocol("an empty page of groups that is not the last"));
             }
-            list.groups.extend(page.groups.into_iter().map(GroupSummary::from));
+            groups.extend(page.groups);
             for error in page.errors.into_iter().map(ClientError::from) {
                 // Add each error only once, because every page reports the same unreachable coordinators.
-                if !list.errors.contains(&error) {
-                    list.errors.push(error);
+                if !errors.contains(&error) {
+                    errors.push(error);
                 }
             }
             page_token = page.next_page_token;
             if page_token.is_empty() {
-                return Ok(list);
+                return Ok((groups, errors));
             }
         }
     }
@@ -165,12 +201,15 @@ impl Admin {
         group: &str,
         include_lag: bool,
     ) -> Result<GroupDescription, ClientError> {
-        let request = DescribeGroupRequest { group: group.to_owned(), include_lag };
+        self.described(DescribeGroupRequest { group: group.to_owned(), include_lag }).await.map(Into::into)
+    }
+
+    async fn described(&self, request: DescribeGroupRequest) -> Result<v1::DescribeGroupResponse, ClientError> {
         let call = |server: Server| {
             let request = request.clone();
             async move { server.groups().describe_group(request).await }
         };
-        self.group_call(call).await.map(GroupDescription::from)
+        self.group_call(call).await
     }
 
     /// Deletes a group and its offsets. Fails with `GROUP_NOT_EMPTY` while the group has members.

@@ -242,7 +242,7 @@ impl Admin {
             let request = ListQueuesRequest {
                 name_prefix: prefix.to_owned(),
                 page_token: page_token.clone(),
-                page_size: 0,
+                ..ListQueuesRequest::default()
             };
             let page = call!(self, list_queues, request)?;
             if page.queues.is_empty() && !page.next_page_token.is_empty() {

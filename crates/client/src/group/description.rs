@@ -1,5 +1,7 @@
 //! Descriptions of consumer groups for administrators.
 
+use std::time::Duration;
+
 use highwater_proto::v1;
 use highwater_types::{NodeId, Offset, PartitionIndex, TimestampMs};
 
@@ -151,6 +153,24 @@ pub struct GroupPartition {
     pub lag: Option<u64>,
     /// Error from querying the partition's end offset, if any.
     pub error: Option<ClientError>,
+}
+
+/// Consumers are running and records wait, but the committed offset of a partition does not move.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupStall {
+    /// How long the coordinator has seen the offset stand still.
+    pub duration: Duration,
+    /// How often another member has taken the partition over since then.
+    pub restarts: u32,
+    /// Whether one member after the other fails there. Otherwise, one member holds the partition and commits nothing new.
+    pub is_crash_loop: bool,
+}
+
+impl From<v1::GroupStall> for GroupStall {
+    fn from(v1::GroupStall { duration_ms, restarts, is_crash_loop }: v1::GroupStall) -> Self {
+        Self { duration: Duration::from_millis(duration_ms), restarts, is_crash_loop }
+    }
 }
 
 impl From<v1::GroupSummary> for GroupSummary {

@@ -11,6 +11,8 @@ mod list;
 mod lost_positions;
 mod membership;
 mod offsets;
+pub(crate) mod stalls;
+mod watch;
 
 use std::time::Duration;
 

@@ -1,14 +1,16 @@
 //! A consumer group with its members, partitions and lag.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_cli::output::{Cell, Screen, Table, Tone, counted, escaped, span};
-use highwater_client::{GroupDescription, GroupProtocol, GroupState};
+use highwater_client::{GroupDescription, GroupProtocol, GroupStall, GroupState, TopicPartition};
 use highwater_types::TimestampMs;
 use serde::Serialize;
 
 use super::group_member::{MemberView, member_table};
 use super::group_partition::{GroupPartitionView, group_partition_table};
+use super::group_stall::StallView;
 
 /// State of a group's assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -144,6 +146,7 @@ impl GroupView {
     /// timestamp is unknown.
     pub(crate) fn new(
         described: GroupDescription,
+        stalls: &BTreeMap<TopicPartition, GroupStall>,
         waiting_since: &[Option<TimestampMs>],
         now: TimestampMs,
     ) -> Self {
@@ -152,7 +155,10 @@ impl GroupView {
             .partitions
             .into_iter()
             .zip(since)
-            .map(|(partition, since)| GroupPartitionView::new(partition, since, now))
+            .map(|(partition, since)| {
+                let stall = stalls.get(&partition.partition).copied().map(StallView::from);
+                GroupPartitionView::new(partition, stall, since, now)
+            })
             .collect();
         Self {
             group: described.group,
@@ -177,6 +183,11 @@ impl GroupView {
             fact("lag", &self.lag.summary()),
         ]
         .concat();
+        if let Some(partition) = self.most_stalled() {
+            let stall = StallView::cell(partition.stall).paint(screen);
+            text.push_str(&fact("stall", &format!("{stall}, in {}", partition.name())));
+            text.push_str(&fact("next record", &partition.next_record_command()));
+        }
         if !self.members.is_empty() {
             text.push('\n');
             text.push_str(&member_table(&self.members).render_on(screen));
@@ -194,6 +205,11 @@ impl GroupView {
         format!("{group}: {state}, {members}; lag: {summary}\n\n{}", self.render_partitions(screen))
     }
 
+    fn most_stalled(&self) -> Option<&GroupPartitionView> {
+        let stalled = self.partitions.iter().filter(|partition| partition.stall.is_some());
+        stalled.max_by_key(|partition| partition.stall.map(StallView::severity))
+    }
+
     fn render_partitions(&self, screen: &Screen) -> String {
         match self.partitions.as_slice() {
             [] => "no partitions yet: nothing is committed, and the topics do not exist\n".to_owned(),
@@ -203,8 +219,8 @@ impl GroupView {
 }
 
 pub(crate) fn lag_table(groups: &[GroupView]) -> Table {
-    let mut table =
-        Table::new(&["GROUP", "STATE", "MEMBERS", "PARTITIONS", "LAG", "TIME LAG"]).optional(&["PARTITIONS"]);
+    let mut table = Table::new(&["GROUP", "STATE", "MEMBERS", "PARTITIONS", "LAG", "TIME LAG", "STALL"])
+        .optional(&["PARTITIONS", "STALL"]);
     for group in groups {
         table.row(vec![
             group.group.clone().into(),
@@ -213,6 +229,7 @@ pub(crate) fn lag_table(groups: &[GroupView]) -> Table {
             group.partitions.len().to_string().into(),
             Cell::from(group.lag.records()),
             group.lag.time().into(),
+            StallView::cell(group.most_stalled().and_then(|partition| partition.stall)),
         ]);
     }
     table

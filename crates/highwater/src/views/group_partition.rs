@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::PartitionName;
 use super::group::LagView;
 use super::group_member::{MemberView, member_name};
+use super::group_stall::StallView;
 use super::partition::ErrorView;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -29,10 +30,16 @@ pub(crate) struct GroupPartitionView {
     #[serde(flatten)]
     pub(crate) lag: LagView,
     pub(crate) error: Option<ErrorView>,
+    pub(crate) stall: Option<StallView>,
 }
 
 impl GroupPartitionView {
-    pub(super) fn new(partition: GroupPartition, waiting_since: Option<TimestampMs>, now: TimestampMs) -> Self {
+    pub(super) fn new(
+        partition: GroupPartition,
+        stall: Option<StallView>,
+        waiting_since: Option<TimestampMs>,
+        now: TimestampMs,
+    ) -> Self {
         let time_lag_ms = match partition.lag {
             Some(0) => Some(0),
             // The timestamp can be in the future if the producer's clock is ahead.
@@ -50,18 +57,25 @@ impl GroupPartitionView {
             high_watermark: partition.high_watermark.map(|offset| offset.0),
             lag: LagView { lag: partition.lag, time_lag_ms },
             error: partition.error.as_ref().map(ErrorView::from),
+            stall,
         }
     }
 
-    fn name(&self) -> String {
+    /// Returns the command that prints the record that the group reads next.
+    pub(super) fn next_record_command(&self) -> String {
+        let from = self.committed_offset.max(self.log_start_offset).unwrap_or(0);
+        format!("highwater consume {} --partition {} --from {from} --count 1", self.topic, self.partition)
+    }
+
+    pub(super) fn name(&self) -> String {
         let topic = if self.topic.is_empty() { format!("({})", self.topic_id) } else { self.topic.clone() };
         PartitionName { topic, partition: self.partition }.to_string()
     }
 }
 
 pub(super) fn group_partition_table(partitions: &[GroupPartitionView], members: &[MemberView]) -> Table {
-    let headings = ["PARTITION", "COMMITTED", "END", "LAG", "TIME LAG", "MEMBER", "ERROR"];
-    let mut table = Table::new(&headings).optional(&["MEMBER", "ERROR"]);
+    let headings = ["PARTITION", "COMMITTED", "END", "LAG", "TIME LAG", "MEMBER", "STALL", "ERROR"];
+    let mut table = Table::new(&headings).optional(&["MEMBER", "STALL", "ERROR"]);
     for partition in partitions {
         let (offset, unknown) = (|offset: i64| offset.to_string(), || "?".to_owned());
         let member = partition.member_id.as_ref().map(|id| member_name(id, members));
@@ -73,6 +87,7 @@ pub(super) fn group_partition_table(partitions: &[GroupPartitionView], members: 
             partition.lag.records().into(),
             partition.lag.time().into(),
             member.unwrap_or_default().into(),
+            StallView::cell(partition.stall),
             Cell::toned(error.unwrap_or_default(), Some(Tone::Bad)),
         ]);
     }

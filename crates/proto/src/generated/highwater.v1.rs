@@ -946,12 +946,15 @@ pub struct ListTopicsRequest {
     #[prost(uint32, tag = "3")]
     pub page_size: u32,
     /// Empty for the first page. For each later page, the next_page_token of the previous response. The
-    /// name_prefix must stay the same.
+    /// filters must stay the same.
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
     /// The node waits for this metadata version before it responds. 0 means no wait.
     #[prost(uint64, tag = "5")]
     pub min_metadata_version: u64,
+    /// List only topics whose names contain this text, in any case. Version 0.3 ignores it.
+    #[prost(string, tag = "6")]
+    pub name_contains: ::prost::alloc::string::String,
 }
 /// A page of topics.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -8598,9 +8601,12 @@ pub struct ListGroupsRequest {
     #[prost(uint32, tag = "2")]
     pub page_size: u32,
     /// Empty for the first page. For each later page, the next_page_token of the previous response. The
-    /// name_prefix must stay the same.
+    /// filters must stay the same.
     #[prost(string, tag = "3")]
     pub page_token: ::prost::alloc::string::String,
+    /// List only groups whose names contain this text, in any case. Version 0.3 ignores it.
+    #[prost(string, tag = "4")]
+    pub name_contains: ::prost::alloc::string::String,
 }
 /// A page of groups.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -8633,6 +8639,22 @@ pub struct GroupSummary {
     /// Protocol of the members.
     #[prost(enumeration = "GroupProtocol", tag = "5")]
     pub protocol: i32,
+    /// The most serious stall in its partitions. Absent if the coordinator has noticed none.
+    #[prost(message, optional, tag = "6")]
+    pub stall: ::core::option::Option<GroupStall>,
+}
+/// Consumers are running and records wait, but the committed offset of a partition does not move.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupStall {
+    /// How long the coordinator has seen the offset stand still, in milliseconds.
+    #[prost(uint64, tag = "1")]
+    pub duration_ms: u64,
+    /// How often another member has taken the partition over since then.
+    #[prost(uint32, tag = "2")]
+    pub restarts: u32,
+    /// Whether one member after the other fails there. Otherwise, one member holds the partition and commits nothing new.
+    #[prost(bool, tag = "3")]
+    pub is_crash_loop: bool,
 }
 /// The group to describe.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8746,6 +8768,9 @@ pub struct GroupPartition {
     /// Reason why the high watermark is unknown.
     #[prost(message, optional, tag = "11")]
     pub error: ::core::option::Option<ErrorDetail>,
+    /// Set if the group makes no progress in this partition.
+    #[prost(message, optional, tag = "12")]
+    pub stall: ::core::option::Option<GroupStall>,
 }
 /// The group to delete.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11623,6 +11648,9 @@ pub struct ListQueuesRequest {
     /// The next_page_token of the previous page. Empty for the first page.
     #[prost(string, tag = "3")]
     pub page_token: ::prost::alloc::string::String,
+    /// List only queues whose names contain this text, in any case. Version 0.3 ignores it.
+    #[prost(string, tag = "4")]
+    pub name_contains: ::prost::alloc::string::String,
 }
 /// A page of queues.
 #[derive(Clone, PartialEq, ::prost::Message)]

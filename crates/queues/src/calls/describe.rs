@@ -12,7 +12,7 @@ use highwater_gateway::convert::bytes_or;
 use highwater_gateway::to;
 use highwater_proto::v1;
 use highwater_types::limits::QUEUES_PER_PAGE_MAX;
-use highwater_types::{ErrorCode, Offset};
+use highwater_types::{ErrorCode, NamePart, Offset};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{broker_error, settings};
@@ -34,9 +34,11 @@ impl QueueSession {
     pub fn list(&self, request: v1::ListQueuesRequest) -> BoxFuture<'_, v1::ListQueuesResponse> {
         Box::pin(async move {
             let limit = bytes_or(request.page_size, QUEUES_PER_PAGE_MAX).min(QUEUES_PER_PAGE_MAX);
+            let part = NamePart::new(&request.name_contains);
             let is_listed = |found: &QueueOnTopic| {
                 let name = &*found.queue.name;
                 name.starts_with(&request.name_prefix)
+                    && part.is_in(name)
                     && name > request.page_token.as_str()
                     && self.rights().lists_topic(found.topic_name.as_str())
             };

@@ -28,7 +28,7 @@ impl Session {
                 let call = |mut client: Client, request| async move { client.describe_group(request).await };
                 self.forward_to_coordinator(&coordinator, CallKind::Read, Duration::ZERO, request, call).await?
             } else {
-                self.render(&self.broker.groups().describe(group).await?)
+                self.with_stalls(self.render(&self.broker.groups().describe(group).await?))
             };
             self.remove_hidden_topics(&mut described);
             if with_lag {
@@ -37,6 +37,14 @@ impl Session {
             }
             Ok(described)
         })
+    }
+
+    fn with_stalls(&self, mut described: v1::DescribeGroupResponse) -> v1::DescribeGroupResponse {
+        let stalls = self.stalls.lock();
+        for partition in &mut described.partitions {
+            partition.stall = stalls.of(&described.group, partition);
+        }
+        described
     }
 
     fn remove_hidden_topics(&self, group: &mut v1::DescribeGroupResponse) {

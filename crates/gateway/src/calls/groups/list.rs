@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use highwater_broker::{BrokerError, LeaderHint};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, limits};
+use highwater_types::{ErrorCode, NamePart, limits};
 
 use super::{Client, convert};
 use crate::Session;
@@ -59,8 +59,10 @@ impl Session {
     async fn list_local(&self, request: &v1::ListGroupsRequest, limit: usize) -> v1::ListGroupsResponse {
         let (_, node) = self.broker.cluster().identity();
         let (listed, unseen) = self.local_groups(&request.name_prefix).await;
+        let part = NamePart::new(&request.name_contains);
         let after = listed.into_iter().filter(|group| group.name.as_str() > request.page_token.as_str());
-        let groups = after.map(|group| v1::GroupSummary {
+        let groups = after.filter(|group| part.is_in(group.name.as_str())).map(|group| v1::GroupSummary {
+            stall: self.stalls.lock().worst_of(group.name.as_str()),
             protocol: convert::protocol(group.kind).into(),
             group: group.name.as_str().to_owned(),
             state: convert::state(group.phase).into(),
@@ -85,13 +87,15 @@ impl Session {
         mut request: v1::ListGroupsRequest,
         limit: usize,
     ) -> Result<v1::ListGroupsResponse, BrokerError> {
+        // A node of version 0.3 does not filter by it.
+        let part = NamePart::new(&request.name_contains);
         let mut groups = Vec::new();
         loop {
             let call = |mut client: Client, request| async move { client.list_groups(request).await };
             let mut page = self
                 .forward_to_coordinator(other, CallKind::Read, Duration::ZERO, request.clone(), call)
                 .await?;
-            page.groups.retain(|listed| self.rights.lists_group(&listed.group));
+            page.groups.retain(|listed| self.rights.lists_group(&listed.group) && part.is_in(&listed.group));
             groups.append(&mut page.groups);
             if groups.len() >= limit || page.next_page_token.is_empty() {
                 return Ok(v1::ListGroupsResponse { groups, ..page });

@@ -65,6 +65,7 @@ pub(super) async fn run(args: LagArgs, client: &Client, format: OutputFormat) ->
                 (_, lags) => print_json(&lags)?,
             }
         }
+        OutputFormat::Table if fetched.groups.is_empty() && !fetched.errors.is_empty() => {}
         OutputFormat::Table if fetched.groups.is_empty() => say_no_groups(""),
         OutputFormat::Table => print_text(&text_of(one, &fetched.groups, &Screen::stdout()))?,
     }

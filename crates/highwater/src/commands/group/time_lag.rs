@@ -18,7 +18,8 @@ pub(super) async fn describe_with_time_lag(group: &str, client: &Client) -> Resu
     let admin = client.admin();
     let described = admin.describe_group(group, true).await?;
     let since = first_uncommitted_timestamps(&described.partitions, &admin).await;
-    Ok(GroupView::new(described, &since, SystemClock.now()))
+    let stalls = admin.stalled_partitions(group).await?;
+    Ok(GroupView::new(described, &stalls, &since, SystemClock.now()))
 }
 
 /// For each partition, returns the timestamp of the first record that the group has not committed. The
