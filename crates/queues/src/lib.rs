@@ -13,6 +13,7 @@
 //! A front end reaches a queue only through a [`QueueSession`] or a [`share_consumer`], which check the client's rights
 //! and apply its quotas. A test in `tests/house` checks that this crate does not hand out the broker.
 
+mod amqp_headers;
 pub mod api_messages;
 pub mod blocking;
 pub mod calls;

@@ -12243,6 +12243,16 @@ pub struct BrowsedMessage {
     /// Set if the message exceeds max_message_bytes. Only its offset and its time are returned.
     #[prost(message, optional, tag = "6")]
     pub error: ::core::option::Option<ErrorDetail>,
+    /// Exchange to which it was published. Empty if it was put into a queue directly.
+    #[prost(string, tag = "7")]
+    pub exchange: ::prost::alloc::string::String,
+    /// Routing key with which it was published, or else the name of the queue.
+    #[prost(string, tag = "8")]
+    pub routing_key: ::prost::alloc::string::String,
+    /// What only RabbitMQ's clients get: properties such as "priority", and the headers that are tables, lists or
+    /// decimals, as JSON.
+    #[prost(message, repeated, tag = "9")]
+    pub amqp_headers: ::prost::alloc::vec::Vec<Header>,
 }
 /// Names a queue.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

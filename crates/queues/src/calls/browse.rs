@@ -14,7 +14,9 @@ use prost::Message as _;
 use super::broker_error;
 use super::describe::dead_letter;
 use crate::QueueSession;
+use crate::amqp_headers::amqp_headers;
 use crate::api_messages::content;
+use crate::message::{PROPERTIES, PublishedMessage, read_record};
 
 const PAGE_MESSAGES_MAX: usize = 50;
 /// A page ends with the message that reaches this size.
@@ -82,8 +84,21 @@ impl QueueSession {
 fn browsed(queue: &str, record: v1::Record, limit: MessageLimit) -> v1::BrowsedMessage {
     let (offset, timestamp_ms) = (record.offset(), record.timestamp_ms);
     let dead_letter = dead_letter(queue, &record);
+    let PublishedMessage { exchange, routing_key, content: published, .. } = read_record(record.clone(), queue);
+    let has_properties = record.headers.iter().any(|header| header.key == PROPERTIES);
+    let amqp_headers = if has_properties { amqp_headers(&published.properties) } else { Vec::new() };
     let (body, headers) = content(record);
-    let message = v1::BrowsedMessage { offset, timestamp_ms, body, headers, dead_letter, error: None };
+    let message = v1::BrowsedMessage {
+        offset,
+        timestamp_ms,
+        body,
+        headers,
+        dead_letter,
+        error: None,
+        exchange,
+        routing_key,
+        amqp_headers,
+    };
     match limit.refusal(message.encoded_len() + FRAME_BYTES, || format!("the message at offset {offset}")) {
         Some(error) => {
             v1::BrowsedMessage { offset, timestamp_ms, error: Some(detail(error)), ..Default::default() }
