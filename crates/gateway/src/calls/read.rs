@@ -2,6 +2,7 @@
 
 mod cursor;
 mod leaders;
+mod newest_first;
 mod page;
 mod page_reader;
 mod topic_reader;
@@ -17,6 +18,7 @@ use highwater_types::{Backoff, ErrorCode};
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
 
+pub use self::newest_first::NewestFirstReader;
 pub use self::page::{Judge, Page, PageOptions, Survey};
 pub(super) use self::page_reader::{PageReader, Position, Topic};
 pub use self::topic_reader::{Start, TopicReader};
@@ -133,5 +135,5 @@ fn at_most(field: &str, value: u32, max: u32) -> Result<u32, BrokerError> {
 
 /// Returns whether a text is a cursor. For fuzzers.
 pub fn is_cursor(text: &str) -> bool {
-    cursor::Cursor::parse(text).is_ok()
+    cursor::Cursor::parse(text).is_ok() || cursor::BackwardCursor::parse(text).is_ok()
 }

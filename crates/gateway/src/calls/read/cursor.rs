@@ -32,19 +32,60 @@ pub(super) struct Cursor {
     pub(super) record_bytes: u32,
 }
 
+/// The cursor of a reader that goes backward. Its lists have other tags, so that no node takes it for a [`Cursor`].
+///
+/// Invariant: the three lists have the same length. They lack the partitions that have no older records.
+#[derive(Message)]
+pub(super) struct BackwardCursor {
+    #[prost(string, tag = 1)]
+    pub(super) topic_id: String,
+    #[prost(uint32, repeated, tag = 7)]
+    pub(super) partitions: Vec<u32>,
+    /// In each partition, the records below this offset are still to be read.
+    #[prost(int64, repeated, tag = 8)]
+    pub(super) ends: Vec<i64>,
+    /// The latest time of those records, as the difference to the previous partition's. Whole times would not fit into
+    /// the head of an HTTP request.
+    #[prost(sint64, repeated, tag = 9)]
+    pub(super) time_steps_ms: Vec<i64>,
+    /// Always set. Without it, the cursor after the oldest record would look like any other.
+    #[prost(bool, tag = 10)]
+    pub(super) is_backward: bool,
+}
+
 impl Cursor {
     pub(super) fn parse(text: &str) -> Result<Self, BrokerError> {
-        let bytes = Some(text).filter(|text| text.len() <= TEXT_BYTES_MAX);
-        let bytes = bytes.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
-        bytes
-            .and_then(|bytes| Self::decode(&bytes[..]).ok())
-            .filter(|cursor| !cursor.offsets.is_empty() && cursor.offsets.len() == cursor.partitions.len())
-            .ok_or_else(|| {
-                BrokerError::invalid_request("the cursor is damaged: pass that of the last response unchanged")
-            })
+        let is_whole =
+            |cursor: &Self| !cursor.offsets.is_empty() && cursor.offsets.len() == cursor.partitions.len();
+        decode(text).filter(is_whole).ok_or_else(damaged)
     }
 
     pub(super) fn to_text(&self) -> String {
         URL_SAFE_NO_PAD.encode(self.encode_to_vec())
     }
+}
+
+impl BackwardCursor {
+    pub(super) fn parse(text: &str) -> Result<Self, BrokerError> {
+        let is_whole = |cursor: &Self| {
+            cursor.is_backward
+                && [cursor.ends.len(), cursor.time_steps_ms.len()] == [cursor.partitions.len(); 2]
+        };
+        decode(text).filter(is_whole).ok_or_else(damaged)
+    }
+
+    pub(super) fn to_text(&self) -> String {
+        URL_SAFE_NO_PAD.encode(self.encode_to_vec())
+    }
+}
+
+fn decode<M: Message + Default>(text: &str) -> Option<M> {
+    let text = Some(text).filter(|text| text.len() <= TEXT_BYTES_MAX)?;
+    M::decode(&URL_SAFE_NO_PAD.decode(text).ok()?[..]).ok()
+}
+
+fn damaged() -> BrokerError {
+    BrokerError::invalid_request(
+        "the cursor is damaged, or for the other direction: pass that of the last response unchanged",
+    )
 }

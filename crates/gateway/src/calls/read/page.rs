@@ -12,7 +12,7 @@ use crate::MessageLimit;
 use crate::convert::broker_error::detail;
 
 /// What gRPC's clients accept by default. Under a higher limit, a page ends with the record that reaches this size.
-const PAGE_BYTES: usize = limits::GRPC_CLIENT_MESSAGE_BYTES;
+pub(super) const PAGE_BYTES: usize = limits::GRPC_CLIENT_MESSAGE_BYTES;
 /// The tag and the length in front of a record or an error.
 const FIELD_BYTES: usize = 5;
 /// A full page leaves room for an error.
@@ -75,6 +75,15 @@ pub(super) enum Offer {
 }
 
 impl Page {
+    /// Turns a page without progress into the error of one of its partitions. A lasting error comes first.
+    pub(super) fn unless_stuck(self) -> Result<Self, BrokerError> {
+        let worst = self.errors.iter().min_by_key(|error| error.code.is_retriable());
+        match worst.filter(|_| !self.has_advanced).cloned() {
+            Some(error) => Err(error),
+            None => Ok(self),
+        }
+    }
+
     pub(super) fn offer(&mut self, record: v1::StoredRecord, options: &PageOptions) -> Offer {
         let bytes = record.encoded_len() + FIELD_BYTES;
         if bytes > options.bytes_max {

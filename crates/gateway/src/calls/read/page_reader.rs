@@ -25,13 +25,13 @@ use crate::forward::{LeaderPart, missing_result};
 use crate::{Session, to};
 
 /// A search reports its progress this often. The client stops it by not asking again.
-const SEARCH_TIME: Duration = Duration::from_millis(500);
+pub(super) const SEARCH_TIME: Duration = Duration::from_millis(500);
 /// The leader decodes a fetch in one go, on a thread that other clients need too.
-const FETCH_BYTES_MAX: usize = 1 << 20;
+pub(super) const FETCH_BYTES_MAX: usize = 1 << 20;
 /// Least size of a page's second fetch. It then doubles, to get past what is aborted or does not match.
 const REFETCH_BYTES_MIN: usize = 16 << 10;
 /// Assumed size of a record until one has been seen. All that is fetched counts toward the client's quota.
-const RECORD_BYTES_DEFAULT: usize = 256;
+pub(super) const RECORD_BYTES_DEFAULT: usize = 256;
 /// How long a slow leader can hold up the others. It doubles while they have nothing either.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 const DOUBLINGS_MAX: u32 = 5;

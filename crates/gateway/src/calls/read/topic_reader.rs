@@ -1,10 +1,10 @@
 //! Reads one topic without a group: finds where to start, and continues at a cursor.
 
-use highwater_consumer_groups::Committer;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, NewOffset, StartAt};
+use highwater_consumer_groups::{Committer, TopicPartitions};
 use highwater_proto::v1;
 use highwater_proto::v1::offset_result::Result as Lookup;
 use highwater_types::{ErrorCode, FetchedOffsets, Offset, start_of_last_records};
@@ -92,15 +92,7 @@ impl TopicReader {
         let last = self.pages.positions.iter().map(|at| at.partition).max().unwrap_or(0);
         Box::pin(async move {
             let PageReader { session, topics, positions, .. } = &mut self.pages;
-            let (name, id) = (&topics[0].name, convert::topic_id(&topics[0].id).ok());
-            session.rights.require(to::Consume, name)?;
-            let found = session.topic_to_read(name, id, last).await?;
-            if id != Some(found.topic) {
-                let message = format!(
-                    "the cursor is for another topic, or {name} was deleted and created again: read without a cursor"
-                );
-                return Err(BrokerError::new(ErrorCode::UnknownTopicId, message));
-            }
+            let found = find_again(session, &topics[0], last).await?;
             if self.has_all_partitions {
                 let added = (0..found.count).skip(positions.len());
                 positions.extend(added.map(|partition| Position::new(0, partition, 0)));
@@ -116,14 +108,7 @@ impl TopicReader {
         options: &'a PageOptions,
         wait: Duration,
     ) -> BoxFuture<'a, Result<Page, BrokerError>> {
-        Box::pin(async move {
-            let page = self.pages.next_page(options, wait).await?;
-            let worst = page.errors.iter().min_by_key(|error| error.code.is_retriable());
-            match worst.filter(|_| !page.has_advanced).cloned() {
-                Some(error) => Err(error),
-                None => Ok(page),
-            }
-        })
+        Box::pin(async move { self.pages.next_page(options, wait).await?.unless_stuck() })
     }
 
     /// Returns the position after the latest page.
@@ -137,6 +122,15 @@ impl TopicReader {
             record_bytes: self.pages.record_bytes,
         };
         cursor.to_text()
+    }
+
+    /// Returns whether the reader stands before this offset in all of its partitions.
+    pub fn is_before(&self, offset: Offset) -> bool {
+        self.positions().iter().all(|at| Offset(at.offset) < offset)
+    }
+
+    pub(super) fn topic(&self) -> &Topic {
+        &self.pages.topics[0]
     }
 
     pub(super) fn positions(&self) -> &[Position] {
@@ -163,7 +157,25 @@ impl TopicReader {
     }
 }
 
-fn check_size(partitions: usize) -> Result<(), BrokerError> {
+/// Finds the topic of a cursor, if it is still the same and the client may read it.
+pub(super) async fn find_again(
+    session: &Session,
+    Topic { name, id }: &Topic,
+    last_partition: u32,
+) -> Result<TopicPartitions, BrokerError> {
+    session.rights.require(to::Consume, name)?;
+    let id = convert::topic_id(id).ok();
+    let found = session.topic_to_read(name, id, last_partition).await?;
+    if id != Some(found.topic) {
+        let message = format!(
+            "the cursor is for another topic, or {name} was deleted and created again: read without a cursor"
+        );
+        return Err(BrokerError::new(ErrorCode::UnknownTopicId, message));
+    }
+    Ok(found)
+}
+
+pub(super) fn check_size(partitions: usize) -> Result<(), BrokerError> {
     match partitions {
         ..=PARTITIONS_MAX => Ok(()),
         count => Err(BrokerError::invalid_request(format!(

@@ -1,0 +1,244 @@
+//! Reads a topic backward, the newest record first. A log can only be read forward, so this fetches one [`Window`] after
+//! the other from the partitions that [`Merge`] asks for.
+//!
+//! Memory depends only on the size of a page, and the cursor holds all progress. A page can therefore end after any
+//! round of fetches, however many partitions, gaps or records without a match there are.
+
+mod merge;
+mod window;
+
+use std::ops::Range;
+
+use futures_util::future::{BoxFuture, join_all};
+use highwater_access::Transfer;
+use highwater_broker::{BrokerError, OutboundBytes, StartAt};
+use highwater_proto::v1;
+use highwater_proto::v1::offset_result::Result as Lookup;
+use highwater_types::{ErrorCode, Offset, TimestampMs};
+use prost::Message as _;
+use tokio::time::Instant;
+
+use self::merge::{Merge, Place};
+use self::window::Window;
+use super::cursor::BackwardCursor;
+use super::page_reader::{SEARCH_TIME, outcome};
+use super::topic_reader::{check_size, find_again};
+use super::{Page, PageOptions, Topic, TopicReader};
+use crate::calls::fetch::fetch_from;
+use crate::calls::start_offset::place;
+use crate::forward::missing_result;
+use crate::{Session, to};
+
+/// Hides the time of a round trip to a leader. Each of the fetches can take a megabyte.
+const FETCHES_AT_ONCE: usize = 8;
+
+/// Reads a topic backward, page by page, with the rights and the quota of a session.
+pub struct NewestFirstReader {
+    session: Session,
+    topic: Topic,
+    places: Vec<Place>,
+}
+
+/// The outcome of one fetch.
+struct Fetched {
+    lane: usize,
+    offsets: Range<Offset>,
+    data: Result<v1::RecordData, BrokerError>,
+    memory: OutboundBytes,
+}
+
+impl NewestFirstReader {
+    /// Reads the records before the position of a forward reader.
+    pub fn before(session: &Session, forward: &TopicReader) -> Self {
+        let place =
+            |partition, offset| Place { time_max: TimestampMs(i64::MAX), end: Offset(offset), partition };
+        let places = forward.positions().iter().map(|at| place(at.partition, at.offset));
+        Self::new(session, forward.topic().clone(), places.collect())
+    }
+
+    /// Continues at the [`NewestFirstReader::cursor`] of an earlier reader, from any node.
+    pub fn resume<'a>(
+        session: &'a Session,
+        name: &'a str,
+        cursor: &'a str,
+    ) -> BoxFuture<'a, Result<Self, BrokerError>> {
+        Box::pin(async move {
+            let BackwardCursor { topic_id, partitions, ends, time_steps_ms, .. } =
+                BackwardCursor::parse(cursor)?;
+            check_size(partitions.len())?;
+            let topic = Topic { name: name.to_owned(), id: topic_id };
+            find_again(session, &topic, partitions.iter().copied().max().unwrap_or(0)).await?;
+            let mut time_ms = 0_i64;
+            let places =
+                partitions.into_iter().zip(ends).zip(time_steps_ms).map(|((partition, end), step_ms)| {
+                    time_ms = time_ms.wrapping_add(step_ms);
+                    Place { time_max: TimestampMs(time_ms), end: Offset(end), partition }
+                });
+            Ok(Self::new(session, topic, places.collect()))
+        })
+    }
+
+    fn new(session: &Session, topic: Topic, mut places: Vec<Place>) -> Self {
+        // A client can name a partition twice.
+        places.sort_by_key(|place| place.partition);
+        places.dedup_by_key(|place| place.partition);
+        Self { session: session.clone(), topic, places }
+    }
+
+    /// Returns the next older records. The error of a partition fails the call only if there is no progress in another
+    /// one. Cancel-safe.
+    pub fn next_page<'a>(&'a mut self, options: &'a PageOptions) -> BoxFuture<'a, Result<Page, BrokerError>> {
+        Box::pin(async move {
+            let mut page = Page::default();
+            let mut merge = Merge::new(&self.places, options.records_max as usize);
+            self.find_bounds(&mut merge, &mut page).await;
+            self.fill(&mut merge, options, &mut page).await;
+            // The client might have lost access while the page was waiting for its quota.
+            self.session.rights.require(to::Consume, &self.topic.name)?;
+            self.places = merge.finish(&self.topic.name, &mut page);
+            // The order keeps the steps between the times in the cursor small.
+            self.places.sort();
+            page.unless_stuck()
+        })
+    }
+
+    /// Returns the position after the latest page.
+    pub fn cursor(&self) -> String {
+        let mut previous_ms = 0;
+        let step_ms = |place: &Place| {
+            place.time_max.0.wrapping_sub(std::mem::replace(&mut previous_ms, place.time_max.0))
+        };
+        let cursor = BackwardCursor {
+            topic_id: self.topic.id.clone(),
+            partitions: self.places.iter().map(|place| place.partition).collect(),
+            ends: self.places.iter().map(|place| place.end.0).collect(),
+            time_steps_ms: self.places.iter().map(step_ms).collect(),
+            is_backward: true,
+        };
+        cursor.to_text()
+    }
+
+    /// Asks the leaders where the logs begin and end, because retention goes on between the pages.
+    async fn find_bounds(&self, merge: &mut Merge, page: &mut Page) {
+        let partitions: Vec<u32> = self.places.iter().map(|place| place.partition).collect();
+        let all = self.session.look_up_bounds(&self.topic, &partitions, StartAt::Earliest).await;
+        for (lane, bounds) in all.into_iter().enumerate() {
+            let found =
+                bounds.and_then(|bounds| match bounds.get(1).and_then(|latest| latest.result.as_ref()) {
+                    Some(Lookup::Found(latest)) => {
+                        Ok((place(None, StartAt::Earliest, &bounds)?, latest.log_ends()))
+                    }
+                    _ => Err(missing_result()),
+                });
+            match found {
+                Ok((first, ends)) => {
+                    merge.limit(lane, first.offset..ends.readable_records_end());
+                    page.held_back = page.held_back.saturating_add(ends.held_back());
+                }
+                Err(error) => {
+                    merge.leave_out(lane);
+                    page.errors.push(error);
+                }
+            }
+        }
+    }
+
+    async fn fill(&self, merge: &mut Merge, options: &PageOptions, page: &mut Page) {
+        let deadline = Instant::now() + SEARCH_TIME;
+        let mut meter = self.session.meter(Transfer::Consume);
+        let budget = self.session.outbound();
+        let earlier_errors = page.errors.len();
+        let mut windows = vec![Window::first(options, self.places.len()); self.places.len()];
+        loop {
+            let lanes = merge.lanes_to_read(FETCHES_AT_ONCE);
+            let Some(&newest) = lanes.first() else { break };
+            meter.ready().await;
+            let fetches: Vec<_> = lanes.iter().map(|&lane| self.fetch(merge, lane, windows[lane])).collect();
+            let round = tokio::select! {
+                biased;
+                round = join_all(fetches) => round,
+                () = budget.wanted_back(), if page.has_advanced => break,
+            };
+            for fetched in round {
+                meter.count(fetched.memory.bytes());
+                let lane = fetched.lane;
+                match Self::add(merge, fetched, &mut windows[lane], options, deadline).await {
+                    // Only progress in the newest lane is sure to last beyond this page.
+                    Ok(is_added) => page.has_advanced |= is_added && lane == newest,
+                    Err(error) => {
+                        page.errors.push(self.session.read_error(
+                            &self.topic,
+                            self.places[lane].partition,
+                            error,
+                        ));
+                        merge.leave_out(lane);
+                    }
+                }
+            }
+            page._memory = Some(budget.count(merge.bytes()));
+            let would_wait = budget.is_exhausted() || !meter.is_ready();
+            let has_news = page.has_advanced || page.errors.len() > earlier_errors;
+            if has_news && (would_wait || Instant::now() >= deadline) {
+                break;
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn fetch(&self, merge: &Merge, lane: usize, window: Window) -> BoxFuture<'_, Fetched> {
+        let Self { session, topic, places } = self;
+        let partition = places[lane].partition;
+        let offsets = window.last_of(merge.unread(lane));
+        let max_bytes = window.fetch_bytes();
+        let wanted = v1::FetchPartition {
+            topic: topic.name.clone(),
+            topic_id: topic.id.clone(),
+            partition,
+            offset: offsets.start.0,
+            max_bytes,
+        };
+        let format = v1::RecordFormat::Records.into();
+        let request = v1::FetchRequest { partitions: vec![wanted], max_bytes, format, ..Default::default() };
+        Box::pin(async move {
+            let leader = session.leader_to_read(topic, partition);
+            let call = fetch_from(leader.as_ref(), &session.broker, &session.forwarding, request);
+            let fetched = session.while_leading(leader.as_ref(), topic, partition, call).await;
+            let memory = session.outbound().count(fetched.as_ref().map_or(0, |(_, bytes)| *bytes));
+            let data = fetched
+                .and_then(|(mut response, _)| outcome(response.results.pop().ok_or_else(missing_result)?));
+            Fetched { lane, offsets, data, memory }
+        })
+    }
+
+    /// Returns whether the fetch has covered its window. If not, its records are of no use.
+    async fn add(
+        merge: &mut Merge,
+        Fetched { lane, offsets: Range { start, end }, data, memory }: Fetched,
+        window: &mut Window,
+        options: &PageOptions,
+        deadline: Instant,
+    ) -> Result<bool, BrokerError> {
+        let moved =
+            || BrokerError::new(ErrorCode::Unavailable, "the ends of the log have just moved: try again");
+        let data =
+            data.map_err(|error| if error.code == ErrorCode::OffsetOutOfRange { moved() } else { error })?;
+        if data.next_offset <= start.0 {
+            return Err(moved());
+        }
+        if Offset(data.next_offset) < end {
+            window.note_too_wide(data.next_offset.abs_diff(start.0), memory.bytes());
+            return Ok(false);
+        }
+        let mut records = data.records;
+        records.retain(|record| (start..end).contains(&Offset(record.offset())));
+        records.reverse();
+        window.note_covered(records.iter().map(|record| record.encoded_len()).sum());
+        let count = records.len();
+        let (records, verdicts) = match &options.judge {
+            Some(judge) if count > 0 => judge(records, deadline).await,
+            _ => (records, vec![true; count]),
+        };
+        merge.add(lane, start, records, &verdicts);
+        Ok(true)
+    }
+}
