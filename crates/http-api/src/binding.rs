@@ -8,8 +8,11 @@ use highwater_types::text_file::bytes_as_utf8;
 use http::{Method, Uri};
 use percent_encoding::percent_decode_str;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
+use serde::de::DeserializeSeed;
 
 use crate::failure::Failure;
+use crate::json_text::count_values;
+use crate::repeated_names::DistinctNames;
 use crate::routes::{self, Input, Route};
 
 /// A value can take two bytes in JSON, and hundreds in memory.
@@ -17,7 +20,7 @@ const JSON_VALUES_MAX: usize = 500_000;
 /// Proxies usually give up on a silent request after a minute.
 const WAIT_MS_MAX: u32 = 60_000;
 
-/// Returns whether the API can decode a request. This is all that it parses before it acts, so fuzzers start here.
+/// Returns whether the API can decode a request. Only a search parses more before it acts, so fuzzers start here.
 pub fn is_well_formed(method: &[u8], target: &[u8], body: &[u8]) -> bool {
     let (Ok(method), Ok(uri)) = (Method::from_bytes(method), Uri::try_from(target)) else { return false };
     routes::find(&method, uri.path()).and_then(|route| bind(route, &uri, Bytes::copy_from_slice(body))).is_ok()
@@ -115,13 +118,25 @@ pub(crate) fn parse_json(
     within: &str,
 ) -> Result<DynamicMessage, Failure> {
     check_value_count(json)?;
-    let (mut reader, mut place) =
-        (serde_json::Deserializer::from_slice(json), serde_path_to_error::Track::new());
-    let parsed = DynamicMessage::deserialize(
-        descriptor,
-        serde_path_to_error::Deserializer::new(&mut reader, &mut place),
-    );
-    parsed.and_then(|message| reader.end().map(|()| message)).map_err(|error| match error.is_data() {
+    if within.is_empty() && json.trim_ascii_start().starts_with(b"\"") {
+        return Err(Failure::invalid(
+            "the body is a JSON string instead of an object: it was probably encoded twice",
+        ));
+    }
+    let message = parse_with(descriptor.clone(), json, within)?;
+    parse_with(DistinctNames { message: Some(&descriptor) }, json, within)?;
+    Ok(message)
+}
+
+fn parse_with<'de, S: DeserializeSeed<'de>>(
+    seed: S,
+    json: &'de [u8],
+    within: &str,
+) -> Result<S::Value, Failure> {
+    let mut reader = serde_json::Deserializer::from_slice(json);
+    let mut place = serde_path_to_error::Track::new();
+    let parsed = seed.deserialize(serde_path_to_error::Deserializer::new(&mut reader, &mut place));
+    parsed.and_then(|value| reader.end().map(|()| value)).map_err(|error| match error.is_data() {
         true => Failure::invalid(format!("the body is wrong at '{within}{}': {error}", place.path())),
         false => Failure::invalid(format!("the body is not JSON: {error}")),
     })
@@ -136,27 +151,6 @@ pub(crate) fn check_value_count(json: &[u8]) -> Result<usize, Failure> {
         return Err(Failure::new(ErrorCode::MessageTooLarge, message));
     }
     Ok(count)
-}
-
-/// Each nested value follows a comma or an opening bracket.
-pub(crate) fn count_values(json: &[u8]) -> usize {
-    punctuation(json).filter(|(_, byte)| matches!(byte, b',' | b'[' | b'{')).count()
-}
-
-/// Returns the commas and brackets that are not in a string, with their positions.
-pub(crate) fn punctuation(json: &[u8]) -> impl Iterator<Item = (usize, u8)> {
-    let mut is_in_string = false;
-    let mut is_escaped = false;
-    json.iter().copied().enumerate().filter(move |&(_, byte)| {
-        match byte {
-            _ if is_escaped => is_escaped = false,
-            b'\\' => is_escaped = true,
-            b'"' => is_in_string = !is_in_string,
-            b',' | b'[' | b'{' | b']' | b'}' => return !is_in_string,
-            _ => {}
-        }
-        false
-    })
 }
 
 #[cfg(test)]
@@ -174,10 +168,5 @@ mod tests {
                 );
             }
         }
-    }
-
-    #[test]
-    fn json_within_a_string_counts_as_one_value() {
-        assert_eq!(count_values(br#"["{\"a\":[1,2]}\\", 3]"#), 2);
     }
 }

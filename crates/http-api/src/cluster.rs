@@ -35,6 +35,10 @@ pub(crate) async fn rights(
     caller: &Caller,
     request: v1::GetRightsRequest,
 ) -> Result<v1::ClientRights, Failure> {
-    let actions = caller.rights.allowed_actions(&request.topic, &request.group);
-    Ok(v1::ClientRights { actions: actions.into_iter().map(str::to_owned).collect() })
+    let v1::GetRightsRequest { topic, group, transactional_id, topics } = request;
+    let actions_on = |topic: &str| -> Vec<String> {
+        caller.rights.allowed_actions(topic, &group, &transactional_id).into_iter().map(str::to_owned).collect()
+    };
+    let topics = topics.into_iter().map(|topic| v1::TopicRights { actions: actions_on(&topic), topic });
+    Ok(v1::ClientRights { actions: actions_on(&topic), topics: topics.collect() })
 }

@@ -11,6 +11,10 @@ use tonic::{Code, Status};
 
 use crate::response::{self, Response};
 
+/// A message can quote a value of megabytes. Its start names the cause, and its end says what was expected.
+const MESSAGE_START_BYTES: usize = 1000;
+const MESSAGE_END_BYTES: usize = 400;
+
 /// The reason why a request failed.
 #[derive(Debug)]
 pub(crate) struct Failure {
@@ -75,7 +79,8 @@ impl Failure {
 }
 
 impl From<ErrorDetail> for Failure {
-    fn from(detail: ErrorDetail) -> Self {
+    fn from(mut detail: ErrorDetail) -> Self {
+        shorten(&mut detail.message);
         let status = match (detail.error_code(), detail.clone().into_status().code()) {
             (Some(ErrorCode::MessageTooLarge), _) => StatusCode::PAYLOAD_TOO_LARGE,
             (Some(ErrorCode::NoSpace), _) => StatusCode::INSUFFICIENT_STORAGE,
@@ -113,5 +118,13 @@ impl From<Status> for Failure {
             ),
             (None, _) => Self::new(ErrorCode::Internal, status.message()),
         }
+    }
+}
+
+fn shorten(message: &mut String) {
+    let start = message.floor_char_boundary(MESSAGE_START_BYTES);
+    let end = message.ceil_char_boundary(message.len().saturating_sub(MESSAGE_END_BYTES));
+    if end > MESSAGE_START_BYTES {
+        message.replace_range(start..end, &format!("[{} bytes left out]", end - start));
     }
 }

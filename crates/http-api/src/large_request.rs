@@ -48,11 +48,7 @@ pub(crate) async fn execute(
         (bind(route, &uri, list.envelope()).map(schema::typed::<v1::WriteRecordsRequest>), list, memory)
     };
     let (envelope, list, memory) = PARSERS.run(Effort::Long, parse).await;
-    let envelope = envelope?;
-    if !envelope.records.is_empty() {
-        return Err(Failure::invalid("the body has 'records' twice"));
-    }
-    records::write_list(&caller, envelope, list, memory).await.map(response::with_json)
+    records::write_list(&caller, envelope?, list, memory).await.map(response::with_json)
 }
 
 /// What one pass over a body tells without parsing it.

@@ -16,12 +16,14 @@ mod console;
 mod content;
 mod failure;
 mod groups;
+mod json_text;
 mod large_request;
 mod login;
 mod openapi;
 mod queues;
 mod record_list;
 mod records;
+mod repeated_names;
 mod request_body;
 mod response;
 mod routes;
@@ -47,6 +49,7 @@ pub use self::browser_guard::refuse_rebound_browser;
 use self::caller::Caller;
 pub use self::caller::{Services, Tracker};
 use self::failure::Failure;
+pub use self::records::finds_field;
 pub use self::response::Response;
 
 /// The HTTP API of a running node.

@@ -6,8 +6,9 @@
 use bytes::Bytes;
 use highwater_proto::v1;
 
-use crate::binding::{count_values, parse_json, punctuation};
+use crate::binding::parse_json;
 use crate::failure::Failure;
+use crate::json_text::{count_values, punctuation};
 use crate::schema;
 
 /// Fewer records take little memory in any form.

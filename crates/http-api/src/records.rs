@@ -1,7 +1,9 @@
 //! The routes for a topic and its records.
 
+mod field;
 mod filter;
 mod reader;
+mod start;
 mod tail;
 mod write;
 
@@ -11,8 +13,10 @@ use highwater_proto::v1;
 use highwater_proto::v1::describe_topics_result::Result as Described;
 use tokio::time::timeout;
 
+pub use self::field::finds_field;
 pub(crate) use self::filter::SEARCH_THREADS_MAX;
-use self::reader::Reader;
+use self::reader::{Reader, read_newest_first};
+pub(crate) use self::start::get_time;
 pub(crate) use self::tail::tail;
 pub(crate) use self::write::{write, write_list, write_one};
 use crate::binding::wait_time;
@@ -24,6 +28,9 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) async fn read(caller: &Caller, request: v1::ReadRecordsRequest) -> Result<v1::RecordPage, Failure> {
     let wait = wait_time(request.wait_ms)?;
+    if request.newest_first {
+        return read_newest_first(caller, request).await;
+    }
     Reader::open(caller.clone(), request).await?.next_page(wait).await
 }
 

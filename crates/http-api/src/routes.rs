@@ -88,6 +88,7 @@ pub(crate) static ROUTES: &[Route] = &[
         .by(own!(records::write_one -> WrittenRecord)),
     route("POST", "/v1/topics/{topic}/writers", "InitWriter", Query),
     route("GET", "/v1/topics/{topic}/tail", "TailRecords", Query).by(Handler::Tail),
+    route("GET", "/v1/time", "GetTime", Query).by(own!(records::get_time -> ParsedTime)),
     route("GET", "/v1/topic-descriptions", "DescribeTopics", Query),
     route("GET", "/v1/deleted-topics", "ListDeletedTopics", Query),
     route("POST", "/v1/deleted-topics/{topic}/undelete", "UndeleteTopic", Json),

@@ -1,6 +1,7 @@
 """Writing, reading, searching and following records."""
 
 import json
+import time
 
 from harness import DevCluster, wait_for
 
@@ -60,6 +61,11 @@ def test_a_reader_starts_at_an_offset_a_time_or_before_the_end(api, topic):
         api.write(topic, [value], partition=0, timestamp_ms=second * 1000)
     for start, values in {"1": "bcd", "-1": "d", "-9": "abcd", "9": "", "latest": "", "1970-01-01T00:00:02Z": "cd"}.items():
         assert api.values(f"{topic}/records?from={start}") == list(values), start
+    api.write(topic, "e", partition=0)
+    hour_ago = int(time.time()) - 3600
+    for start in ["-1h", "-1h 30m", hour_ago * 1000, "1970-01-02", "1970-01-01 02:01+02:00"]:
+        assert api.values(f"{topic}/records", **{"from": start}) == ["e"], start
+    assert f"milliseconds: {hour_ago}000" in api.refusal(400, "GET", f"{topic}/records?from={hour_ago}")
     assert api.values(f"{topic}/records?partitions=1,2") == []
 
 
@@ -88,6 +94,24 @@ def test_a_search_looks_at_keys_values_headers_and_json_fields(api, topic):
     assert api.values(f"{topic}/records", field=f"items.0.id={2**53 + 1}") == [orders[1]]
     assert api.values(f"{topic}/records", field="items.0.id=x") == [orders[2]]
     assert sum(int(page["scanned"]) for page in api.pages(f"{topic}/records", contains="nowhere")) == 4006
+
+
+def test_a_search_finds_what_people_type_or_says_that_it_does_not_understand(api, topic):
+    order = json.dumps({"name": "Müller", "city": "東京", "customer": {"id": 42}, "status": "FAILED", "total": 10.0})
+    api.write(topic, [order], key="ada", partition=0)
+    api.write(topic, ["ada"], key="adam", partition=0)
+    for parameter, texts in {
+        "contains": ["Müller", "東京"],
+        "regex": ["M[üu]ller"],
+        "field": ["$.customer.id = 42", 'status="FAILED"', "total=10", "name=Müller"],
+        "search": ["müller", '"FAILED"', '"status":"FAILED"', "$.customer.id = 42", "customer.id=42"],
+        "key": ["ada"],
+    }.items():
+        for text in texts:
+            assert api.values(f"{topic}/records", **{parameter: text}) == [order], text
+    assert api.tail(f"{topic}/tail?from=earliest&key=adam&search=ADA").values(1) == ["ada"]
+    for query in ["field=total>5", "field=total!=5", "search=$.customer.id", "search=$..id=42"]:
+        assert "cannot be used" in api.refusal(400, "GET", f"{topic}/records?{query}"), query
 
 
 def test_a_reader_passes_the_end_of_a_transaction(node, api, topic):

@@ -20,6 +20,15 @@ def test_names_in_a_path_can_have_any_character_and_large_numbers_stay_exact(api
     assert (group["group"], group["partitions"][0]["lag"]) == ("a/b+ä", "2")
 
 
+def test_lists_are_filtered_by_any_part_of_a_name(api):
+    for name in ["eu.Invoices.v1", "eu.mails.v1"]:
+        api.post("/topics", name=name, partitions=1)
+        api.post("/queues", name=f"{name}.jobs")
+        api.wait_for_success("POST", f"/groups/{name}/offsets", json={"offsets": [{"topic": name}]})
+    for kind, part, field, name in [("topics", "iNVOICES.v1.j", "name", "eu.Invoices.v1.jobs"), ("queues", "invo", "name", "eu.Invoices.v1.jobs"), ("groups", "invo", "group", "eu.Invoices.v1")]:
+        assert [listed[field] for listed in api.get(f"/{kind}", name_contains=part)[kind]] == [name]
+
+
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_json_that_windows_has_saved_is_understood(api, encoding):
     api.call("POST", "/topics", data=f'{{\r\n"name": "{encoding}", "partitions": 2}}\r\n'.encode(encoding))
@@ -41,6 +50,12 @@ def test_an_error_names_its_cause_and_changes_nothing(api, topic):
         (400, "POST", f"{topic}/records", '{"topic": "other"}', "differs from the path"),
         (400, "POST", f"{topic}/records", '{"records": [{}, {"value": {}}]}', "records[1].value"),
         (400, "POST", f"{topic}/records", '{"records": [{}, {"key": "", "key_base64": ""}]}', "not both"),
+        (400, "POST", f"{topic}/records", '{"records": [{}], "records": [{}]}', "'records' is given twice"),
+        (400, "POST", f"{topic}/records", '{"records": [' + '{"value": "long enough"},' * 1000 + '{}], "records": []}', "twice"),
+        (400, "POST", "/topics", '{"name": "x", "replicationFactor": 1, "replication_factor": 1}', "'replication_factor' is given twice"),
+        (400, "POST", "/topics", '{"name": "x", "configs": {"retention.ms": "1", "retention.ms": "-1"}}', "twice"),
+        (400, "POST", f"{topic}/records", '"{\\"records\\": []}"', "encoded twice"),
+        (400, "POST", f"{topic}/records", '{"records": "' + "ä" * 100_000 + '"}', "bytes left out"),
         (404, "POST", f"{topic}/records", '{"records": [{}, {"partition": 3}]}', "only 0 to 2"),
         (413, "POST", f"{topic}/records", '{"records": [' + "{}," * 300_000 + "{}]}", "several requests"),
         (400, "GET", f"{topic}/records?limit=many", "", "whole number"),
@@ -48,10 +63,13 @@ def test_an_error_names_its_cause_and_changes_nothing(api, topic):
         (400, "GET", f"{topic}/records?limit=10001", "", "at most 10000"),
         (400, "GET", f"{topic}/records?offset=1", "", "has partitions, from"),
         (400, "GET", f"{topic}/records?from=yesterday", "", "2026-05-01T12:00:00Z"),
+        (400, "GET", "/time?text=12", "", "is no time"),
+        (400, "GET", f"{topic}/records?newest_first=true&wait_ms=1", "", "leave out 'wait_ms'"),
         (400, "GET", f"{topic}/records?cursor=AAAA", "", "damaged"),
         (400, "GET", f"{topic}/tail?regex=(", "", "unclosed group"),
     ]:
-        assert cause in api.refusal(status, method, path, data=body), path
+        message = api.refusal(status, method, path, data=body.encode())
+        assert cause in message and len(message) < 2000, path
     assert "several requests" in api.refusal(413, "POST", f"{topic}/record", headers={"Content-Length": str(2**40)})
     assert api.values(f"{topic}/records") == []
 

@@ -1,4 +1,4 @@
-//! Fuzz target for the requests of the HTTP API.
+//! Fuzz targets for the requests of the HTTP API, and for its searches.
 
 /// Decodes a request: its method, its target and its body, separated by spaces.
 pub fn http_request(input: &[u8]) {
@@ -22,4 +22,23 @@ fn decodes(input: &[u8]) -> bool {
     let mut parts = input.splitn(3, |byte| *byte == b' ');
     let [method, target, body] = [(); 3].map(|()| parts.next().unwrap_or_default());
     highwater_http_api::is_well_formed(method, target, body)
+}
+
+/// Searches a value for a field: the condition, and after a line break the value.
+pub fn field_search(input: &[u8]) {
+    finds(input);
+}
+
+/// Returns a condition of each form, with a value that has it.
+pub fn field_seeds() -> Vec<Vec<u8>> {
+    let value = r#"{"items": [{"id": 10.0}], "a.b": {"name": "M\u00fcller"}}"#;
+    let conditions = ["$.items[*].id = 1e1", r#"["a.b"].name='Müller'"#, r#"items.0=={"id":10.0}"#];
+    let seeds = conditions.map(|condition| format!("{condition}\n{value}"));
+    seeds.into_iter().inspect(|seed| assert!(finds(seed.as_bytes()), "{seed}")).map(Vec::from).collect()
+}
+
+fn finds(input: &[u8]) -> bool {
+    let mut parts = input.splitn(2, |byte| *byte == b'\n');
+    let [condition, value] = [(); 2].map(|()| parts.next().unwrap_or_default());
+    highwater_http_api::finds_field(&String::from_utf8_lossy(condition), value)
 }

@@ -49,6 +49,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "group_snapshot", run: storage::group_snapshot, seeds: storage::snapshot_seeds },
     Target { name: "lease_receipt", run: receipts::lease_receipt, seeds: receipts::receipt_seeds },
     Target { name: "http_request", run: http::http_request, seeds: http::request_seeds },
+    Target { name: "field_search", run: http::field_search, seeds: http::field_seeds },
     Target { name: "reader_position", run: positions::reader_position, seeds: positions::position_seeds },
     Target { name: "kafka_request", run: kafka::kafka_request, seeds: kafka::request_seeds },
     Target { name: "metadata_command", run: metadata::metadata_command, seeds: metadata::command_seeds },

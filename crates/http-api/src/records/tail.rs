@@ -32,7 +32,8 @@ struct Tail {
 }
 
 pub(crate) async fn tail(mut caller: Caller, request: v1::TailRecordsRequest) -> Result<Response, Failure> {
-    let v1::TailRecordsRequest { topic, partitions, from, cursor, contains, regex, field } = request;
+    let v1::TailRecordsRequest { topic, partitions, from, cursor, contains, regex, field, search, key } =
+        request;
     let cursor = caller.last_event_id.take().unwrap_or(cursor);
     let from = if from.is_empty() { "latest".to_owned() } else { from };
     let request = v1::ReadRecordsRequest {
@@ -45,6 +46,9 @@ pub(crate) async fn tail(mut caller: Caller, request: v1::TailRecordsRequest) ->
         field,
         limit: EVENT_RECORDS_MAX,
         wait_ms: 0,
+        search,
+        key,
+        newest_first: false,
     };
     let stopping = caller.api.stopping.clone().cancelled_owned();
     let mut tail = Tail { reader: Reader::open(caller, request).await?, refreshed_at: Instant::now() };

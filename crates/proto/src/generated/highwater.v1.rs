@@ -10583,8 +10583,8 @@ pub struct ReadRecordsRequest {
     /// Partitions to read, at most 1000. All by default.
     #[prost(uint32, repeated, tag = "2")]
     pub partitions: ::prost::alloc::vec::Vec<u32>,
-    /// Start in each partition: "earliest", "latest", an offset, "-10" for the last ten offsets, or a time such as
-    /// "2026-05-01T12:00:00Z". The default is "earliest".
+    /// Start in each partition: "earliest", "latest", an offset, "-10" for the last ten records, or a time as in
+    /// GetTimeRequest. The default is "earliest", or "latest" with "newest_first".
     #[prost(string, tag = "3")]
     pub from: ::prost::alloc::string::String,
     /// Continues where an earlier response ended. Replaces "partitions" and "from".
@@ -10596,7 +10596,7 @@ pub struct ReadRecordsRequest {
     /// Only records with a match of this regular expression in the key, the value or a header.
     #[prost(string, tag = "6")]
     pub regex: ::prost::alloc::string::String,
-    /// Only records whose value is JSON with such a field, for example "customer.id=42".
+    /// Only records whose value is JSON with such a field, for example "customer.id=42" or '$.items\[*\].name = "tea"'.
     #[prost(string, tag = "7")]
     pub field: ::prost::alloc::string::String,
     /// Maximum number of records, up to 10000. 0 means 100.
@@ -10605,6 +10605,15 @@ pub struct ReadRecordsRequest {
     /// Maximum time to wait if there is nothing yet, in milliseconds, up to 60000.
     #[prost(uint32, tag = "9")]
     pub wait_ms: u32,
+    /// Only records with this text, in any case, or with the JSON field that it describes.
+    #[prost(string, tag = "10")]
+    pub search: ::prost::alloc::string::String,
+    /// Only records with exactly this key.
+    #[prost(string, optional, tag = "11")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
+    /// Reads the records before the start, backward, and merges the partitions by time. Repeat it with the cursor.
+    #[prost(bool, tag = "12")]
+    pub newest_first: bool,
 }
 /// Follows a topic with server-sent events. The data of an event is a RecordPage, and its id is the cursor, so
 /// "Last-Event-ID" resumes on any node. The event "failure" has an error, and ends the stream.
@@ -10616,8 +10625,8 @@ pub struct TailRecordsRequest {
     /// Partitions to read, at most 1000. All by default.
     #[prost(uint32, repeated, tag = "2")]
     pub partitions: ::prost::alloc::vec::Vec<u32>,
-    /// Start in each partition: "earliest", "latest", an offset, "-10" for the last ten offsets, or a time such as
-    /// "2026-05-01T12:00:00Z". The default is "latest".
+    /// Start in each partition: "earliest", "latest", an offset, "-10" for the last ten records, or a time as in
+    /// GetTimeRequest. The default is "latest".
     #[prost(string, tag = "3")]
     pub from: ::prost::alloc::string::String,
     /// Continues where an earlier response ended. Replaces "partitions" and "from".
@@ -10629,11 +10638,32 @@ pub struct TailRecordsRequest {
     /// Only records with a match of this regular expression in the key, the value or a header.
     #[prost(string, tag = "6")]
     pub regex: ::prost::alloc::string::String,
-    /// Only records whose value is JSON with such a field, for example "customer.id=42".
+    /// Only records whose value is JSON with such a field, for example "customer.id=42" or '$.items\[*\].name = "tea"'.
     #[prost(string, tag = "7")]
     pub field: ::prost::alloc::string::String,
+    /// Only records with this text, in any case, or with the JSON field that it describes.
+    #[prost(string, tag = "8")]
+    pub search: ::prost::alloc::string::String,
+    /// Only records with exactly this key.
+    #[prost(string, optional, tag = "9")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
 }
-/// Records, in order within each partition.
+/// Reads a time as the command line does, with the node's clock.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetTimeRequest {
+    /// Such as "2026-05-01", "2026-05-01 12:00", "2026-05-01T12:00:00+02:00", "-1h 30m" or milliseconds since the Unix
+    /// epoch. A time without a zone is in UTC.
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+}
+/// A point in time.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ParsedTime {
+    /// Milliseconds since the Unix epoch.
+    #[prost(int64, tag = "1")]
+    pub timestamp_ms: i64,
+}
+/// Records, in order within each partition, or in reverse order with "newest_first".
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RecordPage {
     /// The records that match.
@@ -10883,12 +10913,31 @@ pub struct GetRightsRequest {
     /// Name of a group.
     #[prost(string, tag = "2")]
     pub group: ::prost::alloc::string::String,
+    /// A transactional id.
+    #[prost(string, tag = "3")]
+    pub transactional_id: ::prost::alloc::string::String,
+    /// Further topics, each of which gets an answer of its own.
+    #[prost(string, repeated, tag = "4")]
+    pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What a client may do.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClientRights {
     /// Such as "Consume", "DeleteTopic" and "DescribeCluster".
     #[prost(string, repeated, tag = "1")]
+    pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// One for each of the request's "topics".
+    #[prost(message, repeated, tag = "2")]
+    pub topics: ::prost::alloc::vec::Vec<TopicRights>,
+}
+/// What a client may do with a topic.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TopicRights {
+    /// Name of the topic.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// As in ClientRights.
+    #[prost(string, repeated, tag = "2")]
     pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Selects series, at most 1000: each of the metrics for each of the names.
