@@ -45,8 +45,8 @@ const get = (path, query, signal) => request(url(["v1", ...path], query), { sign
 /** Reads with a selection that is too long for a URL. @param {string[]} path @param {object} body */
 const select = (path, body) => request(url(["v1", ...path]), { method: "POST", body: JSON.stringify(body) });
 /** @param {string} kind */
-const page = (kind, { prefix, after } = here().query) =>
-  get([kind], { name_prefix: prefix, page_token: after, page_size: PAGE_SIZE });
+const page = (kind, { contains, after } = here().query) =>
+  get([kind], { name_contains: contains, page_token: after, page_size: PAGE_SIZE });
 
 /** Makes a change. @param {string} method @param {string[]} path @param {object} body @param {Query} [query] */
 export function send(method, path, body = {}, query) {
@@ -61,9 +61,25 @@ export const logIn = (Authorization) => request("login", { method: "POST", heade
 export const logOut = () => request("login", { method: "DELETE" });
 /**
  * Pages ask first, because each denied request would leave an entry in the audit log.
- * @param {{topic?: string, group?: string}} [of] @returns {Promise<Set<string>>}
+ * @param {{topic?: string, group?: string, transactional_id?: string}} [of] @returns {Promise<Set<string>>}
  */
 export const rights = async (of) => new Set((await get(["rights"], of)).actions);
+
+/**
+ * Returns those of the topics on which all of the actions are allowed.
+ * @param {string[]} topics @param {string[]} needed
+ */
+export async function topicsAllowing(topics, ...needed) {
+  const names = [...new Set(topics)];
+  /** @type {Promise<Api.ClientRights>[]} */
+  const asked = [];
+  while (names.length) asked.push(get(["rights"], { topics: names.splice(0, PAGE_SIZE).join() }));
+  const answers = (await Promise.all(asked)).flatMap((answer) => answer.topics);
+  return answers.filter(({ actions }) => needed.every((action) => actions.includes(action))).map(({ topic }) => topic);
+}
+
+/** The node reads a time as the command line does. @type {(text: string) => Promise<Api.ParsedTime>} */
+export const time = (text) => get(["time"], { text });
 
 /** @type {() => Promise<Api.ClusterHealth>} */
 export const health = () => get(["cluster", "health"]);

@@ -4,6 +4,7 @@ import { div, h, span, svg, update } from "./dom.js";
 import { clock } from "./format.js";
 import { here, withQuery } from "./location.js";
 import { switcher } from "./widgets.js";
+import { zoneName } from "./zone.js";
 
 /** @typedef {Api.GetMetricHistoryResponse} History */
 /** @typedef {(value: number) => string} Format */
@@ -21,6 +22,15 @@ export function valuesIn(history, metric, name) {
   const ofMetric = history.series.filter((series) => series.metric === metric);
   const series = name === undefined ? ofMetric[0] : ofMetric.find((series) => series.name === name);
   return series?.values ?? [];
+}
+
+/**
+ * While the part of a node is missing, a sum is too low, and 0 says nothing.
+ * @param {{errors: Api.ErrorDetail[]}} response @param {Format} format @returns {Format}
+ */
+export function sampled({ errors }, format) {
+  if (!errors.length) return format;
+  return (value) => (value ? `≥ ${format(value)}` : "unknown");
 }
 
 /** @param {Node[]} all */
@@ -47,13 +57,15 @@ export function chart(title, history, format, metrics) {
   /** @param {number} back */
   const draw = (back) => [
     h("figcaption", {}, h("h3", {}, title), back > 0 && span("muted", timeAt(back))),
-    legend(lines, format, back),
+    legend(lines, sampled(history, format), back),
     div("scale", span("", format(top)), span("", format(top / 2)), span("", "0")),
     plot(steps,
       svg("path", { class: "grid", d: [0, 50, 100].map((y) => `M0 ${y}H${steps - 1}`).join("") }),
       lines.map(({ values }, index) => line(values, steps, top, index)).reverse(),
       back > 0 && svg("path", { class: "cursor", d: `M${steps - 1 - back} 0V100` })),
-    div("times", span("", `${timeAt(steps - 1)} UTC`), span("", lines[0].values.length ? "now" : "no samples yet")),
+    div("times",
+      span("", `${timeAt(steps - 1)} ${zoneName()}`),
+      span("", lines[0].values.length ? "now" : "no samples yet")),
   ];
   return figureWithCursor(title, steps, draw);
 }

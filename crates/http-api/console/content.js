@@ -12,7 +12,7 @@ import { button, copy } from "./widgets.js";
 /** More would make the page slow. The rest can be downloaded. */
 const SHOWN_CHARACTERS_MAX = 100_000;
 const SHOWN_BYTES_MAX = 4096;
-const SHOWN_HEADERS_MAX = 200;
+const SHOWN_HEADERS_MAX = 1000;
 const INDENT_MAX = 20;
 const LINE_CHARACTERS_MAX = 200;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"(?:\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\],]+/g;

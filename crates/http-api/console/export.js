@@ -1,7 +1,7 @@
 // Saves records as files.
 
 import { h } from "./dom.js";
-import { time } from "./format.js";
+import { utcTime } from "./format.js";
 
 /** @param {string} name @param {BlobPart[]} parts */
 export function download(name, parts) {
@@ -12,17 +12,21 @@ export function download(name, parts) {
 
 /** Exact, and readable by `highwater produce --format json`. @param {Api.HttpRecord[]} records */
 export function jsonLines(records) {
-  return records.map(({ partition, offset, timestamp_ms, headers, ...rest }) => {
-    const json = JSON.stringify({ ...withValue(rest), headers: headers.map(withValue) });
+  return records.map(({ partition, offset, timestamp_ms, ...rest }) => {
+    const json = jsonLine(rest);
     // These are digits, which a detour through a JavaScript number could round.
     return `{"partition":${partition},"offset":${offset},"timestamp":${timestamp_ms ?? null},${json.slice(1)}\n`;
   });
 }
 
+/** One record for `highwater produce --format json`. @param {Api.HttpRecord} record */
+export const jsonLine = ({ headers, ...rest }) =>
+  JSON.stringify({ ...withValue(rest), headers: headers.map(withValue) });
+
 /** For spreadsheets, which recognize UTF-8 by its byte order mark. @param {Api.HttpRecord[]} records */
 export function csv(records) {
   const rows = records.map(({ partition, offset, timestamp_ms, key, key_base64, value, value_base64, headers }) =>
-    [String(partition), offset, time(timestamp_ms), key, value, JSON.stringify(headers), key_base64, value_base64]);
+    [`${partition}`, offset, utcTime(timestamp_ms), key, value, JSON.stringify(headers), key_base64, value_base64]);
   const titles = "\ufeffpartition,offset,time,key,value,headers,key_base64,value_base64\r\n";
   return [titles, ...rows.map((row) => `${row.map(cell).join()}\r\n`)];
 }

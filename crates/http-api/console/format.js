@@ -1,5 +1,6 @@
 // Numbers, times and commands as text. Units are those of the command line.
-// Times are in UTC, like those in the nodes' logs.
+
+import { aheadMs } from "./zone.js";
 
 /** @typedef {string | number | bigint | undefined} Amount - The API sends integers of 64 bits as strings. */
 
@@ -48,27 +49,15 @@ export function duration(amount) {
 export const ago = (timestamp) => (timestamp ? `${duration(Date.now() - Number(timestamp))} ago` : UNKNOWN);
 
 /** A producer can set any timestamp, also one that is no date. @param {Amount} timestamp */
-export function time(timestamp) {
-  const text = /** @type {string | null} */ (new Date(Number(timestamp)).toJSON());
+export function time(timestamp, ahead = aheadMs(Number(timestamp))) {
+  const text = /** @type {string | null} */ (new Date(Number(timestamp) + ahead).toJSON());
   return text?.replace("T", " ").slice(0, -1) ?? String(timestamp ?? UNKNOWN);
 }
 
+/** @param {Amount} timestamp */
+export const utcTime = (timestamp) => time(timestamp, 0);
 /** @param {number} timestamp */
 export const clock = (timestamp) => time(timestamp).slice(11, 19);
-
-/** Reads an age such as `-1h`, a time in UTC or milliseconds since 1970. Returns RFC 3339. @param {string} text */
-export function parseTime(text) {
-  if (/^\d{13,14}$/.test(text)) return new Date(Number(text)).toJSON();
-  const age = /^-(\d+)([dhms])$/.exec(text);
-  if (age) {
-    const [, amount, unit] = age;
-    return new Date(Date.now() - Number(amount) * UNITS_MS[unit]).toJSON();
-  }
-  const date = /^(\d{4}-\d\d-\d\d)(?:[T ]([\d:.]+)(Z|[+-]\d\d:\d\d)?)?$/.exec(text);
-  if (!date) return null;
-  const [, day, timeOfDay = "00:00", zone = "Z"] = date;
-  return new Date(`${day}T${timeOfDay}${zone}`).toJSON();
-}
 
 /** Turns `7d` or `64MiB` into the number that the cluster expects. @param {string} setting @param {string} value */
 export function withoutUnit(setting, value) {

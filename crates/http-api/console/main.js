@@ -15,6 +15,7 @@ import { topicPage } from "./pages/topic.js";
 import { topicsPage } from "./pages/topics.js";
 import { transactionPage, transactionsPage } from "./pages/transactions.js";
 import { button, callout, heading, toast } from "./widgets.js";
+import { isLocal, switchZone, zoneName } from "./zone.js";
 
 /** @import { Child } from "./dom.js" */
 /** @import { Place } from "./location.js" */
@@ -115,7 +116,8 @@ async function nextRefresh() {
 
 /** @param {string} message @param {number} shownAt */
 function showOutage(message, shownAt) {
-  const advice = `This page shows the state of ${clock(shownAt)} UTC, and keeps trying. Each node serves this console.`;
+  const when = `${clock(shownAt)} (${zoneName()})`;
+  const advice = `This page shows the state of ${when}, and keeps trying. Each node serves this console.`;
   update(byId("outage"), callout("bad", message, advice));
 }
 
@@ -163,6 +165,7 @@ function sidebar({ user }, may) {
     h("nav", { "aria-label": "Sections" }, links),
     div("account",
       user && div("user", span("", user), button("Log out", logOut, "small")),
+      button(isLocal() ? "Show times in UTC" : "Show local times", showOtherZone, "small"),
       button("Light or dark", switchScheme, "small")),
   ];
 }
@@ -171,6 +174,11 @@ function sidebar({ user }, may) {
 function sectionLink({ path, title, icon }) {
   const picture = svg("svg", { viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: icon }));
   return h("a", { href: href([path]), "aria-current": path === here().section && "page" }, picture, title);
+}
+
+function showOtherZone() {
+  switchZone();
+  go();
 }
 
 /** Switches between the scheme of the system and the other one. */

@@ -90,9 +90,10 @@ export function omitted(listed, total) {
   return more > 0 && h("footer", { class: "muted" }, `${count(more)} more are not listed.`);
 }
 
-export function filter(name = "prefix", label = "Name starts with") {
-  const value = here().query[name];
-  const input = h("input", { type: "search", name, value, placeholder: `${label}…`, "aria-label": label });
+export function filter(label = "Any part of a name") {
+  const value = here().query.contains;
+  const placeholder = `${label}…`;
+  const input = h("input", { type: "search", name: "contains", value, placeholder, "aria-label": label });
   return form("filter", (values) => go(withQuery({ ...values, after: undefined })), input);
 }
 
@@ -139,9 +140,16 @@ export function gaps(...responses) {
   return shown.length > 0 && callout("warn", "These figures are incomplete", shown.join("; "));
 }
 
+/**
+ * Returns what stands in the place of an empty list. If a part of the answer is missing, the list may not be empty.
+ * @param {{errors: Api.ErrorDetail[]}} listed @param {Leaf} ifComplete
+ */
+export const unlessUnknown = ({ errors }, ifComplete) =>
+  (errors.length ? "Unknown, because a part of the cluster does not answer." : ifComplete);
+
 /** Says how to fill an empty page. @param {string} title @param {string} text @param {string[]} commands */
 export function firstSteps(title, text, ...commands) {
-  if (here().query.prefix || here().query.after) return "No name matches.";
+  if (here().query.contains || here().query.after) return "No name matches.";
   return div("first-steps", h("h2", {}, title), h("p", {}, text), shell(commands.join("\n")));
 }
 

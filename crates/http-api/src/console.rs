@@ -44,6 +44,7 @@ static FILES: &[(&str, &str)] = files![
     "pages/overview.js",
     "pages/queue_changes.js",
     "pages/queues.js",
+    "pages/record_changes.js",
     "pages/record_reader.js",
     "pages/records.js",
     "pages/topic.js",
@@ -51,6 +52,7 @@ static FILES: &[(&str, &str)] = files![
     "pages/topics.js",
     "pages/transactions.js",
     "widgets.js",
+    "zone.js",
 ];
 
 pub(crate) fn file(path: &str) -> Option<Response> {

@@ -50,6 +50,32 @@ def test_a_topic_is_created_changed_written_deleted_and_restored(console, api, b
     console.forgive("404")
 
 
+@both_ways
+def test_a_record_is_sent_again_and_its_key_gets_a_tombstone(console, api, by):
+    name, path = f"again-{by}", f"/topics/again-{by}"
+    api.post("/topics", name=name, partitions=3, configs={"cleanup.policy": "compact"})
+    api.post("/topics", name=f"{name}.other", partitions=1)
+    original = {"key_base64": "/w==", "value": AWKWARD, "headers": [{"key": "h", "value_base64": "/g=="}, {"key": "h"}]}
+    api.post(f"{path}/records", records=[{**original, "partition": 2}])
+
+    def contents(topic, partition):
+        records = api.get(f"/topics/{topic}/records", partitions=partition)["records"]
+        return [{field: record[field] for field in record.keys() - {"partition", "offset", "timestamp_ms"}} for record in records]
+
+    for button, values in [("Send again", {"topic": f"{name}.other"}), ("Send again", {}), ("Write a tombstone", {})]:
+        console.open(f"{path}/records").entries.first.click()
+        console.press(button)
+        console.fill(**values)
+        console.check_layout(button.lower().replace(" ", "-"))
+        console.confirm(by)
+    assert contents(f"{name}.other", 0) == [original]
+    assert contents(name, 2) == [original, original, {"key_base64": "/w==", "headers": []}]
+    console.press("Write a record")
+    console.fill(key="gone", kind="tombstone", partition="1")
+    console.confirm(by)
+    assert contents(name, 1) == [{"key": "gone", "headers": []}]
+
+
 def test_a_refused_change_says_why_and_keeps_the_input(console):
     console.open("/topics").press("Create topic")
     console.fill(name="refused", settings="retention.ms=soon")
@@ -73,7 +99,7 @@ def test_offsets_change_only_after_a_preview_and_as_it_says(console, api, by):
     api.write(f"/topics/{name}", "efghij")
     api.wait_for_success("POST", f"{path}/offsets", json={"offsets": [{"topic": name, "offset": 5}]})
     console.open(path).shows("No consumer is running")
-    resets = [("+1", "skips up to 1", "6"), ("-1h", "reads up to 2 again", "4"), ("latest", "skips up to 6", "10")]
+    resets = [("+1", "skips up to 1", "6"), ("-1h 30m", "reads up to 2 again", "4"), ("latest", "skips up to 6", "10")]
     for to, effect, offset in [*resets, ("1700000000000", "reads up to 6 again", "4"), ("-99", "reads up to 4 again", "0")]:
         before = committed()
         console.press("Reset offsets")
@@ -146,15 +172,29 @@ def test_a_stuck_group_leads_to_its_transaction_which_can_be_aborted(console, no
         assert wait_for("the transaction is aborted", lambda: api.values(f"/topics/{name}/records")) == ["behind it"]
 
 
-def test_a_consumer_that_hangs_is_noticed_and_its_next_record_is_a_click_away(console, node, api, topic):
+def test_consumers_that_hang_or_crash_are_noticed_and_their_next_record_is_a_click_away(console, node, api, topic):
+    name = topic.split("/")[-1]
     # More than fits into the pipe, which nobody reads.
     api.write(topic, ["poison " * 100_000], partition=1)
-    command = node.command("consume", topic.split("/")[-1], "--group=hanging", "--from=earliest")
-    with subprocess.Popen(command, stdout=subprocess.PIPE):
-        api.wait_for_success("GET", "/groups/hanging")
-        console.open("/groups/hanging").shows("No progress in 1 partition")
-        console.follow("the next record")
-        expect(console.entries).to_have_text([re.compile("poison")])
+    with subprocess.Popen(node.command("consume", name, "--group=hanging", "--from=earliest"), stdout=subprocess.PIPE):
+
+        def crash_once_more():
+            page = {"records": [], "token": ""}
+            while not page["records"]:
+                page = api.wait_for_success("POST", "/groups/crashing/poll", json={"topics": [name], "token": page["token"]})
+            api.post("/groups/crashing/commit", token=page["token"], leave=True, abandon=True)
+            return sum("stall" in group for group in api.get("/groups", name_contains="ing")["groups"]) == 2
+
+        wait_for("the node has noticed both groups", crash_once_more)
+        assert re.search(r"crashing .* crashing for .* restarts\nhanging .* stuck for", node.run("group", "list"))
+        assert f"highwater consume {name} --partition 1 --from 0" in node.run("group", "describe", "hanging")
+        console.open("/groups?contains=ing").shows("crashingcrashing", "hangingstuck")
+        console.check_layout("stalled-groups")
+        for group, notice in [("crashing", "Consumers restart without progress"), ("hanging", "No progress")]:
+            console.open(f"/groups/{group}").shows(f"{notice} in 1 partition")
+            console.check_layout(group)
+            console.follow("the next record")
+            expect(console.entries).to_have_text([re.compile("poison")])
 
 
 @both_ways

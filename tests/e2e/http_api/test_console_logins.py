@@ -1,6 +1,7 @@
 """Who gets into the console, and what they see there."""
 
 import json
+import re
 import time
 
 import jwt
@@ -58,6 +59,28 @@ def test_purge_is_offered_to_those_who_may_delete_and_not_to_readers(console_of,
         console.press("Log in")
         console.shows("Stored in topic")
         assert console.main.locator("header").get_by_role("button").all_text_contents() == buttons
+
+
+def test_a_right_on_one_name_offers_no_button_for_another(console_of, secure, admin):
+    for name in ["own.old", "foreign.old", "own.live", "foreign.live"]:
+        admin.post("/topics", name=name, partitions=1)
+    for name in ["own.old", "foreign.old"]:
+        admin.call("DELETE", f"/topics/{name}")
+    for name in ["own.live", "foreign.live"]:
+        admin.wait_for_success("POST", f"/groups/{name}/offsets", json={"offsets": [{"topic": name}]})
+    user(secure, admin, "owner")
+    for rule in ["all --topic=own.*", "describe --topic=*", "read --group=*", "describe --transactional-id=*", "write --transactional-id=own.*"]:
+        secure.run("acl", "add", "owner", *rule.split())
+    console = console_of(secure).open("/topics")
+    console.fill(user="owner", password=PASSWORD)
+    console.press("Log in")
+    console.shows("foreign.old", card="Deleted topics")
+    expect(console.main.get_by_role("row", name="Restore")).to_have_text([re.compile("own.old")])
+    owner = Api(secure, scheme="https", verify=admin.options["verify"], auth=("owner", PASSWORD))
+    for name, is_own in [("own.live", True), ("foreign.live", False)]:
+        console.open(f"/groups/{name}").shows("Coordinator")
+        assert console.main.get_by_role("button", name="Reset offsets").count() == is_own
+        assert ("Transact" in owner.get("/rights", transactional_id=name)["actions"]) == is_own
 
 
 def test_a_link_works_once_and_its_login_holds_on_all_nodes_until_the_logout(console_of, tmp_path):

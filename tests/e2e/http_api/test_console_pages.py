@@ -119,3 +119,26 @@ def test_a_partition_without_a_leader_hides_neither_other_records_nor_that_its_l
         console.open("/topics/thin/records").shows("This leaves out 1 partition", "2 records")
         console.page.close()
         console.forgive("503", "504")
+
+
+def test_without_a_majority_nothing_looks_empty_or_merely_degraded(console_of, tmp_path):
+    with DevCluster(tmp_path, 3) as nodes:
+        api = Api(nodes)
+        # The surviving node leads some of them.
+        for number in range(6):
+            api.post("/topics", name=f"t{number}", partitions=1, replication_factor=3)
+        api.write("/topics/t0", ["a"])
+        api.wait_for_success("POST", "/groups/billing/offsets", json={"offsets": [{"topic": "t0"}]})
+        for node in [2, 3]:
+            nodes.kill_node(node)
+        console = console_of(nodes).open("/topics")
+        expect(console.main.locator("tbody .badge")).to_have_text(["unavailable"] * 6)
+        expect(console.main.locator("tbody td:last-child")).to_contain_text([re.compile("unknown|billing")] * 6)
+        console.check_layout("no-majority-topics")
+        for path in ["groups", "transactions"]:
+            console.open(f"/{path}").shows("Unknown, because a part of the cluster does not answer")
+            console.check_layout(f"no-majority-{path}")
+        listed = nodes.attempt("group list")
+        assert listed.returncode != 0 and "no groups" not in listed.stderr
+        console.page.close()
+        console.forgive("503", "504")

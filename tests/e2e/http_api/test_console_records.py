@@ -10,19 +10,33 @@ from urllib.parse import quote
 import pika
 from playwright.sync_api import expect
 
+from http_api.browser import Console
+
 MARKUP = "<img src=x onerror=alert(1)></code>\"'/?#%,&"
 
 
 def test_records_are_browsed_searched_and_followed_and_a_link_shows_the_same(console, api, topic):
     api.write(topic, [f'{{"n": {number}}}' for number in range(250)], partition=0)
     api.write(topic, ["marked"], partition=1, key="the key", headers=[{"key": "trace", "value": "7f3"}])
-    console.open(f"{topic}/records").shows("35 records, the newest")
+    console.open(f"{topic}/records").shows("100 records, the newest first", "151 older ones")
+    expect(console.entries.first).to_contain_text("marked")
+    console.press("Older records")
+    expect(console.entries.nth(199)).to_contain_text('{"n": 51}')
+    console.fill(search="$.n = 7")
+    console.press("Show")
+    expect(console.entries).to_have_text([re.compile('{"n": 7}')])
+    console.fill(search="$.n > 7")
+    console.press("Show")
+    console.shows("can only be compared with =", "Unknown")
+    console.check_layout("not-understood")
+    console.forgive("400")
+    console.fill(search="")
     console.fill(**{"from": "100", "partitions": "0"})
     console.press("Show")
     expect(console.entries.first).to_contain_text('{"n": 100}')
     console.press("More records")
     expect(console.entries).to_have_count(150)
-    for by, search, found in [("contains", "7f3", "marked"), ("field", "n=42", "42}"), ("regex", "^the k.y$", "marked")]:
+    for by, search, found in [("key", "the key", "marked"), ("contains", "7f3", "marked"), ("field", "n=42", "42}"), ("regex", "^the k.y$", "marked")]:
         console.fill(**{"from": "-1h", "partitions": "", "by": by, "search": search})
         console.press("Show")
         expect(console.entries).to_have_text([re.compile(found)])
@@ -68,6 +82,36 @@ def test_contents_stay_text_and_exact_on_the_page_and_in_exports(console, node, 
     api.post("/topics", name="imported", partitions=3)
     node.run("produce", "imported", "--format=json", input=console.download("Export JSON"))
     assert api.get("/topics/imported/records")["records"] == api.get(f"{topic}/records")["records"]
+
+
+def test_local_times_are_shown_and_typed_and_a_link_keeps_their_zone(browser, node, api, topic):
+    api.call("PATCH", f"{topic}/configs", json={"set": {"retention.ms": "-1"}})
+    for value, timestamp_ms in [("earlier", 1_700_000_000_000), ("later", 1_700_003_600_000)]:
+        api.write(topic, [value], partition=0, timestamp_ms=timestamp_ms)
+    console = Console(browser, node, timezone_id="America/St_Johns").open(f"{topic}/records")
+    console.shows("Time (UTC)", "2023-11-14 22:13:20")
+    console.press("Show local times")
+    console.shows("Time (local)", "2023-11-14 18:43:20")
+    console.fill(**{"from": "2023-11-14 19:00"})
+    console.press("Show")
+    expect(console.entries).to_have_text([re.compile("later")])
+    assert "2023-11-14T19%3A00-03%3A30" in console.page.url
+    assert "2023-11-14 23:13:20" in console.download("Export CSV")
+    console.check_layout("local-times")
+    console.page.context.close()
+
+
+def test_a_message_shows_its_routing_key_and_all_headers(console, node):
+    with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", node.ports["amqp"][0], heartbeat=0)) as rabbit:
+        channel = rabbit.channel()
+        channel.confirm_delivery()
+        channel.queue_declare("routed", durable=True)
+        channel.queue_bind("routed", "amq.topic", "order.#")
+        headers = {"text": "plain", "table": {"tries": [1, None]}}
+        channel.basic_publish("amq.topic", "order.paid", b"x", pika.BasicProperties(headers=headers, priority=7))
+    console.open("/queues/routed/messages").entries.click()
+    console.shows("Exchangeamq.topic", "Routing keyorder.paid", "textplain", 'table{"tries":[1,null]}', "priority7")
+    console.check_layout("message")
 
 
 def test_names_of_groups_queues_and_clients_stay_text(console, node, api, topic):

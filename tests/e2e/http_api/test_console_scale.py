@@ -40,7 +40,7 @@ def test_long_lists_come_in_pages(console_of, tmp_path):
             open_in_time(console, path, text)
         console.follow("Next page")
         expect(console.main.locator("tbody tr").first).to_contain_text("g00040")
-        console.fill(prefix="g0000")
+        console.fill(contains="G0000")
         console.page.keyboard.press("Enter")
         expect(console.main.locator("tbody tr")).to_have_count(10)
         open_in_time(console, "/topics/shared", "1 to 100 of")
@@ -62,7 +62,7 @@ def test_a_search_in_a_large_topic_shows_its_progress_and_can_be_stopped(console
         if not IS_FULL:
             # Makes the search last.
             api.post("/quotas", user="ANONYMOUS", consume_bytes_per_second=200_000)
-        open_in_time(console, f"{records}?search=needle", "searched ·")
+        open_in_time(console, f"{records}?search=needle&from=earliest", "searched ·")
         console.press("Stop")
         console.shows("Nothing so far", "to go")
         console.check_layout("search")

@@ -14,14 +14,16 @@ const OPERATIONS = [
 const RESOURCES = ["topic", "group", "transactional-id", "cluster"];
 
 /** @type {import("../main.js").Page} */
-export async function accessPage({ may, login, query: { prefix = "" } }) {
+export async function accessPage({ may, login, query: { contains = "" } }) {
   const [{ names }, { rules }, { quotas }] = await Promise.all([api.users(), api.rules(), api.quotas()]);
   const mayChange = may.has("AlterCluster");
-  const shownRules = rules.filter(({ user }) => user === "*" || user.startsWith(prefix));
-  const shownUsers = names.filter((name) => name.startsWith(prefix));
+  /** @param {string} user */
+  const isShown = (user) => user.toLowerCase().includes(contains.toLowerCase());
+  const shownRules = rules.filter(({ user }) => user === "*" || isShown(user));
+  const shownUsers = names.filter(isShown);
   return [
     heading("Users and rules",
-      filter("prefix", "User starts with"),
+      filter("Any part of a user"),
       mayChange && action("Set a password", setPassword),
       mayChange && action("Add a rule", addRule, "primary")),
     !login.is_required && noLogins(),

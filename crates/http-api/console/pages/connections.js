@@ -3,7 +3,7 @@
 import * as api from "../api.js";
 import { h, span } from "../dom.js";
 import { duration } from "../format.js";
-import { badge, card, filter, gaps, heading, omitted, table } from "../widgets.js";
+import { badge, card, filter, gaps, heading, omitted, table, unlessUnknown } from "../widgets.js";
 
 /** @type {import("../main.js").Page} */
 export async function connectionsPage({ query }) {
@@ -15,9 +15,9 @@ export async function connectionsPage({ query }) {
     ["Address", ({ address }) => address],
     ["Node", ({ node_id }) => node_id, "number"],
     ["Open for", ({ age_ms }) => duration(age_ms), "number"],
-  ], "No connection matches.");
+  ], unlessUnknown(listed, "No connection matches."));
   return [
-    heading("Connections", filter("contains", "Client, user or address")),
+    heading("Connections", filter("Client, user or address")),
     gaps(listed),
     card("", connections, omitted(listed.connections, listed.total)),
   ];

@@ -2,9 +2,10 @@
 
 import * as api from "../api.js";
 import { div, update } from "../dom.js";
-import { command, count, counted, parseTime } from "../format.js";
+import { command, count, counted } from "../format.js";
 import { href } from "../location.js";
 import { callout, choice, field, table } from "../widgets.js";
+import { withZone } from "../zone.js";
 
 /** @import { Change, Values } from "../change.js" */
 /**
@@ -34,9 +35,8 @@ export const deleteGroup = ({ group, partitions }) => ({
   next: () => href(["groups"]),
 });
 
-/** @param {Api.DescribeGroupResponse} described @returns {Change} */
-export function resetOffsets({ group, partitions }) {
-  const topics = [...new Set(partitions.map(({ topic }) => topic))].filter(Boolean);
+/** @param {string} group @param {string[]} topics @returns {Change} */
+export function resetOffsets(group, topics) {
   /** @type {Step[]} */
   let steps = [];
   return {
@@ -53,7 +53,7 @@ export function resetOffsets({ group, partitions }) {
       field("Partition", "partition", { type: "number", min: 0, placeholder: "all" }),
     ],
     command: ({ to, topic, partition }) =>
-      command("group reset", [group], { to: to || "POSITION", topic, partition, execute: true }),
+      command("group reset", [group], { to: withZone(to) || "POSITION", topic, partition, execute: true }),
     async preview(values) {
       const [current, topic] = await Promise.all([api.group(group), api.topic(values.topic)]);
       steps = await plan(current, topic, values);
@@ -76,7 +76,7 @@ export function resetOffsets({ group, partitions }) {
 async function plan(group, { name: topic, topic_id, partitions }, { to: typed, partition: only }) {
   const chosen = partitions.filter(({ partition }) => !only || partition === Number(only));
   if (!chosen.length) throw new api.Failure(400, `Topic ${topic} has no partition ${only}`);
-  const position = parsePosition(typed.trim());
+  const position = await parsePosition(withZone(typed));
   const atTime = position.kind === "time" ? await offsetsAt(topic, chosen, position.timestamp_ms) : [];
   const committed = committedOffsets(group, topic);
   return chosen.flatMap(({ partition, offsets, error }, index) => {
@@ -95,16 +95,14 @@ async function plan(group, { name: topic, topic_id, partitions }, { to: typed, p
   });
 }
 
-/** @param {string} text @returns {Position} */
-function parsePosition(text) {
-  // A time comes first, because milliseconds since 1970 also look like an offset.
-  const time = parseTime(text);
-  if (time) return { kind: "time", timestamp_ms: String(Math.max(Date.parse(time), 0)) };
+/** @param {string} text @returns {Promise<Position>} */
+async function parsePosition(text) {
   if (text === "earliest" || text === "latest") return { kind: text };
-  if (/^\d+$/.test(text)) return { kind: "offset", offset: BigInt(text) };
+  // A longer number is milliseconds since 1970.
+  if (/^\d{1,12}$/.test(text)) return { kind: "offset", offset: BigInt(text) };
   if (/^[+-]\d+$/.test(text)) return { kind: "shift", by: BigInt(text) };
-  throw new api.Failure(400,
-    "The position must be earliest, latest, an offset, a shift such as +1, an age such as -1h, or a time");
+  const { timestamp_ms } = await api.time(text);
+  return { kind: "time", timestamp_ms: timestamp_ms.startsWith("-") ? "0" : timestamp_ms };
 }
 
 /** @param {string} topic @param {Api.PartitionDescription[]} partitions @param {string} timestamp_ms */

@@ -9,8 +9,8 @@ import { callout, link } from "../widgets.js";
 
 /** @typedef {Api.DescribeGroupResponse} Group */
 
-/** Kafka's clients commit every five seconds, and most transactions are much shorter than that. */
-const STUCK_AFTER_MS = 15_000;
+/** Most transactions are much shorter. */
+const LONG_TRANSACTION_MS = 15_000;
 /** Each one costs a request at every refresh. */
 const TRANSACTIONS_CHECKED = 5;
 /** A coordinator of transactions that hangs must not hold up the page. */
@@ -19,17 +19,11 @@ const TRANSACTIONS_TIMEOUT_MS = 1000;
 const RISING_STEPS = [12, 8, 4, 0];
 const RISING_RECORDS_MIN = 100;
 
-/**
- * Since when this browser has seen each partition lag at the same offset. The time of the last commit cannot tell that:
- * it is old after any quiet spell, and new if a client repeats its commit.
- * @type {Map<string, number>}
- */
-let standstills = new Map();
-
 /** Returns the causes, the most serious first. @param {Group} group @param {Api.GetMetricHistoryResponse} history */
 export async function diagnose(group, history) {
   const lagging = group.partitions.filter(({ lag }) => Number(lag));
-  const stuck = noteStandstills(group, lagging);
+  const crashing = group.partitions.filter(({ stall }) => stall?.is_crash_loop);
+  const stuck = group.partitions.filter(({ stall }) => stall && !stall.is_crash_loop);
   const blocker = await Promise.race([
     blockingTransaction(group).catch((error) => void api.asFailure(error)),
     /** @type {Promise<undefined>} */ (new Promise((resolve) => setTimeout(resolve, TRANSACTIONS_TIMEOUT_MS))),
@@ -37,7 +31,7 @@ export async function diagnose(group, history) {
   const causes = [
     unreadablePartition(group),
     deletedRecords(group),
-    noConsumer(group, lagging),
+    crashLoop(crashing) ?? noConsumer(group, lagging),
     unreadPartitions(group, lagging),
     rebalance(group),
     awayMember(group),
@@ -54,26 +48,13 @@ export function nextRecord({ topic, partition, committed_offset: from = "0" }, t
   return h("a", { href: href(["topics", topic, "records"], { partitions: partition, from }) }, text);
 }
 
-/**
- * Updates `standstills`, and returns the partitions whose member has not moved on for long.
- * @param {Group} group @param {Api.GroupPartition[]} lagging
- */
-function noteStandstills({ group }, lagging) {
-  /** @param {Api.GroupPartition} of */
-  const position = (of) => [group, of.topic_id, of.partition, of.member_id, of.committed_offset].join();
-  /** @param {Api.GroupPartition} of */
-  const since = (of) => standstills.get(position(of)) ?? Date.now();
-  standstills = new Map(lagging.map((of) => [position(of), since(of)]));
-  return lagging.filter((of) => of.member_id && Date.now() - since(of) > STUCK_AFTER_MS);
-}
-
 /** Returns the oldest long transaction in a partition of the group. @param {Group} group */
 async function blockingTransaction(group) {
   /** @param {{topic: string, partition: number}} of */
   const key = ({ topic, partition }) => `${topic}-${partition}`;
   const wanted = new Set(group.partitions.map(key));
   const { transactions } = await api.transactions();
-  const long = transactions.filter(({ age_ms }) => Number(age_ms) > STUCK_AFTER_MS);
+  const long = transactions.filter(({ age_ms }) => Number(age_ms) > LONG_TRANSACTION_MS);
   const oldest = long.sort((a, b) => Number(b.age_ms) - Number(a.age_ms)).slice(0, TRANSACTIONS_CHECKED);
   const described = await Promise.all(oldest.map(({ transactional_id }) => api.transaction(transactional_id)));
   return described.find(({ partitions }) => partitions.some((of) => wanted.has(key(of))))?.transaction;
@@ -130,12 +111,27 @@ function openTransaction({ transactional_id, age_ms }) {
     ["Readers of committed records wait for ", link("transactions", transactional_id), "."]);
 }
 
+/** @param {Api.GroupPartition[]} crashing */
+function crashLoop(crashing) {
+  if (!crashing.length) return undefined;
+  const [{ topic, partition, stall }] = crashing;
+  return callout("bad", `Consumers restart without progress in ${counted(crashing.length, "partition")}`, [
+    `In ${topic}-${partition}, the offset has not moved for ${duration(stall?.duration_ms)}, through ` +
+      `${counted(stall?.restarts, "restart")}. They probably fail on `,
+    nextRecord(crashing[0], "the next record"),
+    ", or one soon after it.",
+  ]);
+}
+
 /** @param {Api.GroupPartition[]} stuck */
 function noProgress(stuck) {
   if (!stuck.length) return undefined;
-  const next = nextRecord(stuck[0], "the next record");
-  return callout("warn", `No progress in ${counted(stuck.length, "partition")}`,
-    ["Their consumers are connected, but commit nothing new. They may hang, or fail on ", next, "."]);
+  return callout("warn", `No progress in ${counted(stuck.length, "partition")}`, [
+    `Their consumers are connected, but have committed nothing new for ${duration(stuck[0].stall?.duration_ms)}. ` +
+      "They may hang, or fail on ",
+    nextRecord(stuck[0], "the next record"),
+    ".",
+  ]);
 }
 
 /** @param {Api.GetMetricHistoryResponse} history */

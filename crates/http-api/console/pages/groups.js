@@ -2,10 +2,12 @@
 
 import * as api from "../api.js";
 import { action } from "../change.js";
-import { chart, charts, trend, valuesIn } from "../chart.js";
+import { chart, charts, sampled, trend, valuesIn } from "../chart.js";
 import { div, h } from "../dom.js";
 import { ago, compact, count, sum, word } from "../format.js";
-import { badge, card, figures, filter, firstSteps, gaps, heading, link, pager, table } from "../widgets.js";
+import {
+  badge, card, figures, filter, firstSteps, gaps, heading, link, pager, table, unlessUnknown,
+} from "../widgets.js";
 import { deleteGroup, resetOffsets } from "./group_changes.js";
 import { diagnose, nameOf, nextRecord } from "./group_diagnosis.js";
 
@@ -17,11 +19,11 @@ export async function groupsPage() {
     "highwater consume first --group readers");
   const groups = table(listed.groups, [
     ["Group", ({ group }) => link("groups", group)],
-    ["State", stateOf],
+    ["State", (group) => stateOf(group, [group])],
     ["Protocol", ({ protocol }) => word(protocol)],
     ["Members", ({ members }) => count(members), "number"],
-    ["Lag", ({ group }) => trend(valuesIn(history, "METRIC_LAG", group), compact), "number"],
-  ], none);
+    ["Lag", ({ group }) => trend(valuesIn(history, "METRIC_LAG", group), sampled(history, compact)), "number"],
+  ], unlessUnknown(listed, none));
   return [heading("Groups", filter()), gaps(listed, history), card("", groups, pager(listed.next_page_token))];
 }
 
@@ -35,14 +37,14 @@ export async function groupPage({ name }) {
   const partitions = group.partitions.filter(({ topic }) => topic);
   const lags = partitions.map(({ lag }) => lag);
   // A reset also needs the right to read the topic.
-  const mayReset = may.has("SetOffsets") && may.has("Consume");
+  const topics = may.has("SetOffsets") ? await api.topicsAllowing(partitions.map(({ topic }) => topic), "Consume") : [];
   return [
     heading(name,
-      mayReset && partitions.length > 0 && action("Reset offsets", () => resetOffsets(group)),
+      topics.length > 0 && action("Reset offsets", () => resetOffsets(name, topics)),
       may.has("DeleteGroup") && action("Delete", () => deleteGroup(group), "danger")),
     div("stack", await diagnose(group, history), gaps(history)),
     figures({
-      State: stateOf(group),
+      State: stateOf(group, partitions),
       Lag: lags.every(Boolean) ? count(sum(lags)) : "unknown",
       Members: group.members.length,
       Coordinator: `node ${group.coordinator_node_id}`,
@@ -59,7 +61,7 @@ function partitionCard(partitions, members) {
   return card("Partitions", table(partitions, [
     ["Topic", ({ topic }) => link("topics", topic)],
     ["Partition", ({ partition }) => partition],
-    ["Read by", ({ member_id }) => clients.get(member_id) ?? "nobody"],
+    ["Read by", (partition) => [clients.get(partition.member_id) ?? "nobody", " ", stallBadge([partition])]],
     ["Committed", (partition) => nextRecord(partition, count(partition.committed_offset)), "number"],
     ["End", ({ high_watermark }) => count(high_watermark), "number"],
     ["Lag", ({ lag }) => h("b", {}, count(lag)), "number"],
@@ -77,8 +79,16 @@ function memberCard(members) {
   ]));
 }
 
-/** @param {{state: Api.GroupState}} group */
-function stateOf({ state }) {
+/** @param {{stall?: Api.GroupStall}[]} parts - A group, or its partitions. */
+function stallBadge(parts) {
+  if (parts.some(({ stall }) => stall?.is_crash_loop)) return badge("bad", "crashing");
+  return parts.some(({ stall }) => stall) && badge("bad", "stuck");
+}
+
+/** @param {{state: Api.GroupState}} group @param {{stall?: Api.GroupStall}[]} parts */
+function stateOf({ state }, parts) {
+  const stall = stallBadge(parts);
+  if (stall) return stall;
   if (state === "GROUP_STATE_EMPTY") return badge("plain", "empty");
   return state === "GROUP_STATE_STABLE" ? badge("good", "stable") : badge("warn", "rebalancing");
 }

@@ -1,10 +1,10 @@
 // Is the cluster healthy, and if not, what is to be done?
 
 import * as api from "../api.js";
-import { chart, charts, valuesIn } from "../chart.js";
+import { chart, charts, sampled, valuesIn } from "../chart.js";
 import { div, h, span } from "../dom.js";
 import { ago, bytes, compact, count, counted, duration, word } from "../format.js";
-import { badge, callout, card, gaps, heading, link, table } from "../widgets.js";
+import { badge, callout, card, gaps, heading, link, table, unlessUnknown } from "../widgets.js";
 import { noTopics } from "./topics.js";
 import { TRAFFIC, trafficCharts } from "./topic.js";
 
@@ -30,7 +30,7 @@ export async function overviewPage({ may }) {
       health.problems.map(({ message, next }) => callout("bad", message, withCommands(next))),
       health.notices.map(({ message, next }) => callout("warn", message, withCommands(next))),
       status.balancing?.activities.map((activity) => callout("plain", "Balancer", withCommands(activity))),
-      gaps(history)),
+      gaps(history, lags)),
     !status.topics && card("", div("empty", noTopics())),
     clusterCharts(history),
     nodeCard(status),
@@ -43,7 +43,8 @@ export async function overviewPage({ may }) {
 async function limitedOverview() {
   const lags = await api.lags([]);
   const advice = "The health of the cluster and its nodes need the right to describe the cluster.";
-  return [heading("Overview"), callout("plain", "You see your own topics, groups and queues", advice), lagCard(lags)];
+  const scope = callout("plain", "You see your own topics, groups and queues", advice);
+  return [heading("Overview"), scope, gaps(lags), lagCard(lags)];
 }
 
 /** @param {Api.GetClusterStatusResponse} status */
@@ -113,10 +114,11 @@ function moveCard(moves) {
 }
 
 /** @param {Api.ListLagsResponse} listed */
-function lagCard({ lags }) {
-  return lags.length > 0 && card("Highest lags", table(lags.slice(0, LAGS_SHOWN), [
+function lagCard(listed) {
+  const { lags, errors } = listed;
+  return lags.length + errors.length > 0 && card("Highest lags", table(lags.slice(0, LAGS_SHOWN), [
     ["Group", ({ group }) => link("groups", group)],
     ["Topic", ({ topic }) => link("topics", topic)],
-    ["Lag", ({ lag }) => count(lag), "number"],
-  ]));
+    ["Lag", ({ lag }) => sampled(listed, count)(Number(lag)), "number"],
+  ], unlessUnknown(listed, "None.")));
 }

@@ -10,7 +10,11 @@ import { href } from "../location.js";
 import {
   badge, callout, card, figures, filter, firstSteps, gaps, heading, link, omitted, pager, table, tabs,
 } from "../widgets.js";
+import { zoneName } from "../zone.js";
 import { createQueue, deleteQueue, purgeQueue, putMessage, redrive } from "./queue_changes.js";
+
+/** A queue with such a name has the rights of the topic of that name. */
+const TOPIC_NAME = /^[\w.-]{1,249}$/;
 
 /** @type {import("../main.js").Page} */
 export async function queuesPage({ may }) {
@@ -77,26 +81,32 @@ export async function queuePage({ name, tab, query, may: mayAnywhere }) {
   const may = await api.rights({ topic: queue.topic });
   /** Only its own connection may read, purge or delete an exclusive queue. @param {string} right */
   const mayUse = (right) => may.has(right) && !queue.is_exclusive;
-  // Moving dead letters back also writes to the queues in which they failed.
-  const mayRedrive = mayUse("Consume") && mayAnywhere.has("Produce");
-  const hasLetters = described.dead_letters.some((letter) => letter.queue === name);
+  const origins = described.dead_letters.filter((letter) => letter.queue === name).map((letter) => letter.from_queue);
+  const mayRedrive = origins.length > 0 && mayUse("Consume") && mayAnywhere.has("Produce") && (await mayPut(origins));
   const isBlocked = Number(queue.blocked) > 0;
   return [
     heading(name,
       may.has("Produce") && action("Put a message", () => putMessage(name), "primary"),
-      mayRedrive && hasLetters && action("Move dead letters back", () => redrive(queue)),
+      mayRedrive && action("Move dead letters back", () => redrive(queue)),
       mayUse("DeleteRecords") && action("Purge", () => purgeQueue(queue), "danger"),
       mayUse("DeleteTopic") && action("Delete", () => deleteQueue(queue), "danger")),
     tabs({ "": "Summary", messages: mayUse("Consume") && "Messages" }),
     queue.error && callout("bad", queue.error.message),
     isBlocked && callout("warn", `Up to ${count(queue.blocked)} more messages wait behind an open transaction`),
     missing && callout("warn", "Consumers, held messages and dead letters cannot be listed now", missing),
-    tab === "messages" ? await messagesTab(name, query.from) : await summaryTab(described),
+    tab === "messages" ? await messagesTab(name, query.from) : await summaryTab(described, missing),
   ];
 }
 
-/** @param {api.DescribedQueue} described */
-async function summaryTab(described) {
+/** Moving dead letters back writes to the queues in which they failed. @param {string[]} queues */
+async function mayPut(queues) {
+  const topics = queues.filter((name) => TOPIC_NAME.test(name));
+  const allowed = await api.topicsAllowing(topics, "Produce");
+  return topics.every((topic) => allowed.includes(topic));
+}
+
+/** @param {api.DescribedQueue} described @param {string} missing - Why it has no details. */
+async function summaryTab(described, missing) {
   const { queue, returned, dead_letters } = described;
   const [history, bindings] = await Promise.all([
     api.history(["METRIC_WAITING_MESSAGES", "METRIC_HELD_MESSAGES", "METRIC_OLDEST_MESSAGE_MS"], [queue.name]),
@@ -114,7 +124,7 @@ async function summaryTab(described) {
       chart("Length", history, compact, { waiting: "METRIC_WAITING_MESSAGES", held: "METRIC_HELD_MESSAGES" }),
       chart("Age", history, duration, { "oldest waiting message": "METRIC_OLDEST_MESSAGE_MS" })),
     dead_letters.length > 0 && deadLetterCard(described),
-    div("pair", consumerCard(described), heldCard(described)),
+    div("pair", consumerCard(described), heldCard(described, missing || queue.error ? "Unknown." : "None.")),
     returned.length > 0 && returnedCard(described),
     div("pair", bindingCard(bindings), settingsCard(queue)),
   ];
@@ -140,13 +150,13 @@ function consumerCard({ queue, consumers }) {
   ], mayHaveUnlisted ? "Unknown." : "Nobody consumes this queue."));
 }
 
-/** @param {api.DescribedQueue} described */
-function heldCard({ queue, held }) {
+/** @param {api.DescribedQueue} described @param {string} ifEmpty */
+function heldCard({ queue, held }, ifEmpty) {
   return card("Held messages", table(held, [
     ["Message", ({ offset }) => messageLink(queue.name, offset)],
     ["Held by", ({ client }) => client],
     ["Taken", ({ since_ms }) => ago(since_ms), "number"],
-  ]));
+  ], ifEmpty));
 }
 
 /** @param {api.DescribedQueue} described */
@@ -190,17 +200,24 @@ async function messagesTab(name, from) {
   const order = "The oldest come first. Looking at them does not take them.";
   return card("",
     div("bar status", isGone ? `Message ${from} has left the queue.` : order),
-    entryTitles("Message", "Time (UTC)", "Failure", "Body"),
+    entryTitles("Message", `Time (${zoneName()})`, "Routing key", "Body"),
     page.messages.map(messageEntry),
     pager(page.next_offset, "from"));
 }
 
 /** @param {Api.BrowseQueueResponse["messages"][number]} message */
-function messageEntry({ offset, timestamp_ms, body, headers, dead_letter: letter }) {
+function messageEntry(message) {
+  const { offset, timestamp_ms, body, exchange, routing_key, dead_letter: letter } = message;
   const shown = content({ base64: body });
   const failure = letter && `Failed in ${letter.from_queue} ${ago(letter.removed_ms)}: ${letter.reason}`;
-  return entry(offset, timestamp_ms, [span("", letter && badge("bad", letter.reason)), summary(shown)], () => [
+  const cells = [
+    summary(content({ text: routing_key })),
+    span("", letter && [badge("bad", letter.reason), " "], summary(shown)),
+  ];
+  const headers = [...message.headers, ...message.amqp_headers];
+  return entry(offset, timestamp_ms, cells, () => [
     failure && callout("bad", failure, letter.error),
+    figures({ Exchange: exchange || "the default exchange", "Routing key": h("code", {}, routing_key) }, "facts"),
     whole("Body", shown),
     headerList(headers.map(({ key, value }) => ({ key, value: content({ base64: value }) }))),
   ]);

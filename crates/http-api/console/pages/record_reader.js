@@ -4,7 +4,7 @@
 import * as api from "../api.js";
 
 /** A reader stops after this many records, until the user asks for more. */
-export const PAGE_RECORDS = 100;
+const PAGE_RECORDS = 100;
 /** Beyond these, the records that were read first are dropped. */
 const KEPT_RECORDS_MAX = 2000;
 const KEPT_CHARACTERS_MAX = 32 << 20;
@@ -45,13 +45,15 @@ export class RecordReader {
     this.running = new AbortController();
     const { signal } = this.running;
     const isLive = this.mode === "live";
-    let wanted = { newest: KEPT_RECORDS_MAX, forward: PAGE_RECORDS, live: Infinity }[this.mode];
+    let wanted = isLive ? Infinity : PAGE_RECORDS;
     while (!signal.aborted) {
       this.changed();
       try {
         // The first request does not wait, so that a cursor marks the start at once.
         const wait_ms = isLive && this.#cursor ? LIVE_WAIT_MS : 0;
-        const query = { ...this.query, cursor: this.#cursor, limit: Math.min(wanted, LIVE_RECORDS_MAX), wait_ms };
+        // The cursor names the partitions, and both together might not fit into the head of a request.
+        const position = this.#cursor ? { cursor: this.#cursor, partitions: undefined } : {};
+        const query = { ...this.query, ...position, limit: Math.min(wanted, LIVE_RECORDS_MAX), wait_ms };
         const page = await api.records(this.topic, query, signal);
         if (signal.aborted) return;
         this.#add(page);

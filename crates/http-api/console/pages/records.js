@@ -3,18 +3,26 @@
 import { content, entry, entryTitles, headerList, summary, whole } from "../content.js";
 import { div, h, span, update, valuesOf } from "../dom.js";
 import { csv, download, jsonLines } from "../export.js";
-import { command, count, counted, parseTime } from "../format.js";
-import { go, href, withQuery } from "../location.js";
+import { command, count, counted } from "../format.js";
+import { go, href } from "../location.js";
 import { badge, button, callout, card, choice, copy, field, firstSteps, form } from "../widgets.js";
-import { PAGE_RECORDS, RecordReader } from "./record_reader.js";
+import { withZone, zoneName } from "../zone.js";
+import { RecordReader } from "./record_reader.js";
 
 /** @import { Place } from "../location.js" */
 /** @import { Mode } from "./record_reader.js" */
+/** @typedef {(record: Api.HttpRecord) => (Node | false)[]} Actions - Returns the buttons for a record. */
 
 /** The limit of the API for one reader. */
 const PARTITIONS_MAX = 1000;
 /** By the parameter of the API. @type {[string, string][]} */
-const SEARCHES = [["contains", "Text"], ["regex", "Regular expression"], ["field", "JSON path=value"]];
+const SEARCHES = [
+  ["search", "Text or JSON field"],
+  ["contains", "Exact text"],
+  ["key", "Exact key"],
+  ["field", "JSON field"],
+  ["regex", "Regular expression"],
+];
 
 /** @param {string} topic */
 export const noRecords = (topic) => div("empty",
@@ -23,67 +31,76 @@ export const noRecords = (topic) => div("empty",
 /** @param {Api.PartitionDescription[]} partitions */
 export const isUnwritten = (partitions) => partitions.every(({ offsets }) => offsets?.high_watermark === "0");
 
-/** @param {Api.TopicDescription} topic @param {Place["query"]} query @param {AbortSignal} left */
-export function recordsTab({ name, partitions: all }, query, left) {
+/**
+ * A leader that has lost its majority still reports its offsets.
+ * @param {Api.PartitionDescription} partition
+ */
+export function isAvailable({ error, replicas }) {
+  // While replicas move, the new ones do not vote yet. As many are joining as are leaving.
+  const voters = replicas.length - replicas.filter(({ is_leaving }) => is_leaving).length;
+  return !error && replicas.filter(({ is_reachable }) => is_reachable).length > voters / 2;
+}
+
+/**
+ * @param {Api.TopicDescription} topic @param {Place["query"]} query @param {AbortSignal} left
+ * @param {Actions} actions
+ */
+export function recordsTab({ name, partitions: all }, query, left, actions) {
   const { partitions, leftOut } = selectPartitions(all, query.partitions);
   const mode = modeOf(query);
-  const from = startOf(query.from?.trim() ?? "", mode, (partitions?.split(",") ?? all).length);
+  const start = mode === "newest" ? { newest_first: true } : { from: query.from || "latest" };
   const [by] = SEARCHES.find(([parameter]) => parameter === query.by) ?? SEARCHES[0];
   const expectsNone = mode === "newest" && isUnwritten(all);
   const status = div("");
-  const list = recordList(name);
+  const list = recordList(name, actions);
   const end = div("");
-  const reader = new RecordReader(name, { partitions, from, [by]: query.search }, mode, (reader) => {
+  const reader = new RecordReader(name, { partitions, ...start, [by]: query.search }, mode, (reader) => {
     const { records, problem } = reader;
-    list.show(mode === "forward" ? records : newestFirst(records));
+    list.show(mode === "live" ? newestFirst(records) : records);
     update(status, statusBar(reader, query), problem && callout("bad", problem), heldBackNotice(reader));
-    update(end, expectsNone && !records.length ? noRecords(name) : ending(reader));
+    update(end, expectsNone && !records.length && !problem ? noRecords(name) : ending(reader, query, leftOut));
   });
   left.addEventListener("abort", () => reader.stop());
   if (!left.aborted) reader.start();
   return [
     searchForm(name, query),
     leftOut > 0 && callout("warn", `This leaves out ${counted(leftOut, "partition")}`,
-      `It reads the first ${count(PARTITIONS_MAX)} that have a leader, unless you name others.`),
-    card("", status, entryTitles("Partition : offset", "Time (UTC)", "Key", "Value"), list.element, end),
+      `It reads the first ${count(PARTITIONS_MAX)} that are available, unless you name others.`),
+    card("", status, entryTitles("Partition : offset", `Time (${zoneName()})`, "Key", "Value"), list.element, end),
   ];
 }
 
 /**
- * Unless the user names partitions, leaves out those without a leader and those beyond the limit.
+ * Unless the user names partitions, leaves out the unavailable ones and those beyond the limit.
  * @param {Api.PartitionDescription[]} all @param {string | undefined} named
  */
 function selectPartitions(all, named) {
-  const readable = all.filter(({ offsets }) => offsets).slice(0, PARTITIONS_MAX).map(({ partition }) => partition);
+  const readable = all.filter(isAvailable).slice(0, PARTITIONS_MAX).map(({ partition }) => partition);
   const leftOut = named || !readable.length ? 0 : all.length - readable.length;
   return { partitions: leftOut ? readable.join() : named?.replaceAll(" ", ""), leftOut };
 }
 
 /** @param {Place["query"]} query @returns {Mode} */
-function modeOf({ live, from, search }) {
+function modeOf({ live, from }) {
   if (live) return "live";
-  return from || search ? "forward" : "newest";
-}
-
-/** Returns the API's parameter `from`. @param {string} typed @param {Mode} mode @param {number} partitionCount */
-function startOf(typed, mode, partitionCount) {
-  if (typed) return parseTime(typed) ?? typed;
-  const perPartition = Math.ceil(PAGE_RECORDS / partitionCount);
-  return { live: "latest", forward: "earliest", newest: `-${perPartition}` }[mode];
+  return from ? "forward" : "newest";
 }
 
 /** Of records with the same time, the one that was read last comes first. @param {Api.HttpRecord[]} records */
 const newestFirst = (records) => records.toSorted((a, b) => Number(a.timestamp_ms) - Number(b.timestamp_ms)).reverse();
 
-/** Never moves a row that stays, so that it keeps the focus and a selection. @param {string} topic */
-function recordList(topic) {
+/**
+ * Never moves a row that stays, so that it keeps the focus and a selection.
+ * @param {string} topic @param {Actions} actions
+ */
+function recordList(topic, actions) {
   const element = div("");
   /** @type {Map<Api.HttpRecord, HTMLElement>} */
   let rows = new Map();
   /** @param {Api.HttpRecord[]} records */
   function show(records) {
     const earlier = rows;
-    rows = new Map(records.map((record) => [record, earlier.get(record) ?? row(topic, record)]));
+    rows = new Map(records.map((record) => [record, earlier.get(record) ?? row(topic, record, actions)]));
     for (const [record, old] of earlier) {
       if (!rows.has(record)) old.remove();
     }
@@ -97,12 +114,17 @@ function recordList(topic) {
 /** @param {string} topic @param {Place["query"]} query */
 function searchForm(topic, { search, by, from, partitions }) {
   /** @param {Record<string, string>} values */
-  const open = (values) => go(href(["topics", topic, "records"], { ...values, by: values.search && values.by }));
+  const open = (values) =>
+    go(href(["topics", topic, "records"], { ...values, by: values.search && values.by, from: withZone(values.from) }));
   /** @type {HTMLFormElement} */
   const element = form("search", open,
-    field("Search keys, values and headers", "search", { type: "search", value: search }),
+    field("Search keys, values and headers", "search", {
+      type: "search",
+      value: search,
+      placeholder: "any text, or $.customer.id = 42",
+    }),
     choice("As", "by", SEARCHES, by),
-    field("From an offset or a time", "from", { value: from, placeholder: "0, -1h, 2026-05-01 12:00" }),
+    field("Forward from an offset or a time", "from", { value: from, placeholder: "0, -1h, 2026-05-01 12:00" }),
     field("Partitions", "partitions", {
       value: partitions,
       placeholder: "all",
@@ -118,10 +140,10 @@ function searchForm(topic, { search, by, from, partitions }) {
 function statusBar(reader, { search }) {
   const { topic, records, scanned, remaining, dropped, mode } = reader;
   const facts = [
-    counted(records.length, "record") + (mode === "newest" ? ", the newest of each partition" : ""),
-    dropped > 0 && `${count(dropped)} earlier ones no longer shown`,
+    counted(records.length, "record") + (mode === "newest" ? ", the newest first" : ""),
+    dropped > 0 && `${count(dropped)} more no longer shown`,
     search && `${count(scanned)} searched`,
-    remaining > 0 && `up to ${count(remaining)} to go`,
+    remaining > 0 && `up to ${count(remaining)} ${mode === "newest" && !search ? "older ones" : "to go"}`,
   ];
   const progress = { value: scanned, max: scanned + remaining || 1, "aria-label": "Searched" };
   return div("bar status",
@@ -158,24 +180,27 @@ function heldBackNotice({ heldBack }) {
   ]);
 }
 
-/** Returns what stands below the records, or in their place. @param {RecordReader} reader */
-function ending(reader) {
-  const { records, running, mode, isAtEnd, heldBack } = reader;
+/**
+ * Returns what stands below the records, or in their place.
+ * @param {RecordReader} reader @param {Place["query"]} query @param {number} leftOut - Partitions that are not read.
+ */
+function ending(reader, { search }, leftOut) {
+  const { records, running, mode, isAtEnd, heldBack, problem } = reader;
   if (records.length) {
-    const hasMore = mode === "forward" && !running && !isAtEnd;
-    return hasMore && h("footer", {}, button("More records", () => reader.start()));
+    const hasMore = mode !== "live" && !running && !isAtEnd;
+    const more = mode === "newest" ? "Older records" : "More records";
+    return hasMore && h("footer", {}, button(more, () => reader.start()));
   }
+  if (problem) return div("empty", "Unknown, because the records could not be read.");
   if (!isAtEnd) return div("empty", running ? "Reading…" : "Nothing so far.");
   if (mode === "live") return div("empty", "New records will appear here.");
-  if (mode === "forward") {
-    return div("empty", heldBack ? "Nothing found before the open transaction." : "No record matches.");
-  }
-  const fromStart = h("a", { href: withQuery({ from: 0 }) }, "Read from the start");
-  return div("empty", "The last offsets have no committed record. ", fromStart);
+  if (leftOut) return div("empty", "Nothing found in the partitions that were read.");
+  if (search) return div("empty", heldBack ? "Nothing found before the open transaction." : "No record matches.");
+  return div("empty", `There is no committed record${mode === "forward" ? " from there on" : ""}.`);
 }
 
-/** @param {string} topic @param {Api.HttpRecord} record */
-function row(topic, record) {
+/** @param {string} topic @param {Api.HttpRecord} record @param {Actions} actions */
+function row(topic, record, actions) {
   const { partition, offset, timestamp_ms, headers } = record;
   const key = content({ text: record.key, base64: record.key_base64 });
   const value = valueOf(record);
@@ -184,7 +209,7 @@ function row(topic, record) {
     whole("Value", value),
     whole("Key", key),
     headerList(headers.map((header) => ({ key: header.key, value: valueOf(header) }))),
-    h("a", { href: fromHere }, "Read on from this record"),
+    div("bar", h("a", { href: fromHere }, "Read on from this record"), actions(record)),
   ]);
 }
 

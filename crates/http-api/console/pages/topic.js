@@ -2,12 +2,13 @@
 
 import * as api from "../api.js";
 import { action } from "../change.js";
-import { chart, charts } from "../chart.js";
+import { chart, charts, sampled } from "../chart.js";
 import { h, span } from "../dom.js";
 import { bytes, command, count, duration, rate, sum, word } from "../format.js";
-import { badge, card, figures, gaps, heading, link, omitted, table, tabs } from "../widgets.js";
-import { isUnwritten, noRecords, recordsTab } from "./records.js";
-import { addPartitions, changeSetting, deleteTopic, writeRecord } from "./topic_changes.js";
+import { badge, card, figures, gaps, heading, link, omitted, table, tabs, unlessUnknown } from "../widgets.js";
+import { recordActions, writeRecord } from "./record_changes.js";
+import { isAvailable, isUnwritten, noRecords, recordsTab } from "./records.js";
+import { addPartitions, changeSetting, deleteTopic } from "./topic_changes.js";
 
 /** @type {Api.Metric[]} */
 export const TRAFFIC = [
@@ -15,7 +16,7 @@ export const TRAFFIC = [
 ];
 
 /** @type {import("../main.js").Page} */
-export async function topicPage({ name, tab, query, left }) {
+export async function topicPage({ name, tab, query, left, may: mayAnywhere }) {
   const [topic, may] = await Promise.all([api.topic(name), api.rights({ topic: name })]);
   const head = [
     heading(name,
@@ -24,7 +25,9 @@ export async function topicPage({ name, tab, query, left }) {
       may.has("DeleteTopic") && action("Delete", () => deleteTopic(topic, sizeOf(topic.partitions)), "danger")),
     tabs({ "": "Summary", records: may.has("Consume") && "Records", settings: "Settings" }),
   ];
-  if (tab === "records") return [head, recordsTab(topic, query, left)];
+  if (tab === "records") {
+    return [head, recordsTab(topic, query, left, (record) => recordActions(topic, record, may, mayAnywhere))];
+  }
   return [head, tab === "settings" ? settings(topic, may) : await summary(topic)];
 }
 
@@ -36,7 +39,7 @@ export function sizeOf(partitions) {
 
 /** @param {Api.PartitionDescription[]} partitions */
 export function replicationState(partitions) {
-  if (!partitions.length || partitions.some(({ error }) => error)) return badge("bad", "unavailable");
+  if (!partitions.length || !partitions.every(isAvailable)) return badge("bad", "unavailable");
   const replicas = partitions.flatMap((partition) => partition.replicas).filter(({ is_leaving }) => !is_leaving);
   if (replicas.some(({ quarantine_reason }) => quarantine_reason)) return badge("bad", "damaged");
   return replicas.every(({ is_in_sync }) => is_in_sync) ? badge("good", "in sync") : badge("warn", "under-replicated");
@@ -62,7 +65,7 @@ async function summary({ name, partitions, replication_factor }) {
       Partitions: count(partitions.length),
       Replicas: replication_factor,
     }),
-    gaps(history),
+    gaps(history, lags),
     isUnwritten(partitions) ? card("", noRecords(name)) : charts(...trafficCharts(history)),
     readerCard(name, lags),
     partitionCard(partitions),
@@ -70,12 +73,13 @@ async function summary({ name, partitions, replication_factor }) {
 }
 
 /** @param {string} topic @param {Api.ListLagsResponse} listed */
-function readerCard(topic, { lags, total }) {
+function readerCard(topic, listed) {
+  const { lags, total } = listed;
   const start = command("consume", [topic], { group: "readers" });
   const groups = table(lags, [
     ["Group", ({ group }) => link("groups", group)],
-    ["Lag", ({ lag }) => count(lag), "number"],
-  ], span("", "None that you may see. Start one with ", h("code", {}, start)));
+    ["Lag", ({ lag }) => sampled(listed, count)(Number(lag)), "number"],
+  ], unlessUnknown(listed, span("", "None that you may see. Start one with ", h("code", {}, start))));
   return card("Groups that read it", groups, omitted(lags, total));
 }
 
@@ -83,12 +87,17 @@ function readerCard(topic, { lags, total }) {
 function partitionCard(partitions) {
   return card("Partitions", table(partitions, [
     ["Partition", ({ partition }) => partition],
-    ["Replicas", ({ replicas, error }) => span("list", replicas.map(replica), error?.message)],
+    ["Replicas", (partition) => span("list", partition.replicas.map(replica), problemOf(partition))],
     ["First offset", ({ offsets }) => count(offsets?.log_start_offset), "number"],
     ["Next offset", ({ offsets }) => count(offsets?.high_watermark), "number"],
     ["Held back", ({ offsets }) => count(offsets?.held_back), "number"],
     ["Size", ({ offsets }) => bytes(offsets?.size_bytes), "number"],
   ]));
+}
+
+/** @param {Api.PartitionDescription} partition */
+function problemOf(partition) {
+  return !isAvailable(partition) && (partition.error?.message ?? "without a majority, it takes no records");
 }
 
 /** @param {Api.ReplicaDescription} described */

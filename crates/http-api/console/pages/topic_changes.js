@@ -2,7 +2,7 @@
 
 import { send } from "../api.js";
 import { lines, pairs } from "../change.js";
-import { bytes, command, counted, quoted, withoutUnit } from "../format.js";
+import { bytes, command, counted, withoutUnit } from "../format.js";
 import { href } from "../location.js";
 import { field } from "../widgets.js";
 
@@ -81,25 +81,3 @@ export function changeSetting({ name, topic_id }, { name: key, value }) {
     },
   };
 }
-
-/** @param {string} topic @returns {Change} */
-export const writeRecord = (topic) => ({
-  title: "Write record",
-  effect: `All consumers of ${topic} will get it.`,
-  fields: [
-    field("Key", "key", { placeholder: "none" }),
-    field("Value", "value", { rows: 5 }),
-    field("Headers, one on each line", "headers", { rows: 2, placeholder: "name=value" }),
-    field("Partition", "partition", { type: "number", min: 0, placeholder: "by the key" }),
-  ],
-  command({ key, value, headers, partition }) {
-    const produce = command("produce", [topic], { format: "raw", key, header: lines(headers), partition });
-    return `printf %s ${quoted(value)} | ${produce}`;
-  },
-  async run({ key, value, headers, partition }) {
-    const record = { key: key || undefined, value, headers: pairs(headers), partition: partition || undefined };
-    /** @type {Api.WriteRecordsResponse} */
-    const { records: [written] } = await send("POST", ["topics", topic, "records"], { records: [record] });
-    return `Written to partition ${written.partition} at offset ${written.offset}.`;
-  },
-});

@@ -2,7 +2,7 @@
 
 import * as api from "../api.js";
 import { action } from "../change.js";
-import { trend, valuesIn } from "../chart.js";
+import { sampled, trend, valuesIn } from "../chart.js";
 import { span } from "../dom.js";
 import { ago, bytes, count, duration, rate } from "../format.js";
 import { card, filter, firstSteps, gaps, heading, link, pager, table } from "../widgets.js";
@@ -17,16 +17,20 @@ export const noTopics = () => firstSteps("No topics yet", "Create one, and write
   "highwater topic create first", "echo 'hello, log' | highwater produce first");
 
 /** @type {import("../main.js").Page} */
-export async function topicsPage({ may }) {
+export async function topicsPage({ may, query: { contains = "" } }) {
   const listed = await api.topics();
   const topics = fittingOnPage(listed.topics);
   const names = topics.map(({ name }) => name);
-  const [described, history, { lags }, deleted] = await Promise.all([
+  const [described, history, lags, allDeleted] = await Promise.all([
     names.length ? api.describeTopics(names) : undefined,
     api.history(["METRIC_PRODUCED_RECORDS", "METRIC_CONSUMED_RECORDS"], names),
     api.lags(names),
     api.deletedTopics(),
   ]);
+  const deleted = allDeleted.topics.filter(({ name }) => name.toLowerCase().includes(contains.toLowerCase()));
+  const deletedNames = deleted.map(({ name }) => name);
+  const restorable = may.has("DeleteTopic") ? await api.topicsAllowing(deletedNames, "DeleteTopic", "CreateTopic") : [];
+  const sampledRate = sampled(history, rate);
   const rows = topics.map((topic, index) => ({ ...topic, parts: described?.results[index].topic?.partitions ?? [] }));
   const list = table(rows, [
     ["Topic", ({ name }) => link("topics", name)],
@@ -34,16 +38,16 @@ export async function topicsPage({ may }) {
     ["Partitions", (topic) => count(topic.partitions), "number"],
     ["Replicas", ({ replication_factor }) => replication_factor, "number"],
     ["Size", ({ parts }) => bytes(sizeOf(parts)), "number"],
-    ["Written", ({ name }) => trend(valuesIn(history, "METRIC_PRODUCED_RECORDS", name), rate), "number"],
-    ["Read", ({ name }) => trend(valuesIn(history, "METRIC_CONSUMED_RECORDS", name), rate), "number"],
-    ["Groups and their lag", ({ name }) => readers(lags.filter(({ topic }) => topic === name))],
+    ["Written", ({ name }) => trend(valuesIn(history, "METRIC_PRODUCED_RECORDS", name), sampledRate), "number"],
+    ["Read", ({ name }) => trend(valuesIn(history, "METRIC_CONSUMED_RECORDS", name), sampledRate), "number"],
+    ["Groups and their lag", ({ name }) => readers(lags, name)],
   ], noTopics());
   const endsEarly = topics.length < listed.topics.length;
   return [
     heading("Topics", filter(), may.has("CreateTopic") && action("Create topic", createTopic, "primary")),
-    gaps(history),
+    gaps(history, lags),
     card("", list, pager(endsEarly ? names.at(-1) : listed.next_page_token)),
-    deleted.topics.length > 0 && deletedCard(deleted.topics, may),
+    deleted.length > 0 && deletedCard(deleted, new Set(restorable)),
   ];
 }
 
@@ -56,20 +60,23 @@ function fittingOnPage(topics) {
   });
 }
 
-/** @param {Api.DeletedTopic[]} topics @param {Set<string>} may */
-function deletedCard(topics, may) {
-  const mayRestore = may.has("DeleteTopic") && may.has("CreateTopic");
+/** @param {Api.DeletedTopic[]} topics @param {Set<string>} restorable */
+function deletedCard(topics, restorable) {
   return card("Deleted topics", table(topics, [
     ["Topic", ({ name }) => name],
     ["Deleted", ({ deleted_at_ms }) => ago(deleted_at_ms)],
     ["Erased in", ({ kept_until_ms }) => duration(Number(kept_until_ms) - Date.now())],
-    ["", (topic) => mayRestore && action("Restore", () => undeleteTopic(topic), "small"), "number"],
+    ["", (topic) => restorable.has(topic.name) && action("Restore", () => undeleteTopic(topic), "small"), "number"],
   ]));
 }
 
-/** @param {Api.TopicLag[]} lags */
-function readers(lags) {
+/** @param {Api.ListLagsResponse} listed @param {string} name */
+function readers(listed, name) {
+  const lags = listed.lags.filter(({ topic }) => topic === name);
+  // The node lists only the highest lags.
+  const isIncomplete = listed.errors.length > 0 || listed.total > listed.lags.length;
+  if (!lags.length) return isIncomplete && span("muted", "unknown");
   const shown = lags.slice(0, READERS_SHOWN).map(({ group, lag }) =>
-    span("", link("groups", group), span("muted", ` ${count(lag)}`)));
+    span("", link("groups", group), span("muted", ` ${sampled(listed, count)(Number(lag))}`)));
   return span("list", shown, lags.length > shown.length && span("muted", "and more"));
 }

@@ -3,7 +3,7 @@
 import * as api from "../api.js";
 import { action } from "../change.js";
 import { command, duration, word } from "../format.js";
-import { badge, card, figures, firstSteps, gaps, heading, link, pager, table } from "../widgets.js";
+import { badge, card, figures, firstSteps, gaps, heading, link, pager, table, unlessUnknown } from "../widgets.js";
 
 /** @type {import("../main.js").Page} */
 export async function transactionsPage({ query }) {
@@ -16,13 +16,14 @@ export async function transactionsPage({ query }) {
     ["State", ({ state }) => badge("plain", word(state))],
     ["Open for", ({ age_ms }) => duration(age_ms), "number"],
     ["Timeout", ({ timeout_ms }) => duration(timeout_ms), "number"],
-  ], none);
+  ], unlessUnknown(listed, none));
   return [heading("Transactions"), gaps(listed), card("", transactions, pager(listed.next_page_token))];
 }
 
 /** @type {import("../main.js").Page} */
-export async function transactionPage({ name, may }) {
-  const { transaction, partitions } = await api.transaction(name);
+export async function transactionPage({ name }) {
+  const [described, may] = await Promise.all([api.transaction(name), api.rights({ transactional_id: name })]);
+  const { transaction, partitions } = described;
   const { state, age_ms, timeout_ms, producer_id } = transaction;
   const mayAbort = may.has("Transact") && state === "TRANSACTION_STATE_OPEN";
   return [
