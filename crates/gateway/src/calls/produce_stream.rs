@@ -69,7 +69,7 @@ impl Session {
             on_slow_reader,
             stopping,
             queues: PartitionQueues::default(),
-            upstreams: ProduceUpstreams::new(self.forwarding.clone(), self.origin),
+            upstreams: ProduceUpstreams::new(Arc::clone(&self.broker), self.forwarding.clone(), self.origin),
             events: FuturesUnordered::new(),
             intake: Intake::Open,
         };

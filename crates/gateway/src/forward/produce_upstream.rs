@@ -17,7 +17,7 @@ use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_types::{ErrorCode, limits};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -27,11 +27,15 @@ use tonic::{Request, Status};
 use super::{CallKind, Forwarding, Origin, PooledClient, response_lost, timed_out, unanswered};
 use crate::convert::broker_error::{detail, hint};
 
+/// Interval between two looks at whether a leader that has not accepted the connection is still reachable.
+const REACHABILITY_INTERVAL: Duration = Duration::from_millis(250);
+
 /// Result of a produce request.
 pub(crate) type Outcome = Result<v1::ProduceResponse, v1::ErrorDetail>;
 
 /// Streams that forward one client's requests to the partition leaders.
 pub(crate) struct ProduceUpstreams {
+    broker: Arc<Broker>,
     forwarding: Forwarding,
     origin: Origin,
     open: BTreeMap<String, ProduceUpstream>,
@@ -39,8 +43,8 @@ pub(crate) struct ProduceUpstreams {
 
 impl ProduceUpstreams {
     /// Creates an instance without opening a stream.
-    pub(crate) fn new(forwarding: Forwarding, origin: Origin) -> Self {
-        Self { forwarding, origin, open: BTreeMap::new() }
+    pub(crate) fn new(broker: Arc<Broker>, forwarding: Forwarding, origin: Origin) -> Self {
+        Self { broker, forwarding, origin, open: BTreeMap::new() }
     }
 
     /// Determines where a request can be executed.
@@ -81,7 +85,7 @@ impl ProduceUpstreams {
     fn path(&mut self, leader: &LeaderHint) -> Result<&ProduceUpstream, BrokerError> {
         self.open.retain(|_, path| !path.shared.ended.is_cancelled());
         if !self.open.contains_key(&leader.address) {
-            let path = ProduceUpstream::begin(&self.forwarding, leader)?;
+            let path = ProduceUpstream::begin(&self.broker, &self.forwarding, leader)?;
             self.open.insert(leader.address.clone(), path);
         }
         self.open.get(&leader.address).ok_or_else(super::missing_result)
@@ -120,12 +124,13 @@ struct Sent {
 }
 
 impl ProduceUpstream {
-    fn begin(forwarding: &Forwarding, leader: &LeaderHint) -> Result<Self, BrokerError> {
+    fn begin(broker: &Arc<Broker>, forwarding: &Forwarding, leader: &LeaderHint) -> Result<Self, BrokerError> {
         let caller = forwarding.log(leader)?;
         let (queue, queued) = mpsc::channel(limits::PRODUCE_STREAM_REQUESTS_MAX);
         let shared = Arc::<Shared>::default();
         let requests = forwarding.request(outgoing(Arc::clone(&shared), queued));
-        let driver = tokio::spawn(drive(caller, requests, Arc::clone(&shared), leader.clone()));
+        let driver =
+            tokio::spawn(drive(Arc::clone(broker), caller, requests, Arc::clone(&shared), leader.clone()));
         Ok(Self { queue, shared, _driver: AbortOnDropHandle::new(driver) })
     }
 
@@ -209,6 +214,7 @@ fn outgoing(
 
 /// Reads the leader's responses until the stream ends.
 async fn drive(
+    broker: Arc<Broker>,
     caller: PooledClient<LogServiceClient<Channel>>,
     requests: Request<impl Stream<Item = v1::ProduceStreamRequest> + Send + 'static>,
     shared: Arc<Shared>,
@@ -222,8 +228,27 @@ async fn drive(
         }
         Ok::<(), Status>(())
     };
-    match read.await {
-        Ok(()) => shared.end(&leader, "it ended the stream"),
-        Err(status) => shared.end(&leader, status.message()),
+    tokio::select! {
+        biased;
+        outcome = read => match outcome {
+            Ok(()) => shared.end(&leader, "it ended the stream"),
+            Err(status) => shared.end(&leader, status.message()),
+        },
+        () = until_unreachable_while_unused(&broker, &shared, &leader) => shared.end(&leader, "it does not answer"),
+    }
+}
+
+/// Connecting to a machine without power takes seconds to fail, and several attempts wait for each other. A new leader
+/// is elected much sooner, and the partition's later requests wait behind those of this stream.
+async fn until_unreachable_while_unused(broker: &Broker, shared: &Shared, leader: &LeaderHint) {
+    loop {
+        sleep(REACHABILITY_INTERVAL).await;
+        if shared.sent.lock().next_id > 0 {
+            // The outcome of a request that was sent is worth waiting for.
+            return std::future::pending().await;
+        }
+        if !broker.cluster().is_reachable(leader.node) {
+            return;
+        }
     }
 }
