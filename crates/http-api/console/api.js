@@ -73,9 +73,9 @@ export async function topicsAllowing(topics, ...needed) {
   const names = [...new Set(topics)];
   /** @type {Promise<Api.ClientRights>[]} */
   const asked = [];
-  while (names.length) asked.push(get(["rights"], { topics: names.splice(0, PAGE_SIZE).join() }));
-  const answers = (await Promise.all(asked)).flatMap((answer) => answer.topics);
-  return answers.filter(({ actions }) => needed.every((action) => actions.includes(action))).map(({ topic }) => topic);
+  const topic_actions = needed.join();
+  while (names.length) asked.push(get(["rights"], { topics: names.splice(0, PAGE_SIZE).join(), topic_actions }));
+  return (await Promise.all(asked)).flatMap((answer) => answer.topics);
 }
 
 /** The node reads a time as the command line does. @type {(text: string) => Promise<Api.ParsedTime>} */

@@ -35,10 +35,11 @@ pub(crate) async fn rights(
     caller: &Caller,
     request: v1::GetRightsRequest,
 ) -> Result<v1::ClientRights, Failure> {
-    let v1::GetRightsRequest { topic, group, transactional_id, topics } = request;
-    let actions_on = |topic: &str| -> Vec<String> {
-        caller.rights.allowed_actions(topic, &group, &transactional_id).into_iter().map(str::to_owned).collect()
-    };
-    let topics = topics.into_iter().map(|topic| v1::TopicRights { actions: actions_on(&topic), topic });
-    Ok(v1::ClientRights { actions: actions_on(&topic), topics: topics.collect() })
+    let v1::GetRightsRequest { topic, group, transactional_id, mut topics, topic_actions } = request;
+    let actions_on = |topic: &str| caller.rights.allowed_actions(topic, &group, &transactional_id);
+    topics.retain(|topic| {
+        let allowed = actions_on(topic);
+        topic_actions.iter().all(|action| allowed.contains(&action.as_str()))
+    });
+    Ok(v1::ClientRights { actions: actions_on(&topic).into_iter().map(str::to_owned).collect(), topics })
 }

@@ -10916,29 +10916,22 @@ pub struct GetRightsRequest {
     /// A transactional id.
     #[prost(string, tag = "3")]
     pub transactional_id: ::prost::alloc::string::String,
-    /// Further topics, each of which gets an answer of its own.
+    /// Further topics. The response lists those on which all of "topic_actions" are allowed.
     #[prost(string, repeated, tag = "4")]
     pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Actions as in ClientRights.
+    #[prost(string, repeated, tag = "5")]
+    pub topic_actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What a client may do.
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClientRights {
     /// Such as "Consume", "DeleteTopic" and "DescribeCluster".
     #[prost(string, repeated, tag = "1")]
     pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// One for each of the request's "topics".
-    #[prost(message, repeated, tag = "2")]
-    pub topics: ::prost::alloc::vec::Vec<TopicRights>,
-}
-/// What a client may do with a topic.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TopicRights {
-    /// Name of the topic.
-    #[prost(string, tag = "1")]
-    pub topic: ::prost::alloc::string::String,
-    /// As in ClientRights.
+    /// Those of the request's "topics" on which all of its "topic_actions" are allowed.
     #[prost(string, repeated, tag = "2")]
-    pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    pub topics: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Selects series, at most 1000: each of the metrics for each of the names.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
