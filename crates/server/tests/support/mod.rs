@@ -322,15 +322,34 @@ pub(crate) async fn once_led<T>(mut call: impl AsyncFnMut() -> Result<tonic::Res
     .await
 }
 
-const LEADERLESS: [&str; 2] = ["NOT_LEADER", "LEADER_NOT_AVAILABLE"];
+/// The errors of a change of leader. The last one comes from a new leader that does not know the high watermark yet.
+const LEADERLESS: [&str; 3] = ["NOT_LEADER", "LEADER_NOT_AVAILABLE", "OFFSET_NOT_AVAILABLE"];
 
 /// Returns whether a call failed because the partition or group has no leader at the moment.
 pub(crate) fn is_leaderless(status: &Status) -> bool {
     LEADERLESS.contains(&code(status).as_str())
 }
 
-/// Returns the log start offset and the high watermark of a partition.
+/// Returns the log start offset and the high watermark of a partition. Waits while the partition changes its leader,
+/// which a healthy cluster does too: a node that has returned gets its partitions back.
 pub(crate) async fn bounds(
+    log: &mut LogServiceClient<Channel>,
+    topic: &str,
+    partition: u32,
+) -> Result<(i64, i64), String> {
+    soon("a leader answers", async {
+        loop {
+            match ask_for_bounds(log, topic, partition).await {
+                Err(code) if LEADERLESS.contains(&code.as_str()) => {}
+                answer => return answer,
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await
+}
+
+async fn ask_for_bounds(
     log: &mut LogServiceClient<Channel>,
     topic: &str,
     partition: u32,
