@@ -8,6 +8,9 @@ const FOOTPRINT_BYTES_MAX: usize = 16 << 20;
 /// Reading, hashing or copying this many bytes takes about as long as a visit to one value.
 const BYTES_PER_STEP: usize = 8;
 
+/// Steps of any call. They take a few seconds, and suffice for the 8 million numbers that fit into the largest record.
+const STEPS_MAX: usize = 64_000_000;
+
 /// The steps that a call may still take. Unlike a deadline, it gives the same answer on every node.
 pub(crate) struct Budget {
     steps: usize,
@@ -21,7 +24,7 @@ pub(crate) struct Footprint {
 
 impl Budget {
     pub(crate) fn new(steps: usize) -> Self {
-        Self { steps }
+        Self { steps: steps.min(STEPS_MAX) }
     }
 
     pub(crate) fn steps_left(&self) -> usize {

@@ -27,8 +27,6 @@ use crate::schema::Import;
 
 /// Steps for each byte of a record. Ordinary schemas take one or two, and hundreds of alternatives still fit.
 const STEPS_PER_BYTE: usize = 128;
-/// Steps for the largest record, which take a few seconds.
-const STEPS_MAX: usize = 100_000_000;
 
 pub(crate) struct JsonSchema {
     model: Model,
@@ -101,7 +99,7 @@ impl JsonSchema {
     fn check(&self, record: Json<'_>, bytes: usize) -> Result<(), Fault> {
         // Even the shortest record may meet every rule of the schema.
         let steps = self.model.memory_bytes / 4 + STEPS_PER_BYTE * bytes;
-        Validator::new(&self.model, &mut Budget::new(steps.min(STEPS_MAX))).check(NodeId::ROOT, record)
+        Validator::new(&self.model, &mut Budget::new(steps)).check(NodeId::ROOT, record)
     }
 }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::calls::{assert_refused, decode, encode, parse, reads, validate};
 
-/// A union of the records `R0` to `R{last}`. The fields of each have the type of the one before.
+/// A union of records, numbered from 0 to `last`. The fields of each have the type of the one before.
 fn chain(last: usize, fields: &[&str], innermost: &str) -> Value {
     let record = |level: usize| {
         let (inner, default) = match level {

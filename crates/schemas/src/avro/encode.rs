@@ -98,7 +98,8 @@ impl Encoder<'_> {
             let number =
                 number.ok_or_else(|| Fault::new(format!("expected a number for {decimal}, found {json}")))?;
             let bytes = decimal.write(number)?;
-            self.budget.spend_on_bytes(decimal.scale + bytes.len().pow(2) / 4)?;
+            // The conversion passes over the bytes once for each digit.
+            self.budget.spend_on_bytes(decimal.scale + bytes.len().pow(2))?;
             return Ok(bytes);
         }
         let bytes = json.as_str().and_then(|text| text.chars().map(|it| u8::try_from(it).ok()).collect());

@@ -7,7 +7,7 @@ use std::iter;
 /// Larger exponents count as this one, so that sums with lengths cannot overflow.
 const EXPONENT_MAX: i64 = 1 << 60;
 
-/// The value is `±digits × 10^exponent`. Zero has no digits, no sign and no exponent.
+/// The value is `±digits × 10^exponent`.
 #[derive(Clone, Copy)]
 pub(crate) struct Number<'a> {
     pub(crate) is_negative: bool,
@@ -17,14 +17,22 @@ pub(crate) struct Number<'a> {
 }
 
 impl<'a> Number<'a> {
+    const ZERO: Self = Self { is_negative: false, digits: ["", ""], exponent: 0 };
+
     /// `literal` must be a number in JSON's syntax.
     pub(crate) fn of_literal(literal: &'a str) -> Self {
+        // Most numbers are plain integers, which need no searches.
+        if literal.bytes().all(|byte| byte.is_ascii_digit()) {
+            let Some(last) = literal.bytes().rposition(|digit| digit != b'0') else { return Self::ZERO };
+            let (digits, zeros) = literal.split_at(last + 1);
+            return Self { is_negative: false, digits: [digits, ""], exponent: zeros.len() as i64 };
+        }
         let (mantissa, power) = literal.split_once(['e', 'E']).unwrap_or((literal, "0"));
         let power = power.parse().unwrap_or(if power.starts_with('-') { i64::MIN } else { i64::MAX });
         let power = power.clamp(-EXPONENT_MAX, EXPONENT_MAX);
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let (digits, shift) = match (whole.trim_start_matches(['-', '0']), fraction.trim_end_matches('0')) {
-            ("", "") => return Self { is_negative: false, digits: ["", ""], exponent: 0 },
+            ("", "") => return Self::ZERO,
             (whole, "") => {
                 let digits = whole.trim_end_matches('0');
                 ([digits, ""], (whole.len() - digits.len()) as i64)
@@ -45,7 +53,7 @@ impl<'a> Number<'a> {
     }
 
     pub(crate) fn is_zero(self) -> bool {
-        self.digits == ["", ""]
+        self.digits[0].is_empty() && self.digits[1].is_empty()
     }
 
     /// Returns the digits as an integer, if they fit.

@@ -23,6 +23,8 @@ const SOURCE_BYTES_MAX: usize = 8 << 10;
 const AUTOMATON_BYTES_MAX: usize = 8 << 20;
 /// What an automaton, and each Unicode table in it, counts at least. This bounds the time to compile a schema.
 const TABLE_BYTES: usize = 8 << 10;
+/// What the text counts, for the same reason. In `(…){0}`, it takes time and leaves no states.
+const BYTES_PER_SOURCE_BYTE: usize = 16;
 /// Levels of groups, repetitions and alternatives. The library's compiler recurses with large frames.
 const NESTING_MAX: u32 = 50;
 
@@ -62,6 +64,7 @@ impl Pattern {
         let mut searches = Vec::new();
         for (part, outcome) in parts {
             footprint.add(TABLE_BYTES * (1 + part.matches("\\p").count() + part.matches("\\P").count()))?;
+            footprint.add(BYTES_PER_SOURCE_BYTE * part.len())?;
             let automaton = compiler.build(&part).map_err(|error| {
                 // The last line of a syntax error is its reason. The others quote the translated pattern.
                 let details = error.source().map(ToString::to_string).unwrap_or_default();
