@@ -21,6 +21,7 @@ pub mod peer;
 pub mod positions;
 pub mod receipts;
 pub mod records;
+pub mod schemas;
 pub mod storage;
 
 /// A fuzz target.
@@ -55,5 +56,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "metadata_command", run: metadata::metadata_command, seeds: metadata::command_seeds },
     Target { name: "metadata_snapshot", run: metadata::metadata_snapshot, seeds: metadata::snapshot_seeds },
     Target { name: "peer_frame", run: peer::peer_frame, seeds: peer::peer_frame_seeds },
+    Target { name: "schema_encode", run: schemas::schema_encode, seeds: schemas::json_seeds },
+    Target { name: "schema_frame", run: schemas::schema_frame, seeds: schemas::frame_seeds },
+    Target { name: "schema_text", run: schemas::schema_text, seeds: schemas::text_seeds },
     Target { name: "scram_login", run: access::scram_login, seeds: access::login_seeds },
 ];
