@@ -10,6 +10,9 @@ pub(super) fn canonical_code(code: ErrorCode) -> Code {
         | ErrorCode::UnknownTopicId
         | ErrorCode::UnknownGroup
         | ErrorCode::UnknownTransactionalId
+        | ErrorCode::UnknownSubject
+        | ErrorCode::UnknownSchemaVersion
+        | ErrorCode::UnknownSchema
         | ErrorCode::UnknownQueue => Code::NotFound,
         ErrorCode::TopicAlreadyExists => Code::AlreadyExists,
         ErrorCode::OffsetOutOfRange => Code::OutOfRange,
@@ -23,6 +26,8 @@ pub(super) fn canonical_code(code: ErrorCode) -> Code {
         | ErrorCode::CorruptMessage
         | ErrorCode::MessageTooLarge
         | ErrorCode::InvalidRecord
+        | ErrorCode::InvalidSchema
+        | ErrorCode::InvalidSubject
         | ErrorCode::InvalidTimestamp
         | ErrorCode::UnsupportedCompressionType => Code::InvalidArgument,
         ErrorCode::OutOfOrderSequence
@@ -39,6 +44,11 @@ pub(super) fn canonical_code(code: ErrorCode) -> Code {
         | ErrorCode::InconsistentGroupProtocol
         | ErrorCode::ProducerFenced
         | ErrorCode::InvalidTransactionState
+        | ErrorCode::IncompatibleSchema
+        | ErrorCode::SchemaChangeRefused
+        | ErrorCode::SchemaReferenced
+        | ErrorCode::SchemaAlreadyDeleted
+        | ErrorCode::SchemaNotDeleted
         | ErrorCode::NodeRemoved => Code::FailedPrecondition,
         ErrorCode::NoSpace | ErrorCode::Throttled | ErrorCode::GroupFull => Code::ResourceExhausted,
         ErrorCode::Timeout => Code::DeadlineExceeded,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     "highwater/internal/v1/cluster_service.proto",
     "highwater/internal/v1/share_group_service.proto",
     "highwater/v1/access_service.proto",
@@ -21,6 +21,7 @@ const FILES: [&str; 15] = [
     "highwater/v1/queue_service.proto",
     "highwater/v1/record_service.proto",
     "highwater/v1/records.proto",
+    "highwater/v1/schema_service.proto",
     "highwater/v1/transaction_service.proto",
     "highwater/v1/work_service.proto",
 ];

@@ -116,6 +116,26 @@ pub enum ErrorCode {
     UnstableOffsetCommit,
     /// The partition does not end at the offset that a write expects. Nothing was written.
     OffsetMismatch,
+    /// The schema registry has no such subject.
+    UnknownSubject,
+    /// The subject has no such version.
+    UnknownSchemaVersion,
+    /// No schema has this id, or the subject does not have this schema.
+    UnknownSchema,
+    /// The schema cannot be parsed, or exceeds a limit.
+    InvalidSchema,
+    /// The name of the subject is invalid.
+    InvalidSubject,
+    /// The schema breaks its subject's compatibility level.
+    IncompatibleSchema,
+    /// The registry's mode or size does not allow the change.
+    SchemaChangeRefused,
+    /// Another schema refers to the version.
+    SchemaReferenced,
+    /// The version is already soft-deleted.
+    SchemaAlreadyDeleted,
+    /// Only a soft-deleted version can be deleted permanently.
+    SchemaNotDeleted,
 }
 
 impl ErrorCode {
@@ -174,6 +194,16 @@ impl ErrorCode {
         Self::ConcurrentTransactions,
         Self::UnstableOffsetCommit,
         Self::OffsetMismatch,
+        Self::UnknownSubject,
+        Self::UnknownSchemaVersion,
+        Self::UnknownSchema,
+        Self::InvalidSchema,
+        Self::InvalidSubject,
+        Self::IncompatibleSchema,
+        Self::SchemaChangeRefused,
+        Self::SchemaReferenced,
+        Self::SchemaAlreadyDeleted,
+        Self::SchemaNotDeleted,
     ];
 
     /// Returns the error code with this [`ErrorCode::name`]. Returns `None` if the name is unknown, for example
@@ -256,6 +286,16 @@ impl ErrorCode {
             Self::ConcurrentTransactions => "CONCURRENT_TRANSACTIONS",
             Self::UnstableOffsetCommit => "UNSTABLE_OFFSET_COMMIT",
             Self::OffsetMismatch => "OFFSET_MISMATCH",
+            Self::UnknownSubject => "UNKNOWN_SUBJECT",
+            Self::UnknownSchemaVersion => "UNKNOWN_SCHEMA_VERSION",
+            Self::UnknownSchema => "UNKNOWN_SCHEMA",
+            Self::InvalidSchema => "INVALID_SCHEMA",
+            Self::InvalidSubject => "INVALID_SUBJECT",
+            Self::IncompatibleSchema => "INCOMPATIBLE_SCHEMA",
+            Self::SchemaChangeRefused => "SCHEMA_CHANGE_REFUSED",
+            Self::SchemaReferenced => "SCHEMA_REFERENCED",
+            Self::SchemaAlreadyDeleted => "SCHEMA_ALREADY_DELETED",
+            Self::SchemaNotDeleted => "SCHEMA_NOT_DELETED",
         }
     }
 }

@@ -158,6 +158,12 @@ pub const NODE_HTTP_TAKEN_BYTES_MAX: usize = 512 << 20;
 pub const NODE_QUEUES_BYTES_MAX: usize = 512 << 20;
 /// Maximum memory for the parts of objects that a node has downloaded for its readers.
 pub const NODE_BUCKET_CACHE_BYTES_MAX: usize = 224 << 20;
+
+/// Memory for the texts and indexes of the schema registry: about half a million usual versions.
+pub const NODE_SCHEMAS_BYTES_MAX: usize = 1 << 30;
+
+/// Memory for parsed schemas.
+pub const NODE_PARSED_SCHEMAS_BYTES_MAX: usize = 256 << 20;
 /// Maximum size of the records that a node decodes for one response. An async worker encodes them in one go.
 pub const DECODED_FETCH_BYTES_MAX: usize = 2 << 20;
 /// Maximum total size of the produce requests in flight per stream.

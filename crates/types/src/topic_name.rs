@@ -16,6 +16,8 @@ pub const GROUPS_TOPIC: &str = "__groups";
 pub const DELAYED_TOPIC: &str = "__highwater_delayed";
 /// Internal topic that stores copies of unfinished messages whose originals were deleted from their queue's log.
 pub const STRAGGLERS_TOPIC: &str = "__highwater_stragglers";
+/// Internal topic that stores the changes of the schema registry.
+pub const SCHEMAS_TOPIC: &str = "__highwater_schemas";
 /// Prefix reserved for internal topics.
 const INTERNAL_PREFIX: &str = "__highwater_";
 /// Prefix that the first releases reserved for internal topics. Later releases let clients create topics with

@@ -4897,6 +4897,8 @@ pub enum ResourceKind {
     Cluster = 3,
     /// The id of a producer that uses transactions.
     TransactionalId = 4,
+    /// A subject of the schema registry. The rules for a topic also cover its subjects TOPIC-key and TOPIC-value.
+    Subject = 5,
 }
 impl ResourceKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -4910,6 +4912,7 @@ impl ResourceKind {
             Self::Group => "RESOURCE_KIND_GROUP",
             Self::Cluster => "RESOURCE_KIND_CLUSTER",
             Self::TransactionalId => "RESOURCE_KIND_TRANSACTIONAL_ID",
+            Self::Subject => "RESOURCE_KIND_SUBJECT",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -4920,6 +4923,7 @@ impl ResourceKind {
             "RESOURCE_KIND_GROUP" => Some(Self::Group),
             "RESOURCE_KIND_CLUSTER" => Some(Self::Cluster),
             "RESOURCE_KIND_TRANSACTIONAL_ID" => Some(Self::TransactionalId),
+            "RESOURCE_KIND_SUBJECT" => Some(Self::Subject),
             _ => None,
         }
     }
@@ -10490,6 +10494,25 @@ pub struct HttpRecord {
     /// Name of the topic, for the member of a group. Ignored in requests.
     #[prost(string, optional, tag = "9")]
     pub topic: ::core::option::Option<::prost::alloc::string::String>,
+    /// With "decode", if the key names a schema. A request writes only "key" or "key_base64".
+    #[prost(message, optional, tag = "10")]
+    pub key_decoded: ::core::option::Option<DecodedContent>,
+    /// With "decode", if the value names a schema. A request writes only "value" or "value_base64".
+    #[prost(message, optional, tag = "11")]
+    pub value_decoded: ::core::option::Option<DecodedContent>,
+}
+/// A key or a value, as its schema reads it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DecodedContent {
+    /// Id of the schema. Absent if the registry did not return one.
+    #[prost(uint32, optional, tag = "1")]
+    pub schema_id: ::core::option::Option<u32>,
+    /// One line of JSON. It is a string, so that no parser rounds its numbers.
+    #[prost(string, optional, tag = "2")]
+    pub json: ::core::option::Option<::prost::alloc::string::String>,
+    /// Why there is no "json". Other bytes can look as if they named a schema, for example an integer of 64 bits.
+    #[prost(string, optional, tag = "3")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A header of a record or message.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10614,6 +10637,9 @@ pub struct ReadRecordsRequest {
     /// Reads the records before the start, backward, and merges the partitions by time. Repeat it with the cursor.
     #[prost(bool, tag = "12")]
     pub newest_first: bool,
+    /// Adds the JSON of keys and values that name a schema. The conditions then see that JSON too.
+    #[prost(bool, tag = "13")]
+    pub decode: bool,
 }
 /// Follows a topic with server-sent events. The data of an event is a RecordPage, and its id is the cursor, so
 /// "Last-Event-ID" resumes on any node. The event "failure" has an error, and ends the stream.
@@ -10647,6 +10673,9 @@ pub struct TailRecordsRequest {
     /// Only records with exactly this key.
     #[prost(string, optional, tag = "9")]
     pub key: ::core::option::Option<::prost::alloc::string::String>,
+    /// Adds the JSON of keys and values that name a schema. The conditions then see that JSON too.
+    #[prost(bool, tag = "10")]
+    pub decode: bool,
 }
 /// Reads a time as the command line does, with the node's clock.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10687,6 +10716,9 @@ pub struct RecordPage {
     /// Number of further offsets that cannot be read or searched until an open transaction ends.
     #[prost(uint64, tag = "7")]
     pub held_back: u64,
+    /// Set if a search with "decode" may have missed records, because it could not decode them. Names the first reason.
+    #[prost(string, optional, tag = "8")]
+    pub decode_warning: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Records for a member of a group, in order within each partition.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12098,8 +12130,8 @@ pub struct RedriveQueueResponse {
     /// Number of messages moved by this call.
     #[prost(uint64, tag = "1")]
     pub moved: u64,
-    /// Number of messages that stay, because they are not dead letters or their queue was deleted. Counts only
-    /// those that this call has looked at.
+    /// Number of messages that stay, because they are not dead letters or their queue was deleted or refuses them.
+    /// Counts only those that this call has looked at.
     #[prost(uint64, tag = "2")]
     pub kept: u64,
     /// Whether the call has looked at all messages.
@@ -14894,6 +14926,1565 @@ pub mod record_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "highwater.v1.RecordService";
     impl<T> tonic::server::NamedService for RecordServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// What an id stands for.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SchemaDefinition {
+    /// AVRO, PROTOBUF or JSON. Empty means AVRO.
+    #[prost(string, tag = "1")]
+    pub format: ::prost::alloc::string::String,
+    /// At most 1 MiB. For Protobuf, a .proto file or its FileDescriptorProto in base64.
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+    /// The schemas that the text imports.
+    #[prost(message, repeated, tag = "3")]
+    pub references: ::prost::alloc::vec::Vec<SchemaReference>,
+    /// A JSON object with tags and properties, or empty. A new version without one inherits that of the latest version.
+    #[prost(string, tag = "4")]
+    pub metadata: ::prost::alloc::string::String,
+    /// A JSON object with rules that clients execute, or empty. It is inherited like the metadata.
+    #[prost(string, tag = "5")]
+    pub rule_set: ::prost::alloc::string::String,
+}
+/// A schema that another one imports.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SchemaReference {
+    /// How the importing text names it: an Avro type, a Protobuf file or a URI.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Its subject.
+    #[prost(string, tag = "2")]
+    pub subject: ::prost::alloc::string::String,
+    /// Its version. In a request, 0 means the latest.
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+}
+/// One version of a subject.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SchemaVersion {
+    /// At most 1024 bytes, without control characters.
+    #[prost(string, tag = "1")]
+    pub subject: ::prost::alloc::string::String,
+    /// Counts from 1.
+    #[prost(uint32, tag = "2")]
+    pub version: u32,
+    /// Id of the schema, which is the same in all subjects.
+    #[prost(uint32, tag = "3")]
+    pub id: u32,
+    /// A second name of the schema, as a UUID.
+    #[prost(string, tag = "4")]
+    pub guid: ::prost::alloc::string::String,
+    /// Whether the version is soft-deleted. Records with its id can still be read.
+    #[prost(bool, tag = "5")]
+    pub is_deleted: bool,
+    /// The schema.
+    #[prost(message, optional, tag = "6")]
+    pub definition: ::core::option::Option<SchemaDefinition>,
+}
+/// Adds a schema to a subject.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RegisterSchemaRequest {
+    /// It is created if it does not exist.
+    #[prost(string, tag = "1")]
+    pub subject: ::prost::alloc::string::String,
+    /// The schema.
+    #[prost(message, optional, tag = "2")]
+    pub definition: ::core::option::Option<SchemaDefinition>,
+    /// Whether to sort all that has no meaningful order first.
+    #[prost(bool, tag = "3")]
+    pub normalize: bool,
+    /// The number that a new version must get, or 0 for any. Fails with INVALID_SCHEMA if another number is next.
+    #[prost(uint32, tag = "4")]
+    pub expected_version: u32,
+}
+/// The result of a registration.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RegisterSchemaResponse {
+    /// The version that has the schema.
+    #[prost(message, optional, tag = "1")]
+    pub version: ::core::option::Option<SchemaVersion>,
+    /// Whether this call has added it.
+    #[prost(bool, tag = "2")]
+    pub is_new: bool,
+}
+/// Looks for a schema in a subject.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindSchemaRequest {
+    /// The subject.
+    #[prost(string, tag = "1")]
+    pub subject: ::prost::alloc::string::String,
+    /// The schema.
+    #[prost(message, optional, tag = "2")]
+    pub definition: ::core::option::Option<SchemaDefinition>,
+    /// Whether to ignore all order that has no meaning.
+    #[prost(bool, tag = "3")]
+    pub normalize: bool,
+    /// Whether soft-deleted versions count.
+    #[prost(bool, tag = "4")]
+    pub include_deleted: bool,
+    /// Whether to return a Protobuf schema as its descriptor in base64.
+    #[prost(bool, tag = "5")]
+    pub serialized: bool,
+}
+/// The result of a search.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindSchemaResponse {
+    /// The latest version that has the schema.
+    #[prost(message, optional, tag = "1")]
+    pub version: ::core::option::Option<SchemaVersion>,
+}
+/// Asks for a schema.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetSchemaRequest {
+    /// Its id.
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    /// Its GUID. If set, the id is ignored.
+    #[prost(string, tag = "2")]
+    pub guid: ::prost::alloc::string::String,
+    /// Whether to return a Protobuf schema as its descriptor in base64.
+    #[prost(bool, tag = "3")]
+    pub serialized: bool,
+    /// Whether to fill "imports".
+    #[prost(bool, tag = "4")]
+    pub include_imports: bool,
+}
+/// A schema.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetSchemaResponse {
+    /// Its id.
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    /// Its GUID.
+    #[prost(string, tag = "2")]
+    pub guid: ::prost::alloc::string::String,
+    /// The schema.
+    #[prost(message, optional, tag = "3")]
+    pub definition: ::core::option::Option<SchemaDefinition>,
+    /// All that it refers to, directly or not, each after those that it needs itself.
+    #[prost(message, repeated, tag = "4")]
+    pub imports: ::prost::alloc::vec::Vec<SchemaImport>,
+}
+/// The text behind a reference.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SchemaImport {
+    /// The name in the reference.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The text.
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+}
+/// Asks for one version.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetSchemaVersionRequest {
+    /// The subject.
+    #[prost(string, tag = "1")]
+    pub subject: ::prost::alloc::string::String,
+    /// The number, or 0 for the latest.
+    #[prost(uint32, tag = "2")]
+    pub version: u32,
+    /// Whether soft-deleted versions count.
+    #[prost(bool, tag = "3")]
+    pub include_deleted: bool,
+    /// Whether to return a Protobuf schema as its descriptor in base64.
+    #[prost(bool, tag = "4")]
+    pub serialized: bool,
+    /// Only versions count whose metadata has all these properties. Fails with UNKNOWN_SCHEMA if there is none.
+    #[prost(map = "string, string", tag = "5")]
+    pub properties: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Whether to fill "referenced_by_ids".
+    #[prost(bool, tag = "6")]
+    pub include_referrers: bool,
+}
+/// One version.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetSchemaVersionResponse {
+    /// The version.
+    #[prost(message, optional, tag = "1")]
+    pub version: ::core::option::Option<SchemaVersion>,
+    /// The schemas that refer to it and are not deleted.
+    #[prost(uint32, repeated, tag = "2")]
+    pub referenced_by_ids: ::prost::alloc::vec::Vec<u32>,
+}
+/// Asks for a page of subjects.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSubjectsRequest {
+    /// Only names that start with this.
+    #[prost(string, tag = "1")]
+    pub name_prefix: ::prost::alloc::string::String,
+    /// Only names that contain this, in any case.
+    #[prost(string, tag = "2")]
+    pub name_contains: ::prost::alloc::string::String,
+    /// A subject is deleted if all its versions are.
+    #[prost(enumeration = "DeletedSchemas", tag = "3")]
+    pub deleted: i32,
+    /// Only names after this one.
+    #[prost(string, tag = "4")]
+    pub after_subject: ::prost::alloc::string::String,
+    /// Size of the page. 0 means as many as fit into 2 MiB.
+    #[prost(uint32, tag = "5")]
+    pub limit: u32,
+}
+/// A page of subjects.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSubjectsResponse {
+    /// The subjects.
+    #[prost(message, repeated, tag = "1")]
+    pub subjects: ::prost::alloc::vec::Vec<SubjectSummary>,
+    /// Whether more follow.
+    #[prost(bool, tag = "2")]
+    pub has_more: bool,
+}
+/// A subject in a list.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubjectSummary {
+    /// Its name.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The format of its latest version.
+    #[prost(string, tag = "2")]
+    pub format: ::prost::alloc::string::String,
+    /// The number of its latest version.
+    #[prost(uint32, tag = "3")]
+    pub latest_version: u32,
+    /// The id of its latest version.
+    #[prost(uint32, tag = "4")]
+    pub latest_id: u32,
+    /// Whether all its versions are soft-deleted.
+    #[prost(bool, tag = "5")]
+    pub is_deleted: bool,
+    /// The level that applies to it.
+    #[prost(string, tag = "6")]
+    pub compatibility: ::prost::alloc::string::String,
+}
+/// Asks for a page of versions.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSchemaVersionsRequest {
+    /// Only those of this subject. Fails with UNKNOWN_SUBJECT if it has none.
+    #[prost(string, tag = "1")]
+    pub subject: ::prost::alloc::string::String,
+    /// Only those of subjects that start with this.
+    #[prost(string, tag = "2")]
+    pub subject_prefix: ::prost::alloc::string::String,
+    /// Only those with this schema. Fails with UNKNOWN_SCHEMA if there is no such schema.
+    #[prost(uint32, optional, tag = "3")]
+    pub id: ::core::option::Option<u32>,
+    /// Whether soft-deleted versions count.
+    #[prost(enumeration = "DeletedSchemas", tag = "4")]
+    pub deleted: i32,
+    /// Only the latest of each subject.
+    #[prost(bool, tag = "5")]
+    pub latest_only: bool,
+    /// Whether each version has its "definition".
+    #[prost(bool, tag = "6")]
+    pub include_definitions: bool,
+    /// The subject of the previous page's last version.
+    #[prost(string, tag = "7")]
+    pub after_subject: ::prost::alloc::string::String,
+    /// The number of the previous page's last version.
+    #[prost(uint32, tag = "8")]
+    pub after_version: u32,
+    /// Size of the page. 0 means as many as fit into 2 MiB.
+    #[prost(uint32, tag = "9")]
+    pub limit: u32,
+}
+/// A page of versions.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSchemaVersionsResponse {
+    /// The versions.
+    #[prost(message, repeated, tag = "1")]
+    pub versions: ::prost::alloc::vec::Vec<SchemaVersion>,
+    /// Whether more follow.
+    #[prost(bool, tag = "2")]
+    pub has_more: bool,
+}
+/// Deletes versions.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteSchemaVersionsRequest {
+    /// The subject.
+    #[prost(string, tag = "1")]
+    pub subject: ::prost::alloc::string::String,
+    /// The number, or 0 for the latest. If not set, all versions are deleted.
+    #[prost(uint32, optional, tag = "2")]
+    pub version: ::core::option::Option<u32>,
+    /// Removes versions that are already soft-deleted. Records can no longer be decoded once their schema has no version.
+    #[prost(bool, tag = "3")]
+    pub permanent: bool,
+}
+/// The result of a deletion.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteSchemaVersionsResponse {
+    /// The numbers of the deleted versions.
+    #[prost(uint32, repeated, tag = "1")]
+    pub versions: ::prost::alloc::vec::Vec<u32>,
+}
+/// Asks whether a schema is compatible.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckSchemaCompatibilityRequest {
+    /// The subject.
+    #[prost(string, tag = "1")]
+    pub subject: ::prost::alloc::string::String,
+    /// The schema.
+    #[prost(message, optional, tag = "2")]
+    pub definition: ::core::option::Option<SchemaDefinition>,
+    /// The version to compare with, or 0 for the latest. If not set, those with which a registration compares.
+    #[prost(uint32, optional, tag = "3")]
+    pub version: ::core::option::Option<u32>,
+}
+/// The result of a check.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckSchemaCompatibilityResponse {
+    /// Each names a version, a field and a reason. Empty if the schema is compatible.
+    #[prost(string, repeated, tag = "1")]
+    pub incompatibilities: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Settings. A subject takes those that it does not have from the registry.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SchemaSettings {
+    /// NONE, BACKWARD, FORWARD or FULL, or one of the last three with _TRANSITIVE. The default is BACKWARD.
+    #[prost(string, optional, tag = "1")]
+    pub compatibility: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether all requests count as having "normalize".
+    #[prost(bool, optional, tag = "2")]
+    pub normalize: ::core::option::Option<bool>,
+    /// A property in the metadata. Only versions that agree in it are compared.
+    #[prost(string, optional, tag = "3")]
+    pub compatibility_group: ::core::option::Option<::prost::alloc::string::String>,
+    /// READWRITE, READONLY or IMPORT. With READONLY_OVERRIDE, the registry ignores the modes of its subjects.
+    #[prost(string, optional, tag = "4")]
+    pub mode: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Asks for settings.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetSchemaSettingsRequest {
+    /// Empty for the registry.
+    #[prost(string, tag = "1")]
+    pub subject: ::prost::alloc::string::String,
+}
+/// Settings.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetSchemaSettingsResponse {
+    /// Those that were set here.
+    #[prost(message, optional, tag = "1")]
+    pub own: ::core::option::Option<SchemaSettings>,
+    /// Those that apply. Only "compatibility_group" can be missing.
+    #[prost(message, optional, tag = "2")]
+    pub effective: ::core::option::Option<SchemaSettings>,
+}
+/// Changes settings. Fails with INVALID_CONFIG for an unknown value.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AlterSchemaSettingsRequest {
+    /// Empty for the registry.
+    #[prost(string, tag = "1")]
+    pub subject: ::prost::alloc::string::String,
+    /// The settings to change. Leaving the mode IMPORT skips 100,000 ids, which the other registry may still hand out.
+    #[prost(message, optional, tag = "2")]
+    pub set: ::core::option::Option<SchemaSettings>,
+    /// Removes all settings but the mode first.
+    #[prost(bool, tag = "3")]
+    pub reset_config: bool,
+    /// Removes the mode first.
+    #[prost(bool, tag = "4")]
+    pub reset_mode: bool,
+    /// Allows the mode IMPORT although versions exist.
+    #[prost(bool, tag = "5")]
+    pub force: bool,
+}
+/// The result of a change.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AlterSchemaSettingsResponse {
+    /// The settings that were set here before.
+    #[prost(message, optional, tag = "1")]
+    pub previous: ::core::option::Option<SchemaSettings>,
+    /// The settings that applied before.
+    #[prost(message, optional, tag = "2")]
+    pub previous_effective: ::core::option::Option<SchemaSettings>,
+}
+/// Stores all of these versions or none. Importing a version again changes only whether it is deleted.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImportSchemasRequest {
+    /// At most 2 MiB, each after those that it refers to. The number 0 means the next one. The GUID can be empty.
+    #[prost(message, repeated, tag = "1")]
+    pub versions: ::prost::alloc::vec::Vec<SchemaVersion>,
+    /// Only looks for conflicts. Then the mode does not matter, and references need not exist yet.
+    #[prost(bool, tag = "2")]
+    pub validate_only: bool,
+}
+/// The result of an import.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportSchemasResponse {
+    /// Ids and version numbers that have another meaning here. If there are any, nothing was stored.
+    #[prost(string, repeated, tag = "1")]
+    pub conflicts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Schemas that were stored although they cannot be parsed. They are served, but decode and validate nothing.
+    #[prost(string, repeated, tag = "2")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The number of versions that were added or changed, or would be.
+    #[prost(uint32, tag = "3")]
+    pub changed_count: u32,
+}
+/// Which versions a list contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum DeletedSchemas {
+    /// Those that are not deleted.
+    Unspecified = 0,
+    /// Also the soft-deleted ones.
+    Included = 1,
+    /// Only the soft-deleted ones.
+    Only = 2,
+}
+impl DeletedSchemas {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "DELETED_SCHEMAS_UNSPECIFIED",
+            Self::Included => "DELETED_SCHEMAS_INCLUDED",
+            Self::Only => "DELETED_SCHEMAS_ONLY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "DELETED_SCHEMAS_UNSPECIFIED" => Some(Self::Unspecified),
+            "DELETED_SCHEMAS_INCLUDED" => Some(Self::Included),
+            "DELETED_SCHEMAS_ONLY" => Some(Self::Only),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod schema_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Stores the schemas of records. A schema has an id, which records contain and which never gets a second meaning. A
+    /// subject is the history of one kind of record: a list of versions, each of which is a schema.
+    ///
+    /// Every node accepts every call, and its answer includes all changes that any node has confirmed. After a retriable
+    /// error, a change may have taken effect: repeat it.
+    #[derive(Debug, Clone)]
+    pub struct SchemaServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl SchemaServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> SchemaServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> SchemaServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            SchemaServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Adds a schema to a subject, or returns the version that already has it. Fails with INVALID_SCHEMA,
+        /// INCOMPATIBLE_SCHEMA, or SCHEMA_CHANGE_REFUSED because of the mode.
+        pub async fn register_schema(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RegisterSchemaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RegisterSchemaResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.SchemaService/RegisterSchema",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.SchemaService", "RegisterSchema"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Returns the version of a subject that has a schema. Fails with UNKNOWN_SUBJECT or UNKNOWN_SCHEMA.
+        pub async fn find_schema(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FindSchemaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindSchemaResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.SchemaService/FindSchema",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.SchemaService", "FindSchema"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Returns a schema by its id or GUID, or UNKNOWN_SCHEMA. A node that knows the schema needs no other node for this.
+        pub async fn get_schema(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetSchemaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetSchemaResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.SchemaService/GetSchema",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.SchemaService", "GetSchema"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Returns one version. Fails with UNKNOWN_SUBJECT or UNKNOWN_SCHEMA_VERSION.
+        pub async fn get_schema_version(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetSchemaVersionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetSchemaVersionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.SchemaService/GetSchemaVersion",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.SchemaService", "GetSchemaVersion"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists the subjects that the client may read, by name.
+        pub async fn list_subjects(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSubjectsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSubjectsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.SchemaService/ListSubjects",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.SchemaService", "ListSubjects"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists the versions that the client may read, by subject and number.
+        pub async fn list_schema_versions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSchemaVersionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSchemaVersionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.SchemaService/ListSchemaVersions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.SchemaService", "ListSchemaVersions"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Deletes one version or all of a subject. Fails with SCHEMA_REFERENCED, SCHEMA_ALREADY_DELETED or
+        /// SCHEMA_NOT_DELETED.
+        pub async fn delete_schema_versions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteSchemaVersionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteSchemaVersionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.SchemaService/DeleteSchemaVersions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.SchemaService", "DeleteSchemaVersions"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Tells whether a subject's compatibility level allows a schema. Changes nothing.
+        pub async fn check_schema_compatibility(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckSchemaCompatibilityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckSchemaCompatibilityResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.SchemaService/CheckSchemaCompatibility",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.v1.SchemaService",
+                        "CheckSchemaCompatibility",
+                    ),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Returns the settings of a subject or of the registry.
+        pub async fn get_schema_settings(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetSchemaSettingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetSchemaSettingsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.SchemaService/GetSchemaSettings",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.SchemaService", "GetSchemaSettings"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Changes the settings of a subject or of the registry. The subject need not have a version.
+        pub async fn alter_schema_settings(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AlterSchemaSettingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AlterSchemaSettingsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.SchemaService/AlterSchemaSettings",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.SchemaService", "AlterSchemaSettings"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Stores versions of another registry with their ids, numbers and texts, without checking their compatibility. Their
+        /// subjects must be in the mode IMPORT.
+        pub async fn import_schemas(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportSchemasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportSchemasResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.SchemaService/ImportSchemas",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.SchemaService", "ImportSchemas"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+    }
+}
+/// Generated server implementations.
+pub mod schema_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with SchemaServiceServer.
+    #[async_trait]
+    pub trait SchemaService: std::marker::Send + std::marker::Sync + 'static {
+        /// Adds a schema to a subject, or returns the version that already has it. Fails with INVALID_SCHEMA,
+        /// INCOMPATIBLE_SCHEMA, or SCHEMA_CHANGE_REFUSED because of the mode.
+        async fn register_schema(
+            &self,
+            request: tonic::Request<super::RegisterSchemaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RegisterSchemaResponse>,
+            tonic::Status,
+        >;
+        /// Returns the version of a subject that has a schema. Fails with UNKNOWN_SUBJECT or UNKNOWN_SCHEMA.
+        async fn find_schema(
+            &self,
+            request: tonic::Request<super::FindSchemaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindSchemaResponse>,
+            tonic::Status,
+        >;
+        /// Returns a schema by its id or GUID, or UNKNOWN_SCHEMA. A node that knows the schema needs no other node for this.
+        async fn get_schema(
+            &self,
+            request: tonic::Request<super::GetSchemaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetSchemaResponse>,
+            tonic::Status,
+        >;
+        /// Returns one version. Fails with UNKNOWN_SUBJECT or UNKNOWN_SCHEMA_VERSION.
+        async fn get_schema_version(
+            &self,
+            request: tonic::Request<super::GetSchemaVersionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetSchemaVersionResponse>,
+            tonic::Status,
+        >;
+        /// Lists the subjects that the client may read, by name.
+        async fn list_subjects(
+            &self,
+            request: tonic::Request<super::ListSubjectsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSubjectsResponse>,
+            tonic::Status,
+        >;
+        /// Lists the versions that the client may read, by subject and number.
+        async fn list_schema_versions(
+            &self,
+            request: tonic::Request<super::ListSchemaVersionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSchemaVersionsResponse>,
+            tonic::Status,
+        >;
+        /// Deletes one version or all of a subject. Fails with SCHEMA_REFERENCED, SCHEMA_ALREADY_DELETED or
+        /// SCHEMA_NOT_DELETED.
+        async fn delete_schema_versions(
+            &self,
+            request: tonic::Request<super::DeleteSchemaVersionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteSchemaVersionsResponse>,
+            tonic::Status,
+        >;
+        /// Tells whether a subject's compatibility level allows a schema. Changes nothing.
+        async fn check_schema_compatibility(
+            &self,
+            request: tonic::Request<super::CheckSchemaCompatibilityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckSchemaCompatibilityResponse>,
+            tonic::Status,
+        >;
+        /// Returns the settings of a subject or of the registry.
+        async fn get_schema_settings(
+            &self,
+            request: tonic::Request<super::GetSchemaSettingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetSchemaSettingsResponse>,
+            tonic::Status,
+        >;
+        /// Changes the settings of a subject or of the registry. The subject need not have a version.
+        async fn alter_schema_settings(
+            &self,
+            request: tonic::Request<super::AlterSchemaSettingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AlterSchemaSettingsResponse>,
+            tonic::Status,
+        >;
+        /// Stores versions of another registry with their ids, numbers and texts, without checking their compatibility. Their
+        /// subjects must be in the mode IMPORT.
+        async fn import_schemas(
+            &self,
+            request: tonic::Request<super::ImportSchemasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportSchemasResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Stores the schemas of records. A schema has an id, which records contain and which never gets a second meaning. A
+    /// subject is the history of one kind of record: a list of versions, each of which is a schema.
+    ///
+    /// Every node accepts every call, and its answer includes all changes that any node has confirmed. After a retriable
+    /// error, a change may have taken effect: repeat it.
+    #[derive(Debug)]
+    pub struct SchemaServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> SchemaServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for SchemaServiceServer<T>
+    where
+        T: SchemaService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/highwater.v1.SchemaService/RegisterSchema" => {
+                    #[allow(non_camel_case_types)]
+                    struct RegisterSchemaSvc<T: SchemaService>(pub Arc<T>);
+                    impl<
+                        T: SchemaService,
+                    > tonic::server::UnaryService<super::RegisterSchemaRequest>
+                    for RegisterSchemaSvc<T> {
+                        type Response = super::RegisterSchemaResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RegisterSchemaRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SchemaService>::register_schema(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RegisterSchemaSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.SchemaService/FindSchema" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindSchemaSvc<T: SchemaService>(pub Arc<T>);
+                    impl<
+                        T: SchemaService,
+                    > tonic::server::UnaryService<super::FindSchemaRequest>
+                    for FindSchemaSvc<T> {
+                        type Response = super::FindSchemaResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FindSchemaRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SchemaService>::find_schema(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindSchemaSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.SchemaService/GetSchema" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetSchemaSvc<T: SchemaService>(pub Arc<T>);
+                    impl<
+                        T: SchemaService,
+                    > tonic::server::UnaryService<super::GetSchemaRequest>
+                    for GetSchemaSvc<T> {
+                        type Response = super::GetSchemaResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetSchemaRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SchemaService>::get_schema(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetSchemaSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.SchemaService/GetSchemaVersion" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetSchemaVersionSvc<T: SchemaService>(pub Arc<T>);
+                    impl<
+                        T: SchemaService,
+                    > tonic::server::UnaryService<super::GetSchemaVersionRequest>
+                    for GetSchemaVersionSvc<T> {
+                        type Response = super::GetSchemaVersionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetSchemaVersionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SchemaService>::get_schema_version(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetSchemaVersionSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.SchemaService/ListSubjects" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSubjectsSvc<T: SchemaService>(pub Arc<T>);
+                    impl<
+                        T: SchemaService,
+                    > tonic::server::UnaryService<super::ListSubjectsRequest>
+                    for ListSubjectsSvc<T> {
+                        type Response = super::ListSubjectsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSubjectsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SchemaService>::list_subjects(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSubjectsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.SchemaService/ListSchemaVersions" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSchemaVersionsSvc<T: SchemaService>(pub Arc<T>);
+                    impl<
+                        T: SchemaService,
+                    > tonic::server::UnaryService<super::ListSchemaVersionsRequest>
+                    for ListSchemaVersionsSvc<T> {
+                        type Response = super::ListSchemaVersionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSchemaVersionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SchemaService>::list_schema_versions(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSchemaVersionsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.SchemaService/DeleteSchemaVersions" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteSchemaVersionsSvc<T: SchemaService>(pub Arc<T>);
+                    impl<
+                        T: SchemaService,
+                    > tonic::server::UnaryService<super::DeleteSchemaVersionsRequest>
+                    for DeleteSchemaVersionsSvc<T> {
+                        type Response = super::DeleteSchemaVersionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteSchemaVersionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SchemaService>::delete_schema_versions(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteSchemaVersionsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.SchemaService/CheckSchemaCompatibility" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckSchemaCompatibilitySvc<T: SchemaService>(pub Arc<T>);
+                    impl<
+                        T: SchemaService,
+                    > tonic::server::UnaryService<super::CheckSchemaCompatibilityRequest>
+                    for CheckSchemaCompatibilitySvc<T> {
+                        type Response = super::CheckSchemaCompatibilityResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                super::CheckSchemaCompatibilityRequest,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SchemaService>::check_schema_compatibility(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckSchemaCompatibilitySvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.SchemaService/GetSchemaSettings" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetSchemaSettingsSvc<T: SchemaService>(pub Arc<T>);
+                    impl<
+                        T: SchemaService,
+                    > tonic::server::UnaryService<super::GetSchemaSettingsRequest>
+                    for GetSchemaSettingsSvc<T> {
+                        type Response = super::GetSchemaSettingsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetSchemaSettingsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SchemaService>::get_schema_settings(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetSchemaSettingsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.SchemaService/AlterSchemaSettings" => {
+                    #[allow(non_camel_case_types)]
+                    struct AlterSchemaSettingsSvc<T: SchemaService>(pub Arc<T>);
+                    impl<
+                        T: SchemaService,
+                    > tonic::server::UnaryService<super::AlterSchemaSettingsRequest>
+                    for AlterSchemaSettingsSvc<T> {
+                        type Response = super::AlterSchemaSettingsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AlterSchemaSettingsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SchemaService>::alter_schema_settings(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AlterSchemaSettingsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.SchemaService/ImportSchemas" => {
+                    #[allow(non_camel_case_types)]
+                    struct ImportSchemasSvc<T: SchemaService>(pub Arc<T>);
+                    impl<
+                        T: SchemaService,
+                    > tonic::server::UnaryService<super::ImportSchemasRequest>
+                    for ImportSchemasSvc<T> {
+                        type Response = super::ImportSchemasResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportSchemasRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SchemaService>::import_schemas(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportSchemasSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for SchemaServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "highwater.v1.SchemaService";
+    impl<T> tonic::server::NamedService for SchemaServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -2,7 +2,8 @@
 
 use super::suggestion::nearest;
 use super::{
-    ConfigError, ConfigOverrides, SETTINGS, SETTINGS_WITHOUT_EFFECT, TopicConfig, UNSUPPORTED_SETTINGS,
+    ConfigError, ConfigOverrides, SCHEMA_SETTINGS, SETTINGS, SETTINGS_WITHOUT_EFFECT, TopicConfig,
+    UNSUPPORTED_SETTINGS,
 };
 use crate::limits::BATCH_BYTES_MAX;
 
@@ -44,7 +45,7 @@ pub(super) enum Value {
     Choice(&'static str),
 }
 
-/// An entry of [`SETTINGS`] or [`SETTINGS_WITHOUT_EFFECT`].
+/// An entry of [`SETTINGS`], [`SCHEMA_SETTINGS`] or [`SETTINGS_WITHOUT_EFFECT`].
 #[derive(Debug)]
 pub struct Setting {
     /// Name of the setting. Same as in Kafka if the setting exists there.
@@ -115,14 +116,14 @@ impl Setting {
     /// Returns [`ConfigError::Unsupported`] for a Kafka setting that is rejected. For any other unknown name,
     /// returns [`ConfigError::Unknown`], with a suggestion if a known name is similar.
     pub fn find(name: &str) -> Result<&'static Self, ConfigError> {
-        let mut accepted = SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT);
+        let mut accepted = SETTINGS.iter().chain(SCHEMA_SETTINGS).chain(SETTINGS_WITHOUT_EFFECT);
         if let Some(setting) = accepted.find(|setting| setting.name == name) {
             return Ok(setting);
         }
         if let Some(unsupported) = UNSUPPORTED_SETTINGS.iter().find(|row| row.name == name) {
             return Err(ConfigError::Unsupported { name: unsupported.name, reason: unsupported.reason });
         }
-        let known = SETTINGS.iter().map(|setting| setting.name);
+        let known = SETTINGS.iter().chain(SCHEMA_SETTINGS).map(|setting| setting.name);
         Err(ConfigError::Unknown { name: name.to_owned(), nearest: nearest(name, known) })
     }
 

@@ -18,7 +18,7 @@ pub const FILE_DELETE_DELAY: &str = "file.delete.delay.ms";
 /// Name of the setting that moves a topic's old records to the bucket.
 pub const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
 
-/// All topic settings that take effect, ordered by name.
+/// The topic settings that take effect, except those for schemas, ordered by name.
 pub const SETTINGS: &[Setting] = &[
     Setting {
         name: "cleanup.policy",
