@@ -47,10 +47,10 @@ impl AccessList {
         }
         let mut is_allowed = false;
         for rule in self.rules_for(user, host) {
-            if rule.kind != resource.kind || !rule.pattern.matches(resource.name) {
+            if !rule.covers(resource) {
                 continue;
             }
-            let is_meant = rule.is_about(operation, resource);
+            let is_meant = rule.names(operation);
             match rule.permission {
                 Permission::Deny if is_meant => return false,
                 Permission::Allow if is_meant || rule.operation.implies(operation) => is_allowed = true,
@@ -88,7 +88,7 @@ impl AccessList {
         resource: Resource<'_>,
     ) -> bool {
         let mut denials = self.anonymous_denials(claimed, host);
-        !denials.any(|rule| rule.is_about(operation, resource) && rule.pattern.matches(resource.name))
+        !denials.any(|rule| rule.names(operation) && rule.covers(resource))
     }
 
     /// Like [`Self::allows_all`], for a client of a node without logins.

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use highwater_types::topic_name::SCHEMAS_TOPIC;
+
 /// An access rule.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AccessRule {
@@ -23,7 +25,29 @@ pub struct AccessRule {
 impl AccessRule {
     /// Returns whether the rule names this operation, or all operations, on resources of the same kind as `of`.
     pub(crate) fn is_about(&self, operation: Operation, of: Resource<'_>) -> bool {
-        self.kind == of.kind && (self.operation == operation || self.operation == Operation::All)
+        self.kind == of.kind && self.names(operation)
+    }
+
+    pub(crate) fn names(&self, operation: Operation) -> bool {
+        self.operation == operation || self.operation == Operation::All
+    }
+
+    /// Returns whether the rule applies to a resource. A topic's rules also apply to its two subjects, so that its
+    /// producers and consumers need no further ones.
+    pub(crate) fn covers(&self, resource: Resource<'_>) -> bool {
+        let Resource { kind, name } = resource;
+        if (self.kind, kind) == (ResourceKind::Topic, ResourceKind::Subject) {
+            let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"));
+            return topic.is_some_and(|topic| self.pattern.matches(topic));
+        }
+        // This topic has the schemas of all subjects, so a right to it is never given in passing.
+        if resource == Resource::topic(SCHEMAS_TOPIC)
+            && self.permission == Permission::Allow
+            && !matches!(self.pattern, Pattern::Literal(_))
+        {
+            return false;
+        }
+        self.kind == kind && self.pattern.matches(name)
     }
 }
 
@@ -67,6 +91,8 @@ pub enum ResourceKind {
     Cluster,
     /// The id of a producer that uses transactions.
     TransactionalId,
+    /// A subject of the schema registry. Kafka has no such kind.
+    Subject,
 }
 
 /// A resource that a client wants to access.
@@ -177,9 +203,6 @@ impl fmt::Display for Operation {
 }
 
 impl ResourceKind {
-    /// All kinds.
-    pub const ALL: [Self; 4] = [Self::Topic, Self::Group, Self::Cluster, Self::TransactionalId];
-
     /// Returns Kafka's name for the kind.
     pub fn name(self) -> &'static str {
         match self {
@@ -187,6 +210,7 @@ impl ResourceKind {
             Self::Group => "group",
             Self::Cluster => "cluster",
             Self::TransactionalId => "transactional-id",
+            Self::Subject => "subject",
         }
     }
 }

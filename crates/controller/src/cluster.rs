@@ -82,6 +82,8 @@ impl FeatureLevel {
     pub const LEASES: Self = Self(19);
     /// Journals that only point to large record batches. Older builds cannot read them.
     pub const DIRECT_WRITES: Self = Self(19);
+    /// The schema registry, its topic settings and its access rules. Older leaders would validate no record.
+    pub const SCHEMAS: Self = Self(19);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use highwater_access::{AccessRule, Quota, QuotaEntity, ScramCredential};
+use highwater_access::{AccessRule, Quota, QuotaEntity, ResourceKind, ScramCredential};
 use highwater_routing::RoutingChange;
 use highwater_types::{
     ClusterId, ConfigOverrides, Incarnation, NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId,
@@ -317,6 +317,11 @@ impl MetadataCommand {
             | Self::ReassignPartitions { .. }
             | Self::CancelReassignments { .. }
             | Self::ReassignmentDone { .. } => FeatureLevel::SEVERAL_NODES,
+            Self::ChangeAccessRules { add, remove }
+                if add.iter().chain(remove).any(|rule| rule.kind == ResourceKind::Subject) =>
+            {
+                FeatureLevel::SCHEMAS
+            }
             Self::SetUser { .. }
             | Self::ChangeAccessRules { .. }
             | Self::ChangeQuota { .. }

@@ -423,6 +423,11 @@ pub enum MetadataError {
         /// One of its topics.
         topic: TopicName,
     },
+    /// A restore would give the ids of schemas a second meaning.
+    #[error(
+        "the cluster is not empty: its schema registry has been used, and the restored one gives the same ids to other schemas. Restore into new nodes before clients reach them, and restart the producers that have registered a schema here"
+    )]
+    RegistryUsed,
     /// A cluster is restored only once.
     #[error(
         "the cluster was already restored from point {number} of cluster {cluster}; to restore another one, start with empty data directories"
@@ -500,6 +505,7 @@ impl MetadataError {
             | Self::RestorePointOvertaken { .. }
             | Self::RestorePointExpired { .. }
             | Self::ClusterNotEmpty { .. }
+            | Self::RegistryUsed
             | Self::AlreadyRestored { .. }
             | Self::InvalidAccessName { .. }
             | Self::InvalidAccess { .. }

@@ -6,7 +6,7 @@
 //! can arrive on a port that clients can reach.
 
 use highwater_types::limits::{NODE_ADDRESSES_MAX, NODE_TEXT_BYTES_MAX};
-use highwater_types::topic_name::{DELAYED_TOPIC, GROUPS_TOPIC, STRAGGLERS_TOPIC};
+use highwater_types::topic_name::{DELAYED_TOPIC, GROUPS_TOPIC, SCHEMAS_TOPIC, STRAGGLERS_TOPIC};
 use highwater_types::{TopicId, TopicName};
 
 use crate::cluster::FeatureLevel;
@@ -38,6 +38,7 @@ impl MetadataImage {
                 GROUPS_TOPIC => self.require(FeatureLevel::CONSUMER_GROUPS)?,
                 DELAYED_TOPIC => self.require(FeatureLevel::DELAYED_MESSAGES)?,
                 STRAGGLERS_TOPIC => self.require(FeatureLevel::STRAGGLERS)?,
+                SCHEMAS_TOPIC => self.require(FeatureLevel::SCHEMAS)?,
                 name => return Err(MetadataError::ReservedTopicName { name: TopicName::new(name)? }),
             },
             MetadataCommand::AlterTopicConfigs { topic, .. }

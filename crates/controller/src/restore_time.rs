@@ -33,6 +33,11 @@ impl RestoreTime {
         Term(self.ticks().unsigned_abs())
     }
 
+    /// Returns the id after which a restored schema registry continues. It never lets its ids overtake the clock.
+    pub fn schema_id(self) -> u32 {
+        u32::try_from(self.ticks()).expect("the ticks fit 31 bits")
+    }
+
     /// Delayed messages, stragglers and running clients wait for the versions that they have seen.
     pub(crate) fn version_after(self, saved: MetadataVersion) -> MetadataVersion {
         let by_clock = self.ticks().unsigned_abs() * VERSIONS_PER_TICK;

@@ -189,6 +189,7 @@ fn read_rule(rule: v1::AccessRule) -> Result<AccessRule, BrokerError> {
         Kind::Group => ResourceKind::Group,
         Kind::Cluster => ResourceKind::Cluster,
         Kind::TransactionalId => ResourceKind::TransactionalId,
+        Kind::Subject => ResourceKind::Subject,
     };
     let host = Some(rule.host).filter(|host| !host.is_empty()).map(|host| host.parse()).transpose();
     Ok(AccessRule {
@@ -226,6 +227,7 @@ fn write_rule(rule: &AccessRule) -> v1::AccessRule {
         ResourceKind::Group => Kind::Group,
         ResourceKind::Cluster => Kind::Cluster,
         ResourceKind::TransactionalId => Kind::TransactionalId,
+        ResourceKind::Subject => Kind::Subject,
     };
     let (name, prefix) = match &rule.pattern {
         Pattern::Any => (ALL.to_owned(), false),

@@ -168,7 +168,9 @@ impl Filter {
     }
 
     fn select(&self, records: &AccessRecords) -> Vec<(AccessRule, WireRule)> {
-        let rules = records.rules.iter().map(|rule| (rule.clone(), write_rule(rule)));
+        // Kafka's clients fail on a kind that they do not know.
+        let rules = records.rules.iter().filter(|rule| rule.kind != ResourceKind::Subject);
+        let rules = rules.map(|rule| (rule.clone(), write_rule(rule)));
         rules.filter(|(rule, wire)| self.matches(rule, wire)).collect()
     }
 

@@ -31,6 +31,7 @@ pub(crate) fn allowed(call: &Call, resource: Resource<'_>) -> i32 {
         ResourceKind::Group => GROUP,
         ResourceKind::Cluster => CLUSTER,
         ResourceKind::TransactionalId => WRITE | DESCRIBE,
+        ResourceKind::Subject => WRITE | DELETE | DESCRIBE | ALTER_CONFIGS,
     };
     let rights = call.session.rights();
     // Kafka's code for an operation is its index in the list plus 2.

@@ -60,7 +60,7 @@ pub(crate) fn code(error: &BrokerError) -> Kafka {
             Some(ResourceKind::Cluster) => Kafka::ClusterAuthorizationFailed,
             Some(ResourceKind::Group) => Kafka::GroupAuthorizationFailed,
             Some(ResourceKind::TransactionalId) => Kafka::TransactionalIdAuthorizationFailed,
-            Some(ResourceKind::Topic) | None => Kafka::TopicAuthorizationFailed,
+            Some(ResourceKind::Topic | ResourceKind::Subject) | None => Kafka::TopicAuthorizationFailed,
         },
         _ => Kafka::UnknownServerError,
     }

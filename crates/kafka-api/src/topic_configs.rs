@@ -2,14 +2,16 @@
 //! Kafka's tools read them.
 
 use highwater_gateway::ChangedDefaults;
-use highwater_types::topic_config::{SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting};
+use highwater_types::topic_config::{SCHEMA_SETTINGS, SETTINGS, SETTINGS_WITHOUT_EFFECT, Setting};
 use highwater_types::{ConfigOverrides, Gather as _};
 
 use crate::config_entry::{ConfigEntry, ConfigSource};
 
 /// Returns the configuration of a topic, ordered by name. `defaults` contains the defaults that were changed.
 pub(crate) fn topic_configs(overrides: &ConfigOverrides, defaults: &ChangedDefaults) -> Vec<ConfigEntry> {
-    let settings = SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT);
+    // Kafka lacks these. A tool that sends back all settings that it has read must not remove them.
+    let for_schemas = SCHEMA_SETTINGS.iter().filter(|setting| overrides.contains_key(setting.name));
+    let settings = SETTINGS.iter().chain(SETTINGS_WITHOUT_EFFECT).chain(for_schemas);
     let mut entries: Vec<ConfigEntry> = settings.map(|setting| entry(setting, overrides, defaults)).collect();
     entries.sort_unstable_by_key(|entry| entry.name);
     entries
@@ -125,6 +127,15 @@ mod tests {
         "segment.ms",
         "unclean.leader.election.enable",
     ];
+
+    #[test]
+    fn a_setting_for_schemas_is_listed_under_the_name_that_it_was_given() {
+        let name = "confluent.value.schema.validation";
+        let entries =
+            topic_configs(&[(name.to_owned(), "true".to_owned())].into(), &ChangedDefaults::default());
+        let listed = entries.iter().find(|entry| entry.name == name).expect("it is listed");
+        assert_eq!(listed.value.as_deref(), Some("true"));
+    }
 
     #[test]
     fn a_topic_has_all_settings_that_it_has_in_kafka() {

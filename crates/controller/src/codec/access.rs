@@ -25,11 +25,12 @@ const OPERATIONS: [(i32, Operation); 11] = [
     (11, Operation::IdempotentWrite),
 ];
 /// Encoded number of each resource kind. The numbers never change.
-const KINDS: [(i32, ResourceKind); 4] = [
+const KINDS: [(i32, ResourceKind); 5] = [
     (1, ResourceKind::Topic),
     (2, ResourceKind::Group),
     (3, ResourceKind::Cluster),
     (4, ResourceKind::TransactionalId),
+    (5, ResourceKind::Subject),
 ];
 /// Encoded number of each SCRAM mechanism. The numbers never change.
 const MECHANISMS: [(i32, Mechanism); 2] = [(1, Mechanism::Sha256), (2, Mechanism::Sha512)];

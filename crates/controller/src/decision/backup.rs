@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use highwater_types::topic_name::SCHEMAS_TOPIC;
 use highwater_types::{ClusterId, RestorePointId, TopicId};
 
 use super::create_topic::{self, NewTopic};
@@ -77,6 +78,9 @@ pub(super) fn change(
 pub(crate) fn check_empty(image: &MetadataImage) -> Result<(), MetadataError> {
     if let Some(point) = image.backup().restored_from {
         return Err(MetadataError::AlreadyRestored { cluster: point.cluster, number: point.number });
+    }
+    if image.topic_by_name(SCHEMAS_TOPIC).is_some() {
+        return Err(MetadataError::RegistryUsed);
     }
     let topic = image.topics().find(|topic| !topic.name.is_internal());
     topic.map_or(Ok(()), |topic| Err(MetadataError::ClusterNotEmpty { topic: topic.name.clone() }))

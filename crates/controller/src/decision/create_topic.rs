@@ -5,7 +5,7 @@ use std::sync::Arc;
 use highwater_types::dynamic_settings::{
     CLUSTER_NAME, CLUSTER_SETTINGS, SHARE_ISOLATION_LEVEL, TRANSACTION_TIMEOUT_MAX, needs_bucket,
 };
-use highwater_types::topic_config::{DELETION_PROTECTION, Setting};
+use highwater_types::topic_config::{DELETION_PROTECTION, SCHEMA_SETTINGS, Setting};
 use highwater_types::{ConfigOverrides, NodeId, TimestampMs, TopicConfig, TopicId, TopicName};
 
 use super::{Decision, Effect, partitions};
@@ -100,6 +100,9 @@ pub(super) fn check_level(
     setting: &Setting,
     text: Option<&str>,
 ) -> Result<(), MetadataError> {
+    if SCHEMA_SETTINGS.iter().any(|own| own.name == setting.name) {
+        return image.require(FeatureLevel::SCHEMAS);
+    }
     if setting.name == SHARE_ISOLATION_LEVEL {
         return image.require(FeatureLevel::SHARE_ISOLATION);
     }

@@ -60,6 +60,11 @@ actions! {
     Transact: Write on TransactionalId,
     DescribeTransaction: Describe on TransactionalId,
 
+    ReadSchemas: Describe on Subject,
+    RegisterSchema: Write on Subject,
+    DeleteSchemas: Delete on Subject,
+    AlterSchemaSettings: AlterConfigs on Subject,
+
     DescribeCluster: Describe on Cluster,
     AlterCluster: Alter on Cluster,
     DescribeClusterSettings: DescribeConfigs on Cluster,
@@ -81,6 +86,7 @@ impl Rights {
                 ResourceKind::Group => group,
                 ResourceKind::Cluster => return self.permits(operation, Resource::CLUSTER),
                 ResourceKind::TransactionalId => transactional_id,
+                ResourceKind::Subject => return false,
             };
             let resource = Resource { kind, name };
             self.permits(operation, resource) || (name.is_empty() && self.allows_any(operation, resource))
@@ -162,9 +168,10 @@ impl Rights {
         match kind {
             _ if !operation.is_administrative() => {}
             ResourceKind::Cluster => self.log_change(&name),
-            ResourceKind::Topic | ResourceKind::Group | ResourceKind::TransactionalId => {
-                self.log_change(&format_args!("{operation} {resource}"))
-            }
+            ResourceKind::Topic
+            | ResourceKind::Group
+            | ResourceKind::TransactionalId
+            | ResourceKind::Subject => self.log_change(&format_args!("{operation} {resource}")),
         }
         Ok(())
     }
