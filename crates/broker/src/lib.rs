@@ -71,7 +71,9 @@ pub use groups::{
     CommitOffsets, ConsumerGroups, FetchedOffset, GroupDescription, GroupSummary, Heartbeat, NewOffset,
     OffsetReader, QueueMetrics, ShareGroupDescription, ShareProgress,
 };
-pub use highwater_controller::{AccessRecords, ChangedDefaults, NodeMode, SettingsRecords, SettingsScope};
+pub use highwater_controller::{
+    AccessRecords, ChangedDefaults, NodeMode, RestoreTime, SettingsRecords, SettingsScope,
+};
 pub use highwater_group_coordinator::ClientConnection;
 pub use highwater_partition::{
     ActiveProducer, Fetched, FirstSequence, Isolation, NewRecord, OffsetQuery, TrafficCounts,
@@ -82,9 +84,9 @@ pub use node_fault::NodeFault;
 pub use node_report::{NodeReport, ReplicaRole, ReplicaState, TlsReport};
 pub use options::{BrokerOptions, ExternalAddresses};
 pub use partitions::{
-    BatchCache, ByteBudget, BytesPermit, EndWatch, EndWatcher, Location, OutboundBudget, OutboundBytes,
-    Partitions, PendingProduce, RequestMetrics, Shortage, StartAt, Submission, Subscribe, Subscription,
-    SubscriptionRead, WriteTarget,
+    BatchCache, ByteBudget, BytesPermit, EndWatch, EndWatcher, Location, NewRecords, OutboundBudget,
+    OutboundBytes, Partitions, PendingCheck, PendingProduce, RequestMetrics, SchemaChecks, Screening, Shortage,
+    StartAt, Submission, Subscribe, Subscription, SubscriptionRead, WriteTarget,
 };
 pub use queues::{QueueError, QueueOnTopic, Queues, REPLY_ADDRESS_PREFIX, ReplyMailbox, Routes};
 pub use remote::{LeadersUpdate, Leadership, NoRemote, Remote, RemoteProposed};
@@ -96,7 +98,8 @@ pub use request::{
 };
 pub use topics::{
     AddPartitions, AddedPartitions, AlterTopic, CreateTopic, CreatedTopic, ListTopics, ListedTopics,
-    PartitionDescription, PartitionOffsets, RestorableTopic, TopicDescription, TopicSummary, Topics,
+    PartitionDescription, PartitionOffsets, RestorableTopic, SchemasTopic, TopicDescription, TopicSummary,
+    Topics,
 };
 pub use transactions::{TransactionList, Transactions};
 

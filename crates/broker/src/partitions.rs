@@ -17,11 +17,12 @@ mod outbound_budget;
 mod produce;
 mod request_metrics;
 mod route;
+mod schema_checks;
 mod shortage;
 mod subscribe;
 mod write_target;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use futures_util::stream::BoxStream;
 use highwater_types::{NodeId, PartitionId};
@@ -44,6 +45,7 @@ use request_metrics::RequestCounters;
 pub use request_metrics::RequestMetrics;
 pub use route::Location;
 pub(crate) use route::Route;
+pub use schema_checks::{NewRecords, PendingCheck, SchemaChecks, Screening};
 pub use shortage::Shortage;
 pub use subscribe::{StartAt, Subscribe, Subscription, SubscriptionRead};
 pub use write_target::WriteTarget;
@@ -59,6 +61,7 @@ pub struct Partitions {
     outbound: OutboundBudget,
     batch_cache: BatchCache,
     counters: RequestCounters,
+    schema_checks: OnceLock<Weak<dyn SchemaChecks>>,
     stopping: CancellationToken,
 }
 
@@ -82,6 +85,7 @@ impl Partitions {
             batch_cache: BatchCache::new(outbound.clone()),
             outbound,
             counters: RequestCounters::default(),
+            schema_checks: OnceLock::new(),
             stopping,
         }
     }

@@ -301,9 +301,13 @@ impl Queues {
         self.cluster.image().topic(topic).is_some_and(|topic| topic.config.cleanup_policy.compacts())
     }
 
-    /// Returns the maximum size of a batch in the topic that stores a queue's messages, or 0 if the topic does not exist.
+    /// Returns the maximum size of a batch in the topic that stores a queue's messages. With 0, each message is sent alone.
     pub fn batch_bytes_max(&self, topic: TopicId) -> usize {
         let image = self.cluster.image();
+        // One bad message would fail its batch. Sent again without it, the others would follow later batches.
+        if image.topic(topic).is_some_and(|topic| topic.config.schemas.are_enforced()) {
+            return 0;
+        }
         // Any replica can lead the topic's only partition, and each node can have a default of its own.
         let partitions = image.topic(topic).into_iter().flat_map(|topic| &topic.partitions);
         let nodes = partitions.flat_map(|partition| partition.replicas.iter());

@@ -6,7 +6,9 @@
 
 mod defaults;
 mod describe;
+mod internal;
 mod requests;
+mod schemas;
 mod undelete;
 
 use std::sync::Arc;
@@ -29,11 +31,13 @@ use crate::replicas::LocalReplicas;
 use crate::request::TopicRef;
 
 pub(crate) use defaults::TopicDefaults;
+pub(crate) use internal::InternalTopic;
 pub use requests::{
     AddPartitions, AddedPartitions, AlterTopic, CreateTopic, CreatedTopic, ListTopics, ListedTopics,
     PartitionDescription, PartitionOffsets, TopicDescription, TopicSummary,
 };
 
+pub use schemas::SchemasTopic;
 pub use undelete::RestorableTopic;
 
 /// Manages the topics of the cluster.

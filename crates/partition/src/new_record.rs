@@ -1,7 +1,7 @@
 //! Individual records from clients that do not build batches. The partition combines them into batches.
 
 use bytes::Bytes;
-use highwater_records::{Header, RecordsError};
+use highwater_records::{Header, Inspector, RecordView, RecordsError};
 use highwater_types::TimestampMs;
 use highwater_types::limits::RECORD_HEADERS_MAX;
 
@@ -32,6 +32,17 @@ impl NewRecord {
         length(&self.key)
             + length(&self.value)
             + headers.map(|header| header.key.len() + length(&header.value)).sum::<usize>()
+    }
+
+    /// Lets an inspector see the record as it would see one in a batch.
+    pub fn show_to(&self, inspector: &mut dyn Inspector) {
+        let headers: Vec<_> =
+            self.headers.iter().map(|header| (&header.key[..], header.value.as_deref())).collect();
+        inspector.inspect(&RecordView {
+            key: self.key.as_deref(),
+            value: self.value.as_deref(),
+            headers: &headers,
+        });
     }
 
     /// Returns an upper bound on the record's size in a batch.

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use highwater_consensus::RaftGroup;
-use highwater_records::Batch;
+use highwater_records::{Batch, Inspector};
 use highwater_storage::Watermarks;
 use highwater_types::limits::PARTITION_IN_FLIGHT_BYTES_MAX;
 use highwater_types::{Clock, NodeId, Offset, PartitionId, Term, TopicConfig};
@@ -140,7 +140,7 @@ impl<R: Replica> Partition<R> {
     /// # Errors
     /// Returns an error if the batch was not queued. In that case, nothing is written.
     pub async fn enqueue(&self, batch: Batch, deadline: Instant) -> Result<PendingAppend, PartitionError> {
-        self.new_append(batch, FirstSequence::Zero, deadline)?.wait_and_queue().await
+        self.new_append(batch, FirstSequence::Zero, deadline, None)?.wait_and_queue().await
     }
 
     /// Validates a batch for append and gives it the topic's codec, without queueing it.
@@ -152,9 +152,10 @@ impl<R: Replica> Partition<R> {
         batch: Batch,
         first: FirstSequence,
         deadline: Instant,
+        inspector: Option<&mut dyn Inspector>,
     ) -> Result<NewAppend<R>, PartitionError> {
         let config = self.config();
-        let batch = validation::check_batch(batch, &config, self.inner.clock.latest())?;
+        let batch = validation::check_batch(batch, &config, self.inner.clock.latest(), inspector)?;
         NewAppend::of_batch(&self.inner, batch, first, None, &config, deadline)
     }
 

@@ -8,7 +8,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use highwater_records::{Batch, Compression, RecordsError};
+use highwater_records::{Batch, Compression, Inspector, RecordsError};
 use highwater_storage::disk::blocking_in_place;
 use highwater_types::limits::{BATCH_DECOMPRESSED_BYTES_MAX, BATCH_RECORDS_MAX};
 use highwater_types::{TimestampMs, TimestampType, TopicConfig};
@@ -29,19 +29,28 @@ static NEXT_TURN: AtomicUsize = AtomicUsize::new(0);
 ///
 /// Also corrects the largest timestamp in the header, as Kafka does. Some producers set it incorrectly, which
 /// would break lookups by timestamp.
-pub fn check_batch(batch: Batch, config: &TopicConfig, now: TimestampMs) -> Result<Batch, PartitionError> {
+pub fn check_batch(
+    batch: Batch,
+    config: &TopicConfig,
+    now: TimestampMs,
+    mut inspector: Option<&mut dyn Inspector>,
+) -> Result<Batch, PartitionError> {
     check_size(batch.size_in_bytes(), config)?;
+    let mut verify_records = |batch: &Batch, bytes_max| match &mut inspector {
+        Some(inspector) => batch.inspect_records_within(bytes_max, *inspector),
+        None => batch.verify_records_within(bytes_max),
+    };
     let ratio = if batch.compression() == Compression::None { 1 } else { COMPRESSION_RATIO };
     if batch.size_in_bytes() * ratio <= SHORT_CHECK_BYTES_MAX {
         batch.verify_from_producer()?;
-        match batch.verify_records_within(SHORT_CHECK_BYTES_MAX) {
+        match verify_records(&batch, SHORT_CHECK_BYTES_MAX) {
             Err(RecordsError::DecompressedTooLarge { .. }) => {}
             verified => return check_contents(batch, verified, config, now),
         }
     }
     in_turn(|| {
         batch.verify_from_producer()?;
-        let verified = batch.verify_records_within(BATCH_DECOMPRESSED_BYTES_MAX);
+        let verified = verify_records(&batch, BATCH_DECOMPRESSED_BYTES_MAX);
         check_contents(batch, verified, config, now)
     })
 }

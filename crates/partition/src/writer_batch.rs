@@ -2,7 +2,7 @@
 //! mistake. Equal sequences therefore do not prove that a batch is a retry.
 
 use bytes::Bytes;
-use highwater_records::{Batch, Compression, Record, RecordsError, split_compacted_batches};
+use highwater_records::{Batch, Compression, Inspector, Record, RecordsError, split_compacted_batches};
 use highwater_storage::disk::blocking_in_place;
 use highwater_types::Offset;
 use tokio::time::{Instant, timeout_at};
@@ -33,9 +33,13 @@ impl<R: Replica> Partition<R> {
     ///
     /// # Errors
     /// Returns an error if the batch is invalid.
-    pub fn new_append_of_writer(&self, sent: &WriterBatch) -> Result<NewAppend<R>, PartitionError> {
+    pub fn new_append_of_writer(
+        &self,
+        sent: &WriterBatch,
+        inspector: Option<&mut dyn Inspector>,
+    ) -> Result<NewAppend<R>, PartitionError> {
         let config = self.config();
-        let batch = check_batch(sent.batch.clone(), &config, self.inner.clock.latest())?;
+        let batch = check_batch(sent.batch.clone(), &config, self.inner.clock.latest(), inspector)?;
         let (first, expected) = (FirstSequence::OfWriter, sent.expected_offset);
         let is_conditional = batch.producer_id().is_some() || expected.is_some();
         if is_conditional || batch.size_in_bytes() > MERGED_BYTES_MAX {

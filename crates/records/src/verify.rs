@@ -7,7 +7,7 @@ use highwater_types::{TimestampMs, TimestampType};
 
 use crate::attributes::Compression;
 use crate::compression::{Decompressor, READ_BYTES};
-use crate::decode_record::decode_record;
+use crate::decode_record::{RawRecord, decode_record};
 use crate::error::RecordsError;
 use crate::header::BatchHeader;
 use crate::record_input::{self, RecordInput, StreamInput};
@@ -65,18 +65,24 @@ pub(crate) fn allowed_from_producer(header: &BatchHeader) -> Result<(), RecordsE
 pub(crate) fn records(header: &BatchHeader, payload: &Bytes, bytes_max: usize) -> Result<(), RecordsError> {
     let compression = header.compression();
     if compression == Compression::None {
-        return walk(header, &mut StreamInput::new(&payload[..], compression, payload.len()));
+        return walk(header, &mut StreamInput::new(&payload[..], compression, payload.len()), |_| {});
     }
     let stream = Decompressor::new(compression, payload.clone(), bytes_max)?;
     let buffered = BufReader::with_capacity(READ_BYTES, stream);
-    walk(header, &mut StreamInput::new(buffered, compression, record_input::UNKNOWN))
+    walk(header, &mut StreamInput::new(buffered, compression, record_input::UNKNOWN), |_| {})
 }
 
-fn walk(header: &BatchHeader, input: &mut impl RecordInput) -> Result<(), RecordsError> {
+pub(crate) fn walk<I: RecordInput>(
+    header: &BatchHeader,
+    input: &mut I,
+    mut visit: impl FnMut(&RawRecord<I::Chunk>),
+) -> Result<(), RecordsError> {
     let count = usize::try_from(header.record_count).expect("a parsed header has a positive count");
     let mut latest = TimestampMs::NONE;
     for index in 0..count {
-        latest = latest.max(decode_record(header, index, input)?.timestamp);
+        let record = decode_record(header, index, input)?;
+        latest = latest.max(record.timestamp);
+        visit(&record);
     }
     if !input.at_end()? {
         return Err(RecordsError::BytesAfterRecords { count });

@@ -2,7 +2,7 @@
 //!
 //! 1. Each partition holds its records from the log start on.
 //! 2. The coordinators pause their commits, and the transactions that have ended get their markers.
-//! 3. The groups are read, then the metadata, and then the end of each partition.
+//! 3. The groups are read, then the metadata, and then the end of each partition. The schema registry comes last.
 //! 4. The coordinators resume, and say whether the pause has held.
 //!
 //! A transaction then has all its commit markers and offsets in the cut, or none. A restore aborts the open ones.
@@ -15,6 +15,8 @@ use std::time::Duration;
 
 use highwater_archive::Step;
 use highwater_controller::{FeatureLevel, MetadataImage};
+use highwater_types::topic_name::SCHEMAS_TOPIC;
+use highwater_types::{Gather as _, TopicId};
 use tokio::time::{sleep, timeout};
 
 use super::ask_leaders::{ANSWER_WAIT, Entries, partitions_of, shards_of};
@@ -89,11 +91,17 @@ impl Backups {
         partitions.append(&mut self.gather(Step::Hold, new).await?);
         partitions.retain(|id, _| image.partition(*id).is_some());
         if before.has_level(FeatureLevel::BUCKET_FORMAT_2) {
+            // A schema is registered before its records are written, so the later end has all that they need (SR3).
+            let registry = partitions.extract_if(.., |id, _| Some(id.topic) == registry_of(&image)).gather();
             partitions = self.gather(Step::Cut, partitions).await?;
+            partitions.append(&mut self.gather(Step::Cut, registry).await?);
         }
         let now = self.cluster.image();
         if now.backup().restored_from != before.backup().restored_from || shards_of(&now) != shards_of(before) {
             return Err(unavailable("the cluster's groups were created meanwhile"));
+        }
+        if registry_of(&now) != registry_of(&image) {
+            return Err(unavailable("the schema registry was created meanwhile"));
         }
         Ok(Cut { image, shards, partitions, has_markers, was_paused: false })
     }
@@ -117,4 +125,9 @@ impl Backups {
         };
         timeout(ANSWER_WAIT, wait).await.is_ok()
     }
+}
+
+/// Returns the topic of the schema registry. It keeps its id in a restore.
+pub(super) fn registry_of(image: &MetadataImage) -> Option<TopicId> {
+    image.topic_by_name(SCHEMAS_TOPIC).map(|topic| topic.id)
 }

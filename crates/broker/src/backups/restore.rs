@@ -9,9 +9,11 @@ use highwater_controller::{
     plan_cluster_restore, restored_topic,
 };
 use highwater_types::limits::BATCH_BYTES_MAX;
+use highwater_types::topic_config::SCHEMA_SETTINGS;
 use highwater_types::{ConfigOverrides, ErrorCode, MetadataVersion, RestorePointId, TopicConfig, TopicId};
 
 use super::choose_point::Source;
+use super::cut::registry_of;
 use super::take_point::is_of_queue;
 use super::{Backups, PointChoice, metadata_of, unavailable};
 use crate::error::BrokerError;
@@ -217,6 +219,7 @@ impl Backups {
             return Err(BrokerError::new(ErrorCode::TopicAlreadyExists, message));
         }
         check_level(&image, saved)?;
+        check_registry(&image, saved, topic, request)?;
         let (placement, mut overrides) =
             restored_topic(&image, saved, topic, self.random.next_u64()).map_err(|error| refused(&error))?;
         overrides.extend(request.configs.clone());
@@ -278,6 +281,25 @@ fn check_level(current: &MetadataImage, saved: &MetadataImage) -> Result<(), Bro
         }
         _ => Ok(()),
     }
+}
+
+/// Another cluster's records name their schemas by ids that can mean something else here. Only validation shows that a
+/// topic has such records.
+fn check_registry(
+    current: &MetadataImage,
+    saved: &MetadataImage,
+    topic: &TopicRecord,
+    request: &RestoreTopic,
+) -> Result<(), BrokerError> {
+    let is_confirmed = SCHEMA_SETTINGS.iter().any(|setting| request.configs.contains_key(setting.name));
+    if !topic.config.schemas.are_enforced() || registry_of(current) == registry_of(saved) || is_confirmed {
+        return Ok(());
+    }
+    Err(BrokerError::invalid_request(format!(
+        "the records of '{}' name schemas of another cluster's registry: restore the whole cluster, or copy its schemas \
+         with `highwater schema import` and then confirm with --config value.schema.validation=id",
+        topic.name
+    )))
 }
 
 fn has_settings(topic: &TopicRecord, settings: &ConfigOverrides) -> bool {

@@ -15,6 +15,7 @@ use highwater_types::limits::BATCH_BYTES_MAX;
 use tokio::time::Instant;
 
 use super::request_metrics::Operation;
+use super::schema_checks::{NewRecords, PendingCheck, SchemaCheck};
 use super::{Location, Partitions, Route};
 use crate::error::BrokerError;
 use crate::request::{InTransaction, ProduceData, Produced};
@@ -50,8 +51,8 @@ impl Future for PendingProduce {
 pub enum Submission {
     /// The batch is queued for append.
     Queued(PendingProduce),
-    /// The partition does not serve yet, has no room, or must ask the transaction's coordinator. Resolves once the batch is
-    /// queued or rejected. Dropping the future before that withdraws the batch.
+    /// The partition does not serve yet, has no room, or must ask the transaction's coordinator or the schema registry.
+    /// Resolves once the batch is queued or rejected. Dropping the future before that withdraws the batch.
     Waiting(BoxFuture<'static, Result<PendingProduce, BrokerError>>),
 }
 
@@ -99,15 +100,18 @@ impl Partitions {
         deadline: Instant,
     ) -> Result<Submission, BrokerError> {
         let validated = self.validate(location, data, deadline);
-        let (append, produce, unadmitted) =
+        let (append, produce, waits) =
             validated.inspect_err(|error| self.counters.failed(Operation::Produce, error))?;
-        Ok(match append.try_admit().filter(|_| unadmitted.is_none()) {
+        Ok(match append.try_admit().filter(|_| waits.schemas.is_none() && waits.transaction.is_none()) {
             Some(permit) => {
                 let (pending, hold) = append.queue_held(permit);
                 Submission::Queued(PendingProduce { hold: Some(hold), ..produce.pending(pending) })
             }
             None => Submission::Waiting(Box::pin(async move {
-                if let Some((within, producer)) = unadmitted {
+                if let Some(check) = waits.schemas {
+                    check.await.map_err(|error| produce.refused(error))?;
+                }
+                if let Some((within, producer)) = waits.transaction {
                     produce.enlist(&within, producer).await?;
                 }
                 match append.wait_and_queue().await {
@@ -124,55 +128,80 @@ impl Partitions {
         location: Location,
         data: ProduceData,
         deadline: Instant,
-    ) -> Result<(NewAppend, Produce, Unadmitted), BrokerError> {
+    ) -> Result<(NewAppend, Produce, Waits), BrokerError> {
         let began = Instant::now();
         if self.stopping.is_cancelled() {
             return Err(BrokerError::stopping());
         }
         let route = location.local?;
-        let topic = &route.topic.name;
-        let about = |error: BrokerError| error.with_topic(topic.as_str()).with_partition(route.index);
         if location.is_internal && !location.is_from_node {
-            return Err(about(only_readable(topic)));
+            return Err(about(&route, only_readable(&route.topic.name)));
         }
-        let (mut unadmitted, mut of_writer) = (None, None);
-        let mut parse = |bytes: Bytes, within: Option<InTransaction>| -> Result<Batch, BrokerError> {
-            // The parser would take its length for corrupt, and clients retry that error until they time out.
-            if bytes.len() > BATCH_BYTES_MAX {
-                let error = PartitionError::BatchTooLarge { bytes: bytes.len(), max: BATCH_BYTES_MAX };
-                return Err(self.explain(&error, &route));
-            }
-            let batch = Batch::parse(bytes).map_err(|error| about(invalid_batch(&error)))?;
-            if batch.is_transactional() {
-                let within = within.ok_or_else(|| {
-                    about(BrokerError::invalid_request("a transactional batch needs a transactional id"))
-                })?;
-                let (id, epoch) = (batch.producer_id(), batch.producer_epoch());
-                let is_new =
-                    route.partition.needs_admission(id, epoch).map_err(|error| self.explain(&error, &route))?;
-                unadmitted = is_new.then(|| (within, Producer::new(id, epoch)));
-            }
-            Ok(batch)
-        };
+        let mut waits = Waits::default();
+        let mut of_writer = None;
+        let mut check;
         let (count, append) = match data {
             ProduceData::Batch(bytes, first, within) => {
-                let batch = parse(bytes, within)?;
-                (i64::from(batch.record_count()), route.partition.new_append(batch, first, deadline))
+                let batch = self.parse(bytes, &route)?;
+                waits.transaction = self.unadmitted(&batch, within, &route)?;
+                check = self.schema_check(&route.topic, || NewRecords::Batch(batch.clone()))?;
+                let screening = check.as_mut().and_then(SchemaCheck::screen);
+                (i64::from(batch.record_count()), route.partition.new_append(batch, first, deadline, screening))
             }
             ProduceData::OfWriter(bytes, expected_offset, within) => {
-                let sent = WriterBatch { batch: parse(bytes, within)?, expected_offset, deadline };
-                let (count, append) = (sent.batch.record_count(), route.partition.new_append_of_writer(&sent));
-                of_writer = Some(Box::new(sent));
-                (i64::from(count), append)
+                let batch = self.parse(bytes, &route)?;
+                waits.transaction = self.unadmitted(&batch, within, &route)?;
+                check = self.schema_check(&route.topic, || NewRecords::Batch(batch.clone()))?;
+                let screening = check.as_mut().and_then(SchemaCheck::screen);
+                let sent = of_writer.insert(Box::new(WriterBatch { batch, expected_offset, deadline }));
+                (i64::from(sent.batch.record_count()), route.partition.new_append_of_writer(sent, screening))
             }
             ProduceData::Records(records) => {
+                check = self.schema_check(&route.topic, || NewRecords::Single(records.as_slice().into()))?;
+                if let Some(screening) = check.as_mut().and_then(SchemaCheck::screen) {
+                    records.iter().for_each(|record| record.show_to(screening));
+                }
                 let count = i64::try_from(records.len()).unwrap_or(i64::MAX);
                 (count, route.partition.new_append_of_records(records, deadline))
             }
         };
         let append = append.map_err(|error| self.explain(&error, &route))?;
-        Ok((append, Produce { partitions: Arc::clone(self), route, count, began, of_writer }, unadmitted))
+        waits.schemas = check.and_then(|check| check.rest(deadline));
+        Ok((append, Produce { partitions: Arc::clone(self), route, count, began, of_writer }, waits))
     }
+
+    fn parse(&self, bytes: Bytes, route: &Route) -> Result<Batch, BrokerError> {
+        // The parser would take its length for corrupt, and clients retry that error until they time out.
+        if bytes.len() > BATCH_BYTES_MAX {
+            let error = PartitionError::BatchTooLarge { bytes: bytes.len(), max: BATCH_BYTES_MAX };
+            return Err(self.explain(&error, route));
+        }
+        Batch::parse(bytes).map_err(|error| about(route, invalid_batch(&error)))
+    }
+
+    fn unadmitted(
+        &self,
+        batch: &Batch,
+        within: Option<InTransaction>,
+        route: &Route,
+    ) -> Result<Unadmitted, BrokerError> {
+        if !batch.is_transactional() {
+            return Ok(None);
+        }
+        let within = within.ok_or_else(|| {
+            about(route, BrokerError::invalid_request("a transactional batch needs a transactional id"))
+        })?;
+        let producer = Producer::new(batch.producer_id(), batch.producer_epoch());
+        let is_new = route.partition.needs_admission(producer.id(), producer.epoch());
+        Ok(is_new.map_err(|error| self.explain(&error, route))?.then_some((within, producer)))
+    }
+}
+
+/// What a valid batch needs from others before it can be queued.
+#[derive(Default)]
+struct Waits {
+    schemas: Option<PendingCheck>,
+    transaction: Unadmitted,
 }
 
 /// The transaction of a batch, if the partition does not know it yet.
@@ -191,12 +220,9 @@ struct Produce {
 
 impl Produce {
     async fn enlist(&self, within: &InTransaction, producer: Producer) -> Result<(), BrokerError> {
-        let Route { topic, index, partition } = &self.route;
-        let number =
-            self.partitions.transactions.enlist(within, producer, partition.id()).await.map_err(|error| {
-                self.partitions.counters.failed(Operation::Produce, &error);
-                error.with_topic(topic.name.as_str()).with_partition(*index)
-            })?;
+        let partition = &self.route.partition;
+        let enlisted = self.partitions.transactions.enlist(within, producer, partition.id()).await;
+        let number = enlisted.map_err(|error| self.refused(error))?;
         partition.admit(producer.id(), producer.epoch(), number);
         Ok(())
     }
@@ -221,12 +247,22 @@ impl Produce {
         PendingProduce { outcome, hold: None }
     }
 
+    /// Counts the refusal of a coordinator or of the schema registry, and names the partition in it.
+    fn refused(&self, error: BrokerError) -> BrokerError {
+        self.partitions.counters.failed(Operation::Produce, &error);
+        about(&self.route, error)
+    }
+
     /// Counts a failure, and returns it as an error for the client.
     fn failed(&self, error: &PartitionError) -> BrokerError {
         let error = self.partitions.explain(error, &self.route);
         self.partitions.counters.failed(Operation::Produce, &error);
         error
     }
+}
+
+fn about(route: &Route, error: BrokerError) -> BrokerError {
+    error.with_topic(route.topic.name.as_str()).with_partition(route.index)
 }
 
 fn produced(appended: &Appended, count: i64) -> Produced {

@@ -6,9 +6,11 @@ use highwater_controller::{FeatureLevel, MetadataImage, TopicRecord};
 use highwater_partition::{check_batch, check_stored_size};
 use highwater_records::Batch;
 use highwater_types::{TimestampMs, TopicId};
+use tokio::time::Instant;
 
 use super::Partitions;
 use super::produce::only_readable;
+use super::schema_checks::{NewRecords, PendingCheck, SchemaCheck};
 use crate::cluster::find_topic;
 use crate::error::BrokerError;
 use crate::request::TopicRef;
@@ -32,6 +34,25 @@ impl Partitions {
         }
         let topic = image.topic_on(self.cluster.node(), found.id).expect("the image has the topic");
         Ok(WriteTarget { image, topic })
+    }
+
+    /// Validates a batch as its leader will. Returns the check of its schemas, if that has to wait.
+    ///
+    /// # Errors
+    /// Returns an error if the topic's settings do not allow the batch.
+    pub fn check_write(
+        &self,
+        target: &WriteTarget,
+        batch: &Batch,
+        now: TimestampMs,
+        deadline: Instant,
+    ) -> Result<Option<PendingCheck>, BrokerError> {
+        let config = &target.topic.config;
+        let mut check = self.schema_check(&target.topic, || NewRecords::Batch(batch.clone()))?;
+        check_batch(batch.clone(), config, now, check.as_mut().and_then(SchemaCheck::screen))
+            .and_then(|batch| check_stored_size(&batch, config))
+            .map_err(|error| BrokerError::new(error.code(), error.to_string()))?;
+        Ok(check.and_then(|check| check.rest(deadline)))
     }
 }
 
@@ -59,18 +80,5 @@ impl WriteTarget {
     /// Returns whether all nodes know tokens and expected offsets.
     pub fn has_conditions(&self) -> bool {
         self.image.has_level(FeatureLevel::WRITE_CONDITIONS)
-    }
-
-    /// Validates a batch as its leader will.
-    ///
-    /// # Errors
-    /// Returns an error if the topic's settings do not allow the batch.
-    pub fn check(&self, batch: &Batch, now: TimestampMs) -> Result<(), BrokerError> {
-        let config = &self.topic.config;
-        let checked =
-            check_batch(batch.clone(), config, now).and_then(|batch| check_stored_size(&batch, config));
-        checked.map_err(|error| {
-            BrokerError::new(error.code(), format!("nothing was written: {error}")).with_topic(self.name())
-        })
     }
 }

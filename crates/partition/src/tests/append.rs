@@ -457,8 +457,10 @@ async fn records_that_no_batch_can_hold_are_refused_alone() {
 async fn held_batches_wait_until_one_is_released_and_are_then_proposed_together() {
     let scenario = Scenario::new(&[]);
     let hold = || {
-        let append =
-            scenario.partition.new_append(batch_of(1), crate::FirstSequence::Zero, in_a_minute()).unwrap();
+        let append = scenario
+            .partition
+            .new_append(batch_of(1), crate::FirstSequence::Zero, in_a_minute(), None)
+            .unwrap();
         let permit = append.try_admit().unwrap();
         append.queue_held(permit)
     };

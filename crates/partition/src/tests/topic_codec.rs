@@ -155,7 +155,7 @@ async fn batches_that_grow_are_throttled_until_earlier_ones_have_their_outcome()
     let _alone = ONE_AT_A_TIME.lock().await;
     let scenario = Scenario::new(&[("compression.type", "uncompressed"), ("max.message.bytes", "16777216")]);
     let sent = filled(BatchBuilder::new().compression(Compression::Zstd), &vec![0; 15 << 19]);
-    let new_append = || scenario.partition.new_append(sent.clone(), FirstSequence::Zero, in_a_minute());
+    let new_append = || scenario.partition.new_append(sent.clone(), FirstSequence::Zero, in_a_minute(), None);
     let mut earlier: Vec<_> = (0..8).map(|_| new_append().unwrap()).collect();
     assert_eq!(new_append().err().map(|error| error.code()), Some(ErrorCode::Throttled));
     earlier.remove(0).wait_and_queue().await.unwrap().outcome().await.unwrap();
@@ -207,7 +207,8 @@ async fn a_writers_retry_is_told_from_a_reused_token_although_the_codec_differs(
     };
     let (sent, other) = (of_writer(b"first"), of_writer(b"other"));
     for is_duplicate in [false, true] {
-        let append = scenario.partition.new_append_of_writer(&sent).unwrap().wait_and_queue().await.unwrap();
+        let append =
+            scenario.partition.new_append_of_writer(&sent, None).unwrap().wait_and_queue().await.unwrap();
         assert_eq!(append.outcome().await.unwrap().is_duplicate, is_duplicate);
     }
     assert_eq!(only_batch(&scenario).compression(), Compression::Zstd);

@@ -8,7 +8,7 @@ use crate::{PendingAppend, WriterBatch};
 
 async fn queue(scenario: &Scenario, batch: Batch, expected: Option<i64>) -> PendingAppend {
     let sent = WriterBatch { batch, expected_offset: expected.map(Offset), deadline: in_a_minute() };
-    scenario.partition.new_append_of_writer(&sent).unwrap().wait_and_queue().await.unwrap()
+    scenario.partition.new_append_of_writer(&sent, None).unwrap().wait_and_queue().await.unwrap()
 }
 
 async fn offset_of(append: PendingAppend) -> Result<i64, ErrorCode> {

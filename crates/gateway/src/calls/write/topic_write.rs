@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::BoxFuture;
-use highwater_broker::{BrokerError, WriteTarget};
+use highwater_broker::{BrokerError, PendingCheck, WriteTarget};
 use highwater_proto::internal::v1::{AppendBatchesRequest, PartitionBatch};
 use highwater_proto::v1;
 use highwater_records::{BatchBuilder, Header, RecordsError, partition_for_key};
@@ -39,6 +39,12 @@ pub struct WriteOutcome {
     pub result: Result<String, BrokerError>,
     partitions: Vec<u32>,
     base_offsets: BTreeMap<u32, Offset>,
+}
+
+/// The batches of a request, and the checks that must pass before any of them is sent.
+struct Built {
+    batches: Vec<PartitionBatch>,
+    checks: Vec<(u32, PendingCheck)>,
 }
 
 impl TopicWrite {
@@ -103,8 +109,11 @@ impl TopicWrite {
             let bytes: usize = self.builders.values().map(BatchBuilder::size_in_bytes).sum();
             self.session.count_or_reject(bytes)?;
             let next_token = self.next_token().await?;
-            let batches = sized(bytes, || self.build())?;
+            let Built { batches, checks } = sized(bytes, || self.build())?;
             let _admitted = self.session.broker.partitions().admit(bytes, convert::produce_deadline(0)).await?;
+            for (partition, check) in checks {
+                check.await.map_err(|error| self.unwritten(partition, error))?;
+            }
             let retry = match (self.resend, self.token) {
                 (_, Some(_)) => Retry::AlsoUnknown,
                 (Resend::WholeRequest, None) => Retry::Unwritten,
@@ -157,7 +166,7 @@ impl TopicWrite {
         Ok(Token { producer, sequence, partitions: self.target.partition_count(), ..token }.encode())
     }
 
-    fn build(&mut self) -> Result<Vec<PartitionBatch>, BrokerError> {
+    fn build(&mut self) -> Result<Built, BrokerError> {
         let (id, epoch, sequence) = match (self.token, self.transaction.as_ref().map(convert::producer)) {
             (Some(token), Some(producer)) => (producer.id(), producer.epoch(), token.sequence),
             (Some(token), None) => (token.producer, ProducerEpoch(0), token.sequence),
@@ -166,17 +175,26 @@ impl TopicWrite {
         // For a single batch, the leader's check comes early enough.
         let checks_first = self.resend == Resend::WholeRequest && self.builders.len() > 1;
         let mut batches = Vec::with_capacity(self.builders.len());
+        let mut checks = Vec::new();
         for (partition, builder) in std::mem::take(&mut self.builders) {
             let mut builder = builder.transactional(self.transaction.is_some());
             let batch = builder.build_smallest_as(id, epoch, sequence).map_err(no_batch)?;
             if checks_first {
-                self.target
-                    .check(&batch, self.now)
-                    .map_err(|error| error.with_partition(PartitionIndex(partition)))?;
+                let partitions = self.session.broker.partitions();
+                let checked =
+                    partitions.check_write(&self.target, &batch, self.now, convert::produce_deadline(0));
+                let pending = checked.map_err(|error| self.unwritten(partition, error))?;
+                checks.extend(pending.map(|check| (partition, check)));
             }
             batches.push(PartitionBatch { partition, batch: batch.into_bytes() });
         }
-        Ok(batches)
+        Ok(Built { batches, checks })
+    }
+
+    fn unwritten(&self, partition: u32, error: BrokerError) -> BrokerError {
+        BrokerError::new(error.code, format!("nothing was written: {error}"))
+            .with_topic(self.target.name())
+            .with_partition(PartitionIndex(partition))
     }
 }
 
