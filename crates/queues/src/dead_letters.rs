@@ -18,6 +18,7 @@ use crate::copies::{MessageCopy, copies};
 use crate::death_header::{Death, add_death, is_cycle};
 use crate::message::{PublishedMessage, header, write_unattended_deaths};
 use crate::publishing::{Outgoing, Publishing};
+use crate::schema_check::check_schemas;
 use crate::{Confirmation, Held, Published, QueueEngine, Reservation};
 
 /// Delay before a message is redelivered if its dead letter could not be stored.
@@ -143,6 +144,17 @@ impl DeadLetters {
                 None => Vec::new(),
             };
             let original = Arc::new(Original { held, confirmation, missing: AtomicUsize::new(letters.len()) });
+            // If one queue refuses its copy, the original returns, and the others would get one more each time.
+            if letters.len() > 1 && (original.held.is_some() || original.confirmation.is_some()) {
+                for MessageCopy { topic, record, .. } in &letters {
+                    if let Err(error) =
+                        check_schemas(&self.broker, topic.id, std::slice::from_ref(record)).await
+                    {
+                        tracing::warn!(queue = %queue.name, %error, "a dead letter stays in its queue");
+                        return Ok(());
+                    }
+                }
+            }
             for MessageCopy { topic, record, needs_upkeep } in letters {
                 let copy = Outgoing {
                     tag: None,

@@ -53,6 +53,7 @@ mod retry;
 pub mod return_delay;
 mod rights;
 mod rules_by_offset;
+mod schema_check;
 mod session;
 mod settler;
 pub mod share_consumer;

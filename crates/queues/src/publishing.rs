@@ -161,13 +161,13 @@ impl Publishing {
                 self.unsent.put_back(id, batch);
                 return Ok(());
             }
-            // The limit of the queue's log was lowered a moment ago. Most of the messages may still fit.
-            if error.code == ErrorCode::MessageTooLarge && batch.messages.len() > 1 {
+            // The settings of the queue's log were changed a moment ago. Most of the messages may still fit.
+            if is_fault_of_message(&error) && batch.messages.len() > 1 {
                 self.unsent.split(id, batch);
                 return Ok(());
             }
-            // RabbitMQ closes the channel in these cases too.
-            if matches!(error.code, ErrorCode::AccessDenied | ErrorCode::MessageTooLarge)
+            // RabbitMQ closes the channel in such cases too. A negative confirm could not give the reason.
+            if (error.code == ErrorCode::AccessDenied || is_fault_of_message(&error))
                 && batch.messages.iter().all(|message| message.original.is_none())
             {
                 self.open -= batch.messages.len();
@@ -201,4 +201,9 @@ impl Publishing {
         }
         untold.map_or(Ok(()), Err)
     }
+}
+
+/// Returns whether a single message can cause this error for its whole batch: by its size, or by its schema.
+pub(crate) fn is_fault_of_message(error: &BrokerError) -> bool {
+    matches!(error.code, ErrorCode::MessageTooLarge | ErrorCode::InvalidRecord)
 }

@@ -23,6 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::expiry::needs_upkeep;
 use crate::message::{header, read_record, write_record, write_unattended_deaths};
+use crate::publishing::is_fault_of_message;
 use crate::{Delay, QueueEngine, QueueTopic, may_wait_until};
 
 /// Interval between checks for levels that this node leads now. The creation of the levels is noticed immediately.
@@ -252,8 +253,8 @@ impl Level {
             let messages = records.iter().map(|record| v1::Record { key: None, ..record.clone() }).collect();
             match self.engine.append(queue, messages, STORE_TIMEOUT).await {
                 Ok(()) => {}
-                // One of the messages may be too large for the queue. The others must not wait for it.
-                Err(error) if error.code == ErrorCode::MessageTooLarge && records.len() > 1 => {
+                // The queue may refuse only one of the messages. The others must not wait for it.
+                Err(error) if is_fault_of_message(&error) && records.len() > 1 => {
                     batches.extend(records.into_iter().rev().map(|record| vec![record]));
                 }
                 Err(error) => {

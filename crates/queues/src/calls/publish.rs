@@ -13,6 +13,7 @@ use highwater_types::ErrorCode;
 use super::{broker_error, full_queue};
 use crate::api_messages::new_content;
 use crate::copies::{MessageCopy, copies};
+use crate::schema_check::check_schemas;
 use crate::{MissingExchange, Publication, QueueSession, QueueTopic, Reservation, retry};
 
 /// Time after which a message is no longer retried. Shorter than the timeouts of clients, which would publish it again.
@@ -51,6 +52,9 @@ impl QueueSession {
                     .route(exchange.clone(), routing_key.clone(), Vec::new(), content, missing, counted)
                     .await;
                 self.add_to_batches(routed.map_err(broker_error)?, &mut batches).await?;
+            }
+            for (topic, batch) in &batches {
+                check_schemas(&self.broker, topic.id, &batch.records).await?;
             }
             let queues = u32::try_from(batches.len()).unwrap_or(u32::MAX);
             try_join_all(batches.iter().map(|(topic, batch)| self.store_batch(topic, batch))).await?;

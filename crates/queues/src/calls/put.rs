@@ -12,6 +12,7 @@ use highwater_types::limits::{AMQP_MESSAGE_BYTES_MAX, DELAY_MS_MAX, PRODUCE_TIME
 
 use super::{broker_error, full_queue};
 use crate::api_messages::{has_upkeep, new_record};
+use crate::schema_check::check_schemas;
 use crate::{Delay, QueueSession, QueueTopic};
 
 impl QueueSession {
@@ -80,7 +81,8 @@ impl QueueSession {
             let record = new_record(&request.queue, message)?;
             Ok(v1::Record { key: Some(key.clone()), ..record })
         };
-        let records = request.messages.into_iter().map(record).collect::<Result<_, BrokerError>>()?;
+        let records = request.messages.into_iter().map(record).collect::<Result<Vec<_>, BrokerError>>()?;
+        check_schemas(&self.broker, queue.queue.topic, &records).await?;
         self.engine.append(&level, records, Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT)).await
     }
 

@@ -15,6 +15,7 @@ use tokio_util::task::TaskTracker;
 
 use super::broker_error;
 use crate::api_messages::{has_upkeep, last_removal, restored};
+use crate::publishing::is_fault_of_message;
 use crate::{ConsumerOptions, Held, Message, QueueSession, QueueTopic, retry};
 
 /// Time after which the call returns, even if there are more messages. Shorter than the timeouts of clients.
@@ -96,7 +97,7 @@ impl QueueSession {
         })
     }
 
-    /// Puts a dead letter back into the queue that it came from. Returns whether this queue still exists.
+    /// Puts a dead letter back into the queue that it came from. Returns whether this queue exists and accepts it.
     async fn move_back(&self, message: Message) -> Result<(Held, bool), BrokerError> {
         let Message { record, held, .. } = message;
         let record = structured(record);
@@ -108,7 +109,14 @@ impl QueueSession {
         };
         let (record, has_upkeep) = (&restored(record, &removal), has_upkeep(&origin.queue));
         let topic = &QueueTopic::from(origin);
-        retry(STORE_TIMEOUT, move || self.engine.append(topic, vec![record.clone()], STORE_TIMEOUT)).await?;
+        match retry(STORE_TIMEOUT, move || self.engine.append(topic, vec![record.clone()], STORE_TIMEOUT)).await
+        {
+            Err(error) if is_fault_of_message(&error) => {
+                tracing::warn!(queue = %topic.name, %error, "a dead letter was not moved back");
+                return Ok((held, false));
+            }
+            stored => stored?,
+        }
         if has_upkeep {
             self.engine.note_growth(topic);
         }

@@ -28,7 +28,10 @@ pub(super) async fn run(args: RedriveArgs, client: &Client, format: OutputFormat
     print_text(&format!("moved {} from queue {}\n", counted(moved, "message"), escaped(&queue)))?;
     if kept > 0 {
         let kept = counted(kept, "message");
-        say(&format!("{kept} stay in queue {queue}: they have not failed in another queue, or it was deleted"));
+        say(&format!(
+            "{kept} stay in queue {queue}: they have not failed in another queue, or it was deleted, or it refuses their \
+             size or schema"
+        ));
         let described = client.admin().describe_queue(&queue).await?.queue.unwrap_or_default();
         for failed in described.dead_letter_queues {
             say(&format!(
