@@ -13,11 +13,12 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
 /// Services that are of no use without a majority.
-const DATA_SERVICES: [&str; 6] = [
+const DATA_SERVICES: [&str; 7] = [
     v1::group_service_server::SERVICE_NAME,
     v1::log_service_server::SERVICE_NAME,
     v1::queue_service_server::SERVICE_NAME,
     v1::record_service_server::SERVICE_NAME,
+    v1::schema_service_server::SERVICE_NAME,
     v1::transaction_service_server::SERVICE_NAME,
     v1::work_service_server::SERVICE_NAME,
 ];

@@ -18,6 +18,7 @@ mod monitor_service;
 mod queue_service;
 mod record_service;
 mod response_stream;
+mod schema_service;
 pub mod starting_node;
 mod subscribe;
 mod transaction_service;
@@ -45,9 +46,11 @@ use highwater_proto::v1::log_service_server::LogServiceServer;
 use highwater_proto::v1::monitor_service_server::MonitorServiceServer;
 use highwater_proto::v1::queue_service_server::QueueServiceServer;
 use highwater_proto::v1::record_service_server::RecordServiceServer;
+use highwater_proto::v1::schema_service_server::SchemaServiceServer;
 use highwater_proto::v1::transaction_service_server::TransactionServiceServer;
 use highwater_proto::v1::work_service_server::WorkServiceServer;
 use highwater_queues::QueueEngine;
+use highwater_registry::Registry;
 use highwater_types::limits;
 use tokio_util::sync::CancellationToken;
 use tonic::Request;
@@ -100,6 +103,8 @@ pub struct Backends {
     pub gateway: Gateway,
     /// For queues.
     pub engine: QueueEngine,
+    /// For schemas.
+    pub registry: Registry,
     /// For recent metrics and connections.
     pub monitor: Arc<Monitor>,
     /// `None` if the console is off.
@@ -111,6 +116,7 @@ pub struct Backends {
 struct Api {
     gateway: Gateway,
     engine: QueueEngine,
+    registry: Registry,
     monitor: Arc<Monitor>,
     console_url: Option<Arc<str>>,
     /// Memory budget for responses that clients have not received yet.
@@ -140,6 +146,7 @@ impl Api {
             .add_service(WorkServiceServer::new(self.clone()))
             .add_service(MonitorServiceServer::new(self.clone()))
             .add_service(TransactionServiceServer::new(self.clone()))
+            .add_service(SchemaServiceServer::new(self.clone()))
             .add_service(BackupServiceServer::new(self.clone()))
             .add_service(AccessServiceServer::new(self.clone()))
             .add_service(AdminServiceServer::new(self.clone()))
@@ -156,7 +163,7 @@ impl Api {
 impl Grpc {
     /// Adds the public services to `for_nodes`. Cancelling `stopping` ends their streams.
     pub fn build(
-        Backends { gateway, engine, monitor, console_url }: Backends,
+        Backends { gateway, engine, registry, monitor, console_url }: Backends,
         for_nodes: Routes,
         budgets: Budgets,
         calls: Arc<CallStats>,
@@ -176,7 +183,8 @@ impl Grpc {
             let stopped = health::start(reporter, gateway.clone(), stopping.clone()).await;
 
             let (outbound, access) = (budgets.outbound.clone(), gateway.access().clone());
-            let api = Api { gateway, engine, monitor, console_url, outbound, stopping: stopping.clone() };
+            let api =
+                Api { gateway, engine, registry, monitor, console_url, outbound, stopping: stopping.clone() };
             let calls = CallLayer::new(calls, budgets, stopped);
             let in_process = calls.layer(api.add_services(Routes::default()).prepare());
             let router = Server::builder()

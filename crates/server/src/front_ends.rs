@@ -17,6 +17,7 @@ use highwater_listener::open_connections::OpenConnections;
 use highwater_listener::{Budgets, Incoming};
 use highwater_monitor::Monitor;
 use highwater_queues::{QueueEngine, add_coordinator_service};
+use highwater_registry::Registry;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -32,6 +33,7 @@ pub(crate) struct FrontEnds {
     broker: Arc<Broker>,
     pub(crate) gateway: Gateway,
     pub(crate) engine: QueueEngine,
+    registry: Registry,
     monitor: Arc<Monitor>,
     budgets: Budgets,
     plan: MemoryPlan,
@@ -60,6 +62,7 @@ impl FrontEnds {
             queues.clone(),
             stopping.clone(),
         );
+        let registry = Registry::new(Arc::clone(&broker), forwarding.clone(), plan.schemas, stopping.clone());
         let monitor = Monitor::new(Arc::clone(&broker), engine.clone(), forwarding, connections);
         let own_session = gateway.session(Rights::of_node(), Origin::Client);
         if config.http_api {
@@ -78,7 +81,7 @@ impl FrontEnds {
         };
         let watched = budgets.clone();
         broker.admin().set_memory_shortage(move || watched.shortage());
-        Self { broker, gateway, engine, monitor, budgets, plan, grpc_stats, kafka_stats, stopping }
+        Self { broker, gateway, engine, registry, monitor, budgets, plan, grpc_stats, kafka_stats, stopping }
     }
 
     /// Builds the gRPC server, with the services for clients and for other nodes.
@@ -99,6 +102,7 @@ impl FrontEnds {
         let backends = Backends {
             gateway: gateway.clone(),
             engine: engine.clone(),
+            registry: self.registry.clone(),
             monitor: Arc::clone(&self.monitor),
             console_url,
         };
@@ -109,6 +113,7 @@ impl FrontEnds {
         let (services, hosts) = (Box::new(grpc.in_process()), config.http_hosts.clone());
         HttpApi::new(
             self.gateway.clone(),
+            self.registry.clone(),
             services,
             Box::new(grpc.tracker()),
             self.budgets.clone(),

@@ -1,10 +1,11 @@
 //! Divides the node's memory among its pools.
 //!
 //! From 512 MiB on, the pools together get at most 9/16 of it. The rest is for the partitions, the journal, the
-//! connections and the allocator.
+//! connections and the allocator. A schema registry that is in use takes up to 3/32 of the memory from that rest.
 
 use std::sync::LazyLock;
 
+use highwater_registry::RegistryMemory;
 use highwater_system::os;
 use highwater_types::limits;
 
@@ -30,6 +31,7 @@ pub(crate) struct MemoryPlan {
     pub(crate) queues_bytes: usize,
     pub(crate) amqp_transactions_bytes: usize,
     pub(crate) bucket_cache_bytes: usize,
+    pub(crate) schemas: RegistryMemory,
 }
 
 impl MemoryPlan {
@@ -51,6 +53,10 @@ impl MemoryPlan {
             queues_bytes: part(16, limits::NODE_QUEUES_BYTES_MAX),
             amqp_transactions_bytes: part(64, limits::NODE_TRANSACTIONS_BYTES_MAX),
             bucket_cache_bytes: part(16, limits::NODE_BUCKET_CACHE_BYTES_MAX),
+            schemas: RegistryMemory {
+                stored_bytes: part(16, limits::NODE_SCHEMAS_BYTES_MAX),
+                parsed_bytes: part(32, limits::NODE_PARSED_SCHEMAS_BYTES_MAX),
+            },
         }
     }
 }

@@ -47,8 +47,8 @@ use crate::support::{self, append};
 const CLERK: Client = Client::User("clerk");
 
 /// The calls for which a login is enough. They list only what the user is allowed to see, or return only replies to the
-/// user's own requests, or a link with the user's own rights.
-const OPEN_TO_USERS: [&str; 10] = [
+/// user's own requests, or a link with the user's own rights. `schemas.rs` tests the rights to a schema's id.
+const OPEN_TO_USERS: [&str; 14] = [
     "/highwater.v1.AccessService/CreateConsoleLink",
     "/highwater.v1.MonitorService/GetMetricHistory",
     "/highwater.v1.MonitorService/ListLags",
@@ -59,6 +59,10 @@ const OPEN_TO_USERS: [&str; 10] = [
     "/highwater.v1.GroupService/ListGroups",
     "/highwater.v1.QueueService/ListQueues",
     "/highwater.v1.QueueService/ReceiveReplies",
+    "/highwater.v1.SchemaService/GetSchema",
+    "/highwater.v1.SchemaService/GetSchemaSettings",
+    "/highwater.v1.SchemaService/ListSchemaVersions",
+    "/highwater.v1.SchemaService/ListSubjects",
 ];
 
 /// Codec that passes on encoded messages unchanged.
@@ -122,6 +126,10 @@ fn request(path: &str) -> Bytes {
         "Fetch" => v1::FetchRequest { partitions: vec![v1::FetchPartition::default()], ..Default::default() }
             .encode_to_vec(),
         "DescribeTopics" => v1::DescribeTopicsRequest { names: topics(), ..Default::default() }.encode_to_vec(),
+        "GetSchemaVersion" => {
+            v1::GetSchemaVersionRequest { subject: "orders-value".to_owned(), ..Default::default() }
+                .encode_to_vec()
+        }
         "ProduceStream" => {
             v1::ProduceStreamRequest { request: Some(Default::default()), ..Default::default() }.encode_to_vec()
         }

@@ -76,6 +76,8 @@ mod reflection_and_health;
 mod replica_placed_again;
 mod retention;
 mod round_trip;
+mod schema_validation;
+mod schemas;
 mod secrets_in_logs;
 mod self_care;
 mod simulated_node;

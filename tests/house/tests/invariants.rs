@@ -5,13 +5,14 @@ use std::fs;
 use highwater_house::{code_only, files_with_extension, root};
 
 /// Storage, consensus and the replicated state machines. A wrong state in one of them can lose records.
-const CRATES: [&str; 8] = [
+const CRATES: [&str; 9] = [
     "storage",
     "consensus",
     "partition",
     "controller",
     "consumer-groups",
     "group-coordinator",
+    "registry",
     "routing",
     "transactions",
 ];

@@ -1,0 +1,270 @@
+//! Scenarios for the decisions. Each change goes through the log's format.
+
+use highwater_broker::RestoreTime;
+use highwater_schemas::{Format, SchemaId};
+use highwater_types::{ClusterId, TimestampMs};
+use uuid::Uuid;
+
+use super::*;
+use crate::catalog::{Deletion, Entry, Nonce, Revision, Status};
+use crate::definition::{Definition, Reference};
+use crate::settings::{Compatibility, Settings, Spelling};
+use crate::wire;
+
+/// In 2027.
+const NOW_MS: i64 = 1_800_000_000_000;
+
+#[derive(Clone)]
+struct Scenario {
+    catalog: Catalog,
+    numbering: Numbering,
+}
+
+impl Scenario {
+    fn new() -> Self {
+        let numbering = Numbering { cluster: ClusterId(Uuid::nil()), restored_at: None, random: 0 };
+        Self { catalog: Catalog::default(), numbering }
+    }
+
+    fn restored_at(&self, ms: i64) -> Self {
+        let cluster = ClusterId(Uuid::from_u128(ms as u128));
+        let numbering =
+            Numbering { cluster, restored_at: Some(RestoreTime(TimestampMs(ms))), random: ms as u64 };
+        Self { catalog: self.catalog.clone(), numbering }
+    }
+
+    fn decide<T>(
+        &mut self,
+        decide: impl FnOnce(&mut Draft<'_>) -> Result<T, BrokerError>,
+    ) -> Result<T, ErrorCode> {
+        let parsed = ParsedSchemas::new(0);
+        let mut draft = Draft::new(self.catalog.clone(), &parsed, self.numbering);
+        let answer = decide(&mut draft).map_err(|error| error.code)?;
+        let entry =
+            Entry { decided_on: self.catalog.revision(), nonce: Nonce(1), changes: draft.into_changes() };
+        assert_eq!(wire::decode(&wire::encode(&entry)).unwrap(), entry);
+        assert!(self.catalog.apply(&entry));
+        assert!(!self.catalog.apply(&entry), "a second copy does not count");
+        Ok(answer)
+    }
+
+    /// Returns the id and the version.
+    fn register(&mut self, subject: &str, definition: Definition) -> Result<(u32, u32), ErrorCode> {
+        let candidate = Candidate::new(&self.catalog, definition, Spelling::Canonical);
+        let (Registered::New(version) | Registered::Existing(version)) =
+            self.decide(|draft| draft.register(&Subject::unchecked(subject), candidate, None))?;
+        Ok((version.schema.id.0, version.key.number.0))
+    }
+
+    fn new_id(&mut self, name: &str) -> u32 {
+        self.register(name, named(name)).unwrap().0
+    }
+
+    fn delete(&mut self, subject: &str, deletion: Deletion) -> Result<(), ErrorCode> {
+        self.decide(|draft| draft.delete(&Subject::unchecked(subject), None, deletion)).map(drop)
+    }
+
+    fn erase(&mut self, subject: &str) {
+        self.delete(subject, Deletion::Soft).unwrap();
+        self.delete(subject, Deletion::Permanent).unwrap();
+    }
+
+    fn set(&mut self, set: Settings) {
+        self.decide(|draft| {
+            draft.alter_settings(&SettingsChange { set, is_forced: true, ..Default::default() })
+        })
+        .unwrap();
+    }
+
+    fn set_mode(&mut self, mode: Mode) {
+        self.set(Settings { mode: Some(mode), ..Settings::default() });
+    }
+
+    /// Returns the number of conflicts.
+    fn import(&mut self, versions: &[(&str, u32, Definition)]) -> Result<usize, ErrorCode> {
+        let imported = |(subject, id, definition): &(&str, u32, Definition)| ImportedVersion {
+            subject: Subject::unchecked(subject),
+            number: None,
+            id: SchemaId(*id),
+            guid: None,
+            status: Status::Live,
+            definition: definition.clone(),
+        };
+        let versions: Vec<_> = versions.iter().map(imported).collect();
+        self.decide(|draft| draft.import(&versions, ImportMode::Apply)).map(|report| report.conflicts.len())
+    }
+}
+
+fn avro(text: &str) -> Definition {
+    Definition {
+        format: Format::Avro,
+        text: text.to_owned(),
+        references: Vec::new(),
+        metadata: None,
+        rule_set: None,
+    }
+}
+
+fn named(name: &str) -> Definition {
+    avro(&format!(r#"{{"type": "fixed", "name": "{name}", "size": 1}}"#))
+}
+
+fn list_of(name: &str) -> Definition {
+    let reference =
+        Reference { name: name.to_owned(), version: Subject::unchecked(name).version(VersionNumber(1)) };
+    Definition { references: vec![reference], ..avro(&format!(r#"{{"type": "array", "items": "{name}"}}"#)) }
+}
+
+#[test]
+fn a_deleted_schema_returns_as_a_new_version_and_an_erased_id_never_gets_another_meaning() {
+    let mut registry = Scenario::new();
+    assert_eq!(registry.register("a", named("A")), Ok((1, 1)));
+    assert_eq!(registry.delete("a", Deletion::Permanent), Err(ErrorCode::SchemaNotDeleted));
+    registry.delete("a", Deletion::Soft).unwrap();
+    assert_eq!(registry.register("a", named("A")), Ok((1, 2)));
+    registry.erase("a");
+    assert_eq!(registry.register("a", named("B")), Ok((2, 1)));
+
+    registry.set_mode(Mode::Import);
+    assert_eq!(registry.import(&[("c", 7, named("C")), ("d", 1, named("D"))]), Ok(1));
+    assert!(registry.catalog.schema(SchemaId(7)).is_none(), "a conflict changes nothing");
+    assert_eq!(registry.import(&[("d", 1, named("A"))]), Ok(0), "the old meaning may return");
+}
+
+#[test]
+fn an_erased_id_cannot_return_with_another_schema_behind_its_reference() {
+    let mut registry = Scenario::new();
+    registry.new_id("A");
+    assert_eq!(registry.register("list", list_of("A")), Ok((2, 1)));
+    registry.erase("list");
+    registry.erase("A");
+    assert_eq!(registry.register("A", avro(r#"{"type": "fixed", "name": "A", "size": 9}"#)), Ok((3, 1)));
+    registry.set_mode(Mode::Import);
+    assert_eq!(registry.import(&[("list", 2, list_of("A"))]), Ok(1));
+}
+
+#[test]
+fn a_version_stays_for_as_long_as_records_can_need_it() {
+    let mut registry = Scenario::new();
+    registry.new_id("A");
+    registry.register("list", list_of("A")).unwrap();
+    assert_eq!(registry.delete("A", Deletion::Soft), Err(ErrorCode::SchemaReferenced));
+    registry.delete("list", Deletion::Soft).unwrap();
+    registry.delete("A", Deletion::Soft).unwrap();
+    assert_eq!(registry.delete("A", Deletion::Permanent), Err(ErrorCode::SchemaReferenced));
+    assert_eq!(registry.register("other", list_of("A")), Err(ErrorCode::InvalidSchema));
+    registry.delete("list", Deletion::Permanent).unwrap();
+    registry.delete("A", Deletion::Permanent).unwrap();
+}
+
+#[test]
+fn two_restores_of_one_point_hand_out_neither_lost_ids_nor_each_others() {
+    let mut lost = Scenario::new();
+    lost.new_id("Saved");
+    let point = lost.clone();
+    let lost_id = lost.new_id("Lost");
+
+    let mut first = point.restored_at(NOW_MS);
+    assert_eq!(first.new_id("Saved"), 1);
+    let mut now_ms = NOW_MS;
+    let mut last_id = lost_id;
+    for number in 0..50 {
+        let id = first.new_id(&format!("First{number}"));
+        assert!(id > last_id);
+        last_id = id;
+        while is_ahead_of_clock(SchemaId(id), TimestampMs(now_ms)) {
+            now_ms += 100;
+        }
+    }
+    assert!(point.restored_at(now_ms).new_id("Second") > last_id);
+    assert!(
+        Scenario::new().restored_at(now_ms).new_id("Second") > last_id,
+        "a point from before the first schema"
+    );
+    assert!(point.restored_at(1).new_id("Second") > 100_000, "a clock that is far behind");
+}
+
+#[test]
+fn during_an_import_producers_find_their_schemas_and_afterwards_ids_leave_room() {
+    let mut registry = Scenario::new();
+    let versions = [("a", 5, named("A")), ("b", 6, named("A")), ("broken", 7, avro("{"))];
+    assert_eq!(registry.import(&versions), Err(ErrorCode::SchemaChangeRefused));
+    registry.set_mode(Mode::Import);
+    for _ in 0..2 {
+        assert_eq!(registry.import(&versions), Ok(0));
+    }
+    assert_eq!(registry.register("b", avro(r#"{"type":"fixed","name":"A","size":1}"#)), Ok((6, 1)));
+    assert_eq!(registry.register("broken", avro("{")), Ok((7, 1)));
+    assert_eq!(registry.register("c", named("C")), Err(ErrorCode::SchemaChangeRefused));
+    registry.set_mode(Mode::ReadWrite);
+    assert_eq!(registry.new_id("C"), 100_008);
+}
+
+#[test]
+fn a_producer_that_knows_only_the_text_keeps_the_rules_and_the_compatibility_group() {
+    let major = |number: u32, text| Definition {
+        metadata: Some(format!(r#"{{"properties":{{"major":"{number}"}}}}"#)),
+        ..avro(text)
+    };
+    let mut registry = Scenario::new();
+    let level = Some(Compatibility::BackwardTransitive);
+    registry.set(Settings {
+        compatibility: level,
+        compatibility_group: Some("major".to_owned()),
+        ..Settings::default()
+    });
+    assert_eq!(registry.register("a", major(1, r#""string""#)), Ok((1, 1)));
+    assert_eq!(registry.register("a", avro(r#""int""#)), Err(ErrorCode::IncompatibleSchema));
+    let rule_set = Some(r#"{"domainRules":[{"name":"encrypt"}]}"#.to_owned());
+    assert_eq!(
+        registry.register("a", Definition { rule_set: rule_set.clone(), ..major(2, r#""int""#) }),
+        Ok((2, 2))
+    );
+    assert_eq!(registry.register("a", avro(r#""int""#)), Ok((2, 2)));
+    assert_eq!(registry.register("a", avro(r#""long""#)), Ok((3, 3)));
+    assert_eq!(registry.catalog.schema(SchemaId(3)).unwrap().definition.rule_set, rule_set);
+}
+
+#[test]
+fn erasing_most_of_a_large_catalog_leaves_the_rest_and_its_earlier_state_whole() {
+    let names: Vec<_> = (0..500).map(|number| format!("N{}", number * 7 % 500)).collect();
+    let mut registry = Scenario::new();
+    let ids: Vec<_> = names.iter().map(|name| registry.new_id(name)).collect();
+    let mut earlier = registry.clone();
+    names.iter().filter(|name| !name.ends_with('0')).for_each(|name| registry.erase(name));
+    assert!(registry.catalog.memory_bytes() < earlier.catalog.memory_bytes() / 5);
+    for (name, id) in names.iter().zip(ids) {
+        let latest = registry.catalog.latest(&Subject::unchecked(name), Among::All);
+        assert_eq!(latest.map(|version| version.schema.id), name.ends_with('0').then_some(SchemaId(id)));
+        assert_eq!(registry.new_id(name) == id, name.ends_with('0'));
+        assert_eq!(earlier.new_id(name), id);
+    }
+}
+
+#[test]
+fn the_bytes_of_format_1_stay_the_same_and_damaged_ones_cause_no_panic() {
+    let parsed = ParsedSchemas::new(0);
+    let mut draft = Draft::new(Catalog::default(), &parsed, Scenario::new().restored_at(NOW_MS).numbering);
+    for (subject, definition) in [("A", named("A")), ("list", list_of("A"))] {
+        let candidate = Candidate::new(draft.catalog(), definition, Spelling::Canonical);
+        draft.register(&Subject::unchecked(subject), candidate, None).unwrap();
+    }
+    draft.delete(&Subject::unchecked("list"), None, Deletion::Soft).unwrap();
+    let set = Settings {
+        compatibility: Some(Compatibility::Full),
+        mode: Some(Mode::ReadOnly),
+        ..Settings::default()
+    };
+    draft.alter_settings(&SettingsChange { set, ..Default::default() }).unwrap();
+    let bytes =
+        wire::encode(&Entry { decided_on: Revision(3), nonce: Nonce(4), changes: draft.into_changes() });
+    let digest = ring::digest::digest(&ring::digest::SHA256, &bytes);
+    assert_eq!(format!("{digest:?}"), "PIN");
+
+    for place in 0..bytes.len() {
+        let mut damaged = bytes.to_vec();
+        damaged[place] ^= 0x55;
+        assert_ne!(wire::decode(&damaged).ok(), wire::decode(&bytes).ok());
+        assert_ne!(wire::decode(&bytes[..place]).ok(), wire::decode(&bytes).ok());
+    }
+}

@@ -1,0 +1,25 @@
+//! The schema registry: a state machine over the internal topic `__highwater_schemas`.
+//!
+//! ```text
+//! RegistrySession ─▶ rights ─▶ decide ─▶ log ─▶ the topic ─▶ log ─▶ Catalog ─┬─▶ RegistrySession
+//!                                                                            └─▶ validation ◀─ broker
+//! ```
+//!
+//! The registry has no leader of its own: any node decides on its newest catalog, and the order of the topic settles who
+//! was first. docs/internals/schemas.md has the rules SR1 to SR7.
+
+mod catalog;
+mod decide;
+mod definition;
+mod log;
+mod parsed_schemas;
+mod registry;
+mod rights;
+mod session;
+mod settings;
+mod subject;
+mod validation;
+mod wire;
+
+pub use registry::{Registry, RegistryMemory};
+pub use session::{Answer, RegistrySession};

@@ -1,0 +1,311 @@
+//! This node's reader and writer of the registry's topic.
+//!
+//! Invariant: records are applied once and in order, whoever has fetched them. None is ever skipped, because a node that
+//! lacked one would hand out its ids again.
+
+use std::sync::{Arc, Once};
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_broker::{Broker, BrokerError};
+use highwater_gateway::calls::fetch::fetch_from;
+use highwater_gateway::calls::produce::produce;
+use highwater_gateway::convert::broker_error::{from_detail, shutting_down};
+use highwater_gateway::forward::{Forwarding, Origin, missing_result};
+use highwater_proto::v1;
+use highwater_types::topic_name::SCHEMAS_TOPIC;
+use highwater_types::{Backoff, ErrorCode, Offset};
+use parking_lot::Mutex;
+use tokio::task::JoinError;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::catalog::{Catalog, Entry, Nonce, Revision};
+use crate::wire;
+
+/// Outlasts an election, and ends before clients give up without having seen the reason.
+const CATCH_UP_WAIT: Duration = Duration::from_secs(8);
+/// A leader that has not answered by then may be frozen, and another one may have been elected.
+const CALL_WAIT: Duration = Duration::from_secs(2);
+/// An idle follower asks this often.
+const FOLLOW_WAIT: Duration = Duration::from_secs(20);
+/// A fetch that waits starts a download from the bucket, where the topic is after a restore.
+const COLD_WAIT: Duration = Duration::from_millis(200);
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(20);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// An async worker applies this much within a few milliseconds.
+const FETCH_BYTES: u32 = 256 << 10;
+
+pub(crate) struct Log {
+    broker: Arc<Broker>,
+    forwarding: Forwarding,
+    applied: Mutex<Applied>,
+    /// The catalog has all changes from before this time. Its holder asks the leader for all who wait.
+    complete_at: tokio::sync::Mutex<Option<Instant>>,
+    /// This node appends one entry at a time, because only one for each revision can count.
+    writer: tokio::sync::Mutex<()>,
+    follower: Once,
+    stopping: CancellationToken,
+}
+
+struct Applied {
+    catalog: Arc<Catalog>,
+    /// The first offset that is not applied.
+    next: Offset,
+    /// The revision for which this node competes, and the entry that has won it.
+    contested: Revision,
+    winner: Option<Nonce>,
+}
+
+/// The exclusive right to append.
+pub(crate) struct Writer<'a> {
+    log: &'a Arc<Log>,
+    _turn: tokio::sync::MutexGuard<'a, ()>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Counted,
+    /// Another entry was first. The request must be decided again.
+    Overtaken,
+}
+
+impl Log {
+    /// Starts no task before its first use.
+    pub(crate) fn new(broker: Arc<Broker>, forwarding: Forwarding, stopping: CancellationToken) -> Arc<Self> {
+        let applied =
+            Applied { catalog: Arc::default(), next: Offset(0), contested: Revision::default(), winner: None };
+        Arc::new(Self {
+            broker,
+            forwarding,
+            applied: Mutex::new(applied),
+            complete_at: tokio::sync::Mutex::default(),
+            writer: tokio::sync::Mutex::default(),
+            follower: Once::new(),
+            stopping,
+        })
+    }
+
+    /// Returns what this node knows. That can lack any number of changes.
+    pub(crate) fn catalog(&self) -> Arc<Catalog> {
+        Arc::clone(&self.applied.lock().catalog)
+    }
+
+    /// Returns a catalog with all changes that any node has confirmed before `since` (SR4). Cancel-safe.
+    pub(crate) async fn catch_up(self: &Arc<Self>, since: Instant) -> Result<Arc<Catalog>, BrokerError> {
+        self.catch_up_by(since, Instant::now() + CATCH_UP_WAIT).await
+    }
+
+    /// Like [`Log::catch_up`], for a caller with a deadline of its own.
+    pub(crate) async fn catch_up_by(
+        self: &Arc<Self>,
+        since: Instant,
+        deadline: Instant,
+    ) -> Result<Arc<Catalog>, BrokerError> {
+        // A task waits for the turn, because a caller that is not being polled would keep it from everybody else.
+        let task = AbortOnDropHandle::new(tokio::spawn(Arc::clone(self).keep_asking(since, deadline)));
+        match task.await.map_err(JoinError::try_into_panic) {
+            Ok(outcome) => outcome,
+            Err(Ok(panic)) => std::panic::resume_unwind(panic),
+            Err(Err(_)) => Err(shutting_down()),
+        }
+    }
+
+    async fn keep_asking(
+        self: Arc<Self>,
+        since: Instant,
+        deadline: Instant,
+    ) -> Result<Arc<Catalog>, BrokerError> {
+        let mut obstacle = None;
+        let attempts = async {
+            let mut backoff = self.backoff();
+            loop {
+                match self.try_catch_up(since).await {
+                    Ok(()) => return Ok(self.catalog()),
+                    Err(error) if may_pass(&error) => obstacle = Some(error),
+                    Err(error) => return Err(unavailable(&error.message)),
+                }
+                sleep(backoff.next_wait()).await;
+            }
+        };
+        match timeout_at(deadline, self.stopping.run_until_cancelled(attempts)).await {
+            Ok(outcome) => outcome.unwrap_or_else(|| Err(shutting_down())),
+            Err(_) => Err(unavailable(
+                obstacle.as_ref().map_or("its end was not reached in time", |error| &error.message),
+            )),
+        }
+    }
+
+    pub(crate) async fn writer(self: &Arc<Self>) -> Writer<'_> {
+        Writer { log: self, _turn: self.writer.lock().await }
+    }
+
+    async fn try_catch_up(self: &Arc<Self>, since: Instant) -> Result<(), BrokerError> {
+        let mut complete_at = self.complete_at.lock().await;
+        if *complete_at > Some(since) {
+            return Ok(());
+        }
+        let began = Instant::now();
+        if self.broker.topics().schemas_topic().is_none() {
+            // Another node may just have created it.
+            self.broker.cluster().refresh().await?;
+        }
+        if self.broker.topics().schemas_topic().is_some() {
+            self.follower.call_once(|| {
+                tokio::spawn(self.stopping.clone().run_until_cancelled_owned(Arc::clone(self).follow()));
+            });
+            let end = in_time(self.read(Duration::ZERO)).await?.ok_or_else(|| {
+                BrokerError::new(
+                    ErrorCode::LeaderNotAvailable,
+                    "its leader has no majority, or has just been elected",
+                )
+            })?;
+            while self.next() < end {
+                in_time(self.read(COLD_WAIT)).await?;
+            }
+        }
+        *complete_at = Some(began);
+        Ok(())
+    }
+
+    /// Keeps the catalog current, so that validation sees deletions, and all ids are known if the leader fails.
+    async fn follow(self: Arc<Self>) {
+        let mut backoff = self.backoff();
+        loop {
+            let before = self.next();
+            if let Err(error) = self.read(FOLLOW_WAIT).await {
+                tracing::debug!(%error, "the schema registry waits for its topic");
+            }
+            if self.next() > before {
+                backoff.reset();
+                tokio::task::yield_now().await;
+            } else {
+                sleep(backoff.next_wait()).await;
+            }
+        }
+    }
+
+    /// Fetches and applies the next records. Returns the end of the topic, if its leader is certain of it.
+    async fn read(&self, wait: Duration) -> Result<Option<Offset>, BrokerError> {
+        let from = self.next();
+        let request = v1::FetchRequest {
+            partitions: vec![v1::FetchPartition {
+                topic: SCHEMAS_TOPIC.to_owned(),
+                offset: from.0,
+                ..Default::default()
+            }],
+            max_wait_ms: wait.as_millis() as u32,
+            max_bytes: FETCH_BYTES,
+            format: v1::RecordFormat::Records.into(),
+            ..Default::default()
+        };
+        let leader = Forwarding::target(&self.broker, Origin::ThisNode, SCHEMAS_TOPIC, 0);
+        let (mut response, _) = fetch_from(leader.as_ref(), &self.broker, &self.forwarding, request).await?;
+        match response.results.pop().and_then(|result| result.result).ok_or_else(missing_result)? {
+            v1::fetch_result::Result::Error(error) => Err(from_detail(error)),
+            v1::fetch_result::Result::Data(data) => {
+                self.applied.lock().apply(from, &data)?;
+                Ok(data.high_watermark_is_exact.then_some(Offset(data.high_watermark)))
+            }
+        }
+    }
+
+    async fn append(&self, value: Bytes) -> Result<(), BrokerError> {
+        let records = vec![v1::Record { value: Some(value), ..Default::default() }];
+        let request = v1::ProduceRequest {
+            topic: SCHEMAS_TOPIC.to_owned(),
+            data: Some(v1::produce_request::Data::Records(v1::RecordList { records })),
+            ..Default::default()
+        };
+        in_time(produce(&self.broker, &self.forwarding, Origin::ThisNode, request)).await.map(drop)
+    }
+
+    fn next(&self) -> Offset {
+        self.applied.lock().next
+    }
+
+    fn backoff(&self) -> Backoff {
+        Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX, Arc::clone(self.broker.random()))
+    }
+}
+
+impl Writer<'_> {
+    /// Appends an entry until some entry for its revision is in the log. Of several copies, only the first can count. After
+    /// an error, or if the future is dropped, the entry may still count.
+    pub(crate) async fn commit(&self, entry: &Entry) -> Result<Outcome, BrokerError> {
+        let log = self.log;
+        if !log.applied.lock().compete_for(entry.decided_on) {
+            return Ok(Outcome::Overtaken);
+        }
+        let value = wire::encode(entry);
+        let mut backoff = log.backoff();
+        loop {
+            if let Err(error) = log.append(value.clone()).await {
+                if !may_pass(&error) {
+                    return Err(unavailable(&error.message));
+                }
+                sleep(backoff.next_wait()).await;
+            }
+            log.catch_up(Instant::now()).await?;
+            if let Some(winner) = log.applied.lock().winner {
+                return Ok(if winner == entry.nonce { Outcome::Counted } else { Outcome::Overtaken });
+            }
+        }
+    }
+}
+
+impl Applied {
+    /// Returns whether the revision is still open.
+    fn compete_for(&mut self, revision: Revision) -> bool {
+        self.contested = revision;
+        self.winner = None;
+        self.catalog.revision() == revision
+    }
+
+    fn apply(&mut self, from: Offset, data: &v1::RecordData) -> Result<(), BrokerError> {
+        assert!(from <= self.next, "the records from {} to {from} would be skipped", self.next);
+        for record in &data.records {
+            let offset = Offset(record.offset.unwrap_or_default());
+            if offset < self.next {
+                continue;
+            }
+            let damaged = |reason: &dyn std::fmt::Display| {
+                BrokerError::new(
+                    ErrorCode::Internal,
+                    format!("its record {offset} cannot be applied: {reason}"),
+                )
+            };
+            let entry =
+                wire::decode(record.value.as_deref().unwrap_or_default()).map_err(|error| damaged(&error))?;
+            if entry.decided_on > self.catalog.revision() {
+                return Err(damaged(&"earlier records are missing"));
+            }
+            if Arc::make_mut(&mut self.catalog).apply(&entry) && entry.decided_on == self.contested {
+                self.winner = Some(entry.nonce);
+            }
+            self.next = offset.next();
+        }
+        self.next = self.next.max(Offset(data.next_offset));
+        Ok(())
+    }
+}
+
+async fn in_time<T>(call: impl Future<Output = Result<T, BrokerError>>) -> Result<T, BrokerError> {
+    let silent = |_| BrokerError::new(ErrorCode::Timeout, "its leader does not answer");
+    timeout(CALL_WAIT, call).await.map_err(silent)?
+}
+
+/// Returns whether an obstacle can be gone within seconds. A new topic is unknown to some nodes for a moment.
+fn may_pass(error: &BrokerError) -> bool {
+    (error.code.is_retriable() && error.code != ErrorCode::NoSpace)
+        || error.code == ErrorCode::UnknownTopicOrPartition
+}
+
+/// Has no leader hint and no other code, or a producer would take it for news about its own partition.
+fn unavailable(reason: &str) -> BrokerError {
+    let message = format!(
+        "the schema registry cannot use its topic {SCHEMAS_TOPIC}: {reason}; see `highwater cluster status`"
+    );
+    BrokerError::new(ErrorCode::Unavailable, message)
+}
