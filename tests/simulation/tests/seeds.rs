@@ -71,7 +71,7 @@ fn transactions_are_atomic_and_are_copied_exactly_once_under_faults() {
 
 #[test]
 fn features_that_meet_on_the_same_topics_agree_with_the_model() {
-    let output = simulate(&["--mix", "--seed", "1", "--seeds", "16"]);
+    let output = simulate(&["--mix", "--seed", "1", "--seeds", "18"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
 }
 

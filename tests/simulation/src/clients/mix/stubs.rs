@@ -6,6 +6,7 @@
 mod copier;
 mod members;
 mod reader;
+mod registrars;
 mod stub;
 mod workers;
 mod writers;
@@ -45,12 +46,14 @@ pub(crate) enum StubLoad {
     Race,
     /// Workers that lease the messages of a queue.
     Work,
+    /// Producers that register and delete schemas, and write to a topic that validates them.
+    Schemas,
 }
 
 impl StubLoad {
-    /// Any 16 seeds in a row have each load, with and without the queue that every fourth seed has.
+    /// Any 20 seeds in a row have each load, with and without the queue that every fourth seed has.
     pub(crate) fn of_seed(seed: u64) -> Self {
-        [Self::Group, Self::Copy, Self::Race, Self::Work][(seed / 4 % 4) as usize]
+        [Self::Group, Self::Copy, Self::Race, Self::Work, Self::Schemas][(seed / 4 % 5) as usize]
     }
 }
 
@@ -60,6 +63,7 @@ pub(super) async fn prepare(calls: &Calls<'_>) {
         StubLoad::Group => &[(INPUT, INPUT_PARTITIONS)],
         StubLoad::Copy => &[(INPUT, INPUT_PARTITIONS), (OUTPUT, 1)],
         StubLoad::Race => &[(EVENTS, 1)],
+        StubLoad::Schemas => return registrars::prepare(calls).await,
         StubLoad::Work => {
             let admin = calls.client.admin();
             calls.until_ok(|| admin.create_queue(NewQueue::new(QUEUE))).await;
@@ -76,7 +80,10 @@ pub(super) async fn prepare(calls: &Calls<'_>) {
 pub(crate) async fn run(shared: Arc<Shared>) {
     // Leases must outlast their coordinator. It does not move in all seeds, because each move renews them. With the
     // other queue, it moves anyway.
-    if shared.load.stubs != StubLoad::Race && shared.load.workers == 0 && shared.seed % 4 == 1 {
+    if !matches!(shared.load.stubs, StubLoad::Race | StubLoad::Schemas)
+        && shared.load.workers == 0
+        && shared.seed % 4 == 1
+    {
         tokio::spawn(queue_load::move_coordinator(Arc::clone(&shared)));
     }
     let calls = Calls::new(&shared, "stub load");
@@ -88,6 +95,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             StubLoad::Copy => copier::run(&stub).await,
             StubLoad::Race => writers::race(&stub).await,
             StubLoad::Work => workers::run(&stub).await,
+            StubLoad::Schemas => registrars::run(&stub).await,
         };
         if let Err(Problem(violation, what)) = outcome {
             shared.add(violation, what);

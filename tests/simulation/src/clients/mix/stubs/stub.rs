@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use highwater_checker::Violation;
 use highwater_client::v1::record_service_client::RecordServiceClient;
+use highwater_client::v1::schema_service_client::SchemaServiceClient;
 use highwater_client::v1::transaction_service_client::TransactionServiceClient;
 use highwater_client::v1::work_service_client::WorkServiceClient;
 use highwater_client::v1::{self, ErrorDetail};
@@ -88,6 +89,10 @@ methods! {
     RecordServiceClient::read(ReadRequest) -> ReadResponse;
     RecordServiceClient::poll(PollRequest) -> PollResponse;
     RecordServiceClient::commit(CommitRequest) -> CommitResponse;
+    SchemaServiceClient::register_schema(RegisterSchemaRequest) -> RegisterSchemaResponse;
+    SchemaServiceClient::get_schema(GetSchemaRequest) -> GetSchemaResponse;
+    SchemaServiceClient::list_schema_versions(ListSchemaVersionsRequest) -> ListSchemaVersionsResponse;
+    SchemaServiceClient::delete_schema_versions(DeleteSchemaVersionsRequest) -> DeleteSchemaVersionsResponse;
     WorkServiceClient::take(TakeRequest) -> TakeResponse;
     WorkServiceClient::extend(ExtendRequest) -> ExtendResponse;
     WorkServiceClient::settle(SettleRequest) -> SettleResponse;
