@@ -1,4 +1,4 @@
-"""The options that say how long the tables with a constant load run."""
+"""The options that say how long the tables with a short form run."""
 
 from __future__ import annotations
 

@@ -20,6 +20,7 @@ from .measurement import SIZES, Comparison, Turns, cluster_options, heading, lat
 from .memory_limit import memory_limit
 from .node_replacement import node_replacement
 from .round_trip import round_trip
+from .schemas import schemas
 from .servers import Cluster, Servers
 from .steady import steady
 from .tools import KAFKA_VERSION, NATS_VERSION, kafka_tools, load_generator
@@ -123,9 +124,8 @@ TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
     "transactions": transactions, "bucket": bucket, "bucket-requests": bucket_requests, "memory-limit": memory_limit,
     "limited-disks": limited_disks, "direct-writes": direct_writes, "grpc": grpc_stubs,
 }
-# These have a short form.
-CONSTANT_LOADS: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
-    "round-trip": round_trip, "node-replacement": node_replacement, "steady": steady,
+WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
+    "round-trip": round_trip, "node-replacement": node_replacement, "steady": steady, "schemas": schemas,
 }
 # `steady` alone takes as long as all others together.
 ONLY_BY_NAME = {"steady"}

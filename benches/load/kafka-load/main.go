@@ -8,6 +8,7 @@
 //	kafka-load -brokers … -fill 10000 [-keys 1000]   only writes this many records, and measures their acknowledgements
 //	kafka-load -brokers … -read 10000                only reads this many records
 //	kafka-load -brokers … -transactors 16            only commits transactions that span -partitions partitions
+//	kafka-load -brokers … -avro 1 [-lz4]             only writes Avro records that name the schema with this id
 //	kafka-load -brokers … -set name=value            changes a setting of the topic
 //	kafka-load -brokers … -delete                    deletes it
 package main
@@ -54,6 +55,8 @@ var (
 	fetchCount  = flag.Int("fetch", 0, "like -read, from one broker and partition, without decoding the records")
 	keys        = flag.Int("keys", 0, "with -fill: choose each key at random among this many; 0 means that all differ")
 	transactors = flag.Int("transactors", 0, "only commit transactions, with this many producers")
+	avroID      = flag.Int("avro", 0, "only write orders in Avro, with this schema id")
+	lz4         = flag.Bool("lz4", false, "with -avro: compress the batches")
 	windows     = flag.Bool("windows", false, "with -rate: run until the input ends, and measure acknowledgements between its lines")
 	setting     = flag.String("set", "", "only change this setting of the topic")
 	duration    = flag.Duration("for", 5*time.Second, "how long to produce")
@@ -84,6 +87,8 @@ func main() {
 		fillTopic()
 	case *transactors > 0:
 		measureTransactions(ctx)
+	case *avroID > 0:
+		measureAvro(ctx)
 	case *windows:
 		measureWindows(ctx)
 	default:
