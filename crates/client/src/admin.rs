@@ -19,6 +19,7 @@ mod nodes;
 mod queues;
 mod quotas;
 mod record_timestamp;
+mod schemas;
 mod transactions;
 
 use std::sync::Arc;
