@@ -40,9 +40,13 @@ async fn read_document(response: Response<Incoming>) -> Result<Vec<u8>, HttpsErr
     if !response.status().is_success() {
         return Err(HttpsError::Status(response.status()));
     }
-    match Limited::new(response.into_body(), DOCUMENT_BYTES_MAX).collect().await {
+    read_body(response.into_body(), DOCUMENT_BYTES_MAX).await
+}
+
+pub(crate) async fn read_body(body: Incoming, bytes_max: usize) -> Result<Vec<u8>, HttpsError> {
+    match Limited::new(body, bytes_max).collect().await {
         Ok(document) => Ok(document.to_bytes().to_vec()),
-        Err(error) if error.is::<LengthLimitError>() => Err(HttpsError::TooLarge(DOCUMENT_BYTES_MAX)),
+        Err(error) if error.is::<LengthLimitError>() => Err(HttpsError::TooLarge(bytes_max)),
         Err(error) => Err(HttpsError::Connection { cause: root_cause(&*error) }),
     }
 }

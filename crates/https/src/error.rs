@@ -2,6 +2,7 @@
 
 use std::error::Error;
 
+use highwater_tls::CredentialsError;
 use http::{StatusCode, Uri};
 
 /// Why a request or a download has failed.
@@ -33,6 +34,15 @@ pub enum HttpsError {
     /// The address is probably that of another document.
     #[error("the document has more than {0} bytes")]
     TooLarge(usize),
+    /// The address is not repeated, because it may contain a password.
+    #[error("the address must look like http://HOST:PORT or https://HOST/PATH; in a password, write / as %2F")]
+    InvalidAddress,
+    /// The token does not fit into a header.
+    #[error("the token must be one line of text")]
+    InvalidToken,
+    /// The authorities cannot be loaded.
+    #[error(transparent)]
+    Trust(#[from] CredentialsError),
 }
 
 /// The outer errors of hyper say only "client error".
