@@ -8,6 +8,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use highwater_client::ClientError;
+use highwater_schemas::SchemaId;
 use highwater_server::NodeFailure;
 
 use crate::commands::produce::Undelivered;
@@ -187,6 +188,26 @@ pub enum CliError {
     InvalidHost { host: String },
     #[error("--external has {given} addresses for {nodes} nodes: give one for each node")]
     ExternalAddresses { given: usize, nodes: usize },
+    #[error("schema {id} cannot be parsed: {reason}")]
+    UnusableSchema { id: SchemaId, reason: String },
+    #[error("{name} is not a schema: {reason}")]
+    SchemaFile { name: String, reason: String },
+    #[error("the schema is not compatible with {subject}:{}", lines(.reasons))]
+    IncompatibleSchema { subject: String, reasons: Vec<String> },
+    #[error("cannot use the other registry: {reason}")]
+    RegistryOptions { reason: String },
+    #[error("{request} has failed: {reason}")]
+    RegistryUnavailable { request: String, reason: String },
+    #[error("{request} was answered with {status}{}", lines(.message.as_slice()))]
+    RegistryRefused { request: String, status: u16, message: Option<String> },
+    #[error("the answer to {request} is not that of a schema registry; check the address")]
+    NotARegistry { request: String },
+    #[error("nothing was changed, because of these conflicts:{}", lines(.conflicts))]
+    SchemaConflicts { conflicts: Vec<String> },
+    #[error("the copy is not complete, and stays in the mode IMPORT:{}", lines(.differences))]
+    RegistriesDiffer { differences: Vec<String> },
+    #[error("the other registry gave {name} the id {given} instead of {id}; it cannot decode these records")]
+    SchemaRenumbered { name: String, id: SchemaId, given: String },
     #[error("cannot start: {0}")]
     Start(io::Error),
 }
@@ -195,6 +216,7 @@ impl CliError {
     /// Returns whether the same call might succeed if it is retried a moment later.
     pub fn is_retriable(&self) -> bool {
         matches!(self, Self::Client(error) if error.is_retriable())
+            || matches!(self, Self::RegistryUnavailable { .. })
     }
 
     /// Returns 2 for invalid arguments or settings, 74 after a disk failure, 77 if the cluster continues
@@ -211,6 +233,7 @@ impl CliError {
             | Self::Options { .. }
             | Self::Settings { .. }
             | Self::BadUrl { .. }
+            | Self::RegistryOptions { .. }
             | Self::InvalidHost { .. }
             | Self::ExternalAddresses { .. }
             | Self::NoSuchNode { .. }

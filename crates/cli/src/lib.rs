@@ -9,6 +9,7 @@ pub mod error;
 pub mod interrupt;
 pub mod logging;
 pub mod output;
+pub mod registered_schema;
 pub mod retry_notice;
 pub mod runtime;
 pub mod serve_config;

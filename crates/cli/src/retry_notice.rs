@@ -30,12 +30,17 @@ impl RetryNotice {
     ) -> T {
         loop {
             let given = timeout(POLL_INTERVAL, next(reader)).await;
-            if let Some(message) = self.update(last_error(reader)) {
-                say(&message);
-            }
+            self.report(last_error(reader));
             if let Ok(given) = given {
                 return given;
             }
+        }
+    }
+
+    /// Like [`RetryNotice::update`], but prints the message.
+    pub fn report(&mut self, error: Option<ClientError>) {
+        if let Some(message) = self.update(error) {
+            say(&message);
         }
     }
 

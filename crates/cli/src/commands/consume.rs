@@ -5,7 +5,9 @@
 
 mod group;
 mod range;
+mod record_decoder;
 mod record_printer;
+mod schema_list;
 
 use std::io::{self, BufWriter, Write};
 use std::pin::pin;
@@ -22,6 +24,7 @@ use crate::output::StdoutWatch;
 use crate::retry_notice::RetryNotice;
 use crate::runtime::Command;
 use range::{StartPoint, StopConditions};
+use record_decoder::RecordDecoder;
 use record_printer::RecordPrinter;
 
 pub use record_printer::JsonRecord;
@@ -39,6 +42,7 @@ const BUFFER_BYTES: usize = 256 << 10;
     "highwater consume orders --from -1h --format json",
     "highwater consume orders --from 2026-01-31T12:00 --to 2026-01-31T13:00",
     "highwater consume orders --group billing                 # shares the work with other consumers",
+    "highwater consume payments --decode                      # Avro or Protobuf as JSON",
     "highwater consume pictures --format raw --from 7 -n 1 > one.png",
 ))]
 pub struct ConsumeArgs {
@@ -71,6 +75,10 @@ pub struct ConsumeArgs {
     /// How long to retry while a node is unreachable (for example, 30s). With --group, there is no time limit
     #[arg(long, conflicts_with = "group", default_value = "2m", value_name = "DURATION", value_parser = humantime::parse_duration)]
     retry_for: Duration,
+    /// Print keys and values that name a schema of the registry as JSON. Others are printed unchanged, with the
+    /// reason on stderr, or in the object with --format json
+    #[arg(long)]
+    decode: bool,
     #[command(flatten)]
     printer: RecordPrinter,
 }
@@ -82,6 +90,10 @@ pub fn run(args: ConsumeArgs, client: &Client) -> Command<'_> {
 
 async fn consume(mut args: ConsumeArgs, client: &Client) -> Result<(), CliError> {
     args.printer = args.printer.for_stdout()?;
+    if args.decode {
+        let retry_for = args.membership.group.is_none().then_some(args.retry_for);
+        args.printer.decode_with(RecordDecoder::new(client.admin(), args.topic.clone(), retry_for));
+    }
     if let Some(group) = args.membership.group.clone() {
         return group::run(args, group, client).await;
     }
@@ -110,7 +122,7 @@ async fn consume(mut args: ConsumeArgs, client: &Client) -> Result<(), CliError>
         consumer.seek(partition, StartPosition::Offset(offset))?;
     }
     let mut out = BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock());
-    let printed = print_all(&mut consumer, &mut stop, &args.printer, &mut out).await;
+    let printed = print_all(&mut consumer, &mut stop, &mut args.printer, &mut out).await;
     // Flush even after an error, so that all records read before the error are printed.
     out.flush()?;
     printed
@@ -126,16 +138,19 @@ async fn print_table(
         ..ConsumerConfig::starting_at(StartPosition::Earliest)
     };
     let table = Table::load(client.consumer(&args.topic, partitions, config).await?).await?;
-    let (printer, mut out) =
+    let (mut printer, mut out) =
         (args.printer.with_keys(), BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock()));
-    table.records().try_for_each(|row| printer.print(&mut out, row.partition, &row.record))?;
+    for row in table.records() {
+        printer.load_schemas(&mut out, row.partition, std::slice::from_ref(&row.record)).await?;
+        printer.print(&mut out, row.partition, &row.record)?;
+    }
     Ok(out.flush()?)
 }
 
 async fn print_all(
     consumer: &mut Consumer,
     stop: &mut StopConditions,
-    printer: &RecordPrinter,
+    printer: &mut RecordPrinter,
     out: &mut impl Write,
 ) -> Result<(), CliError> {
     let (mut retry_notice, stdout) = (RetryNotice::default(), StdoutWatch::start());
@@ -152,7 +167,9 @@ async fn print_all(
             }
         };
         let Some(batch) = batch? else { break };
-        for record in stop.take(&batch) {
+        let records = stop.take(&batch);
+        printer.load_schemas(out, batch.partition, records).await?;
+        for record in records {
             printer.print(out, batch.partition, record)?;
         }
         stop.advance(&batch);

@@ -12,6 +12,7 @@ mod input_sender;
 pub(crate) mod json_record;
 mod progress;
 mod rate_limit;
+mod record_encoder;
 mod record_options;
 mod timestamp_warnings;
 
@@ -31,6 +32,7 @@ use crate::runtime::Command;
 use input::Input;
 use input_sender::InputSender;
 use rate_limit::RateLimit;
+use record_encoder::{RecordEncoder, SchemaArgs};
 use record_options::RecordOptions;
 
 pub use failures::Undelivered;
@@ -43,6 +45,7 @@ pub(crate) use record_options::parse_separator;
     "highwater produce orders < lines.txt                     # each line is a record",
     "echo 'ada:first programmer' | highwater produce orders -K :",
     "highwater produce orders --format json --compression zstd --header source=import backup.jsonl",
+    "highwater produce payments --schema payments-value       # encodes each line of JSON",
     "highwater produce pictures --format raw one.png two.png  # each file is a record",
 ))]
 pub struct ProduceArgs {
@@ -55,6 +58,8 @@ pub struct ProduceArgs {
     format: InputFormat,
     #[command(flatten)]
     record_options: RecordOptions,
+    #[command(flatten)]
+    schemas: SchemaArgs,
     /// Send at most this many records per second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
@@ -88,7 +93,8 @@ pub(crate) enum InputFormat {
     Raw,
     /// Each line is a JSON object with "value" (a string or null) or "value_base64". Optional fields are
     /// "key" or "key_base64", "headers" (an object with string values, or a list of objects with key and
-    /// value), "timestamp" (milliseconds since 1970 or RFC 3339) and "partition"
+    /// value), "timestamp" (milliseconds since 1970 or RFC 3339) and "partition". With --schema, "value" is the JSON to
+    /// encode
     Json,
 }
 
@@ -97,7 +103,7 @@ pub fn run(args: ProduceArgs, client: &Client, format: OutputFormat) -> Command<
     Box::pin(produce(args, client, format))
 }
 
-async fn produce(args: ProduceArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+async fn produce(mut args: ProduceArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
     if args.record_options.has_separator() && args.format != InputFormat::Lines {
         return Err(CliError::Options {
             reason: "--key-separator splits lines, so it works only with --format lines",
@@ -113,13 +119,15 @@ async fn produce(args: ProduceArgs, client: &Client, format: OutputFormat) -> Re
             topic.name
         ));
     }
+    let encoder = RecordEncoder::fetch(args.schemas, &client.admin()).await?;
+    args.record_options.encode_key(&encoder)?;
     let config = ProducerConfig {
         delivery_timeout: args.delivery_timeout,
         compression: args.compression,
         ..ProducerConfig::default()
     };
     let mut interrupt = Interrupt::start()?;
-    let mut input = Input::open(args.files, args.format, args.record_options);
+    let mut input = Input::open(args.files, args.format, args.record_options, encoder);
     if input.is_typed() && !args.quiet {
         say("type one record per line; Ctrl-D ends the input");
     }

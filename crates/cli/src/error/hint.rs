@@ -11,6 +11,8 @@ use super::CliError;
 const END_MEMBERS: &str = "stop its consumers first, and wait until `highwater group describe` shows none; a \
                            killed consumer stays a member until its session times out (15 s, unless the nodes \
                            set `groups.session_timeout`)";
+const MAKE_COMPATIBLE: &str = "change the schema, or choose another level with `highwater schema set SUBJECT \
+                               --compatibility LEVEL`";
 
 impl CliError {
     /// Returns what the user can try, unless the message says so already.
@@ -74,6 +76,21 @@ impl CliError {
                 "`highwater topic describe` shows where each partition ends; `--partition` selects one"
             }
             Self::GroupInUse { .. } => END_MEMBERS,
+            Self::IncompatibleSchema { .. } => MAKE_COMPATIBLE,
+            Self::RegistryUnavailable { reason, .. } if reason.contains("UnknownIssuer") => {
+                "name the authority that has signed its certificate with --ca FILE"
+            }
+            Self::RegistryUnavailable { .. } => "check the address; it is safe to repeat the command",
+            Self::RegistryRefused { status: 401 | 403, .. } => {
+                "log in to that registry with --user and --password-file, or with --token-file"
+            }
+            Self::SchemaConflicts { .. } => {
+                "ids cannot be changed, because records contain them; if ids conflict, copy into a registry \
+                 that was never used"
+            }
+            Self::RegistriesDiffer { .. } => {
+                "stop all changes to the source, such as with its mode READONLY, and repeat the command"
+            }
             Self::NoCommittedOffsets { .. } => {
                 "`highwater group list` shows all groups; with --topic, offsets are set even for partitions \
                  that have none"
@@ -161,6 +178,24 @@ fn code_hint(code: ErrorCode) -> Option<&'static str> {
             "log in with --profile FILE or HIGHWATER_PROFILE; the administrator can set a new password with \
              `highwater user create NAME`; write a new token to the profile's token_file"
         }
+        ErrorCode::UnknownSubject | ErrorCode::UnknownSchema => {
+            "see `highwater schema list --deleted`, or add a schema with `highwater schema register SUBJECT FILE`"
+        }
+        ErrorCode::UnknownSchemaVersion => "`highwater schema describe SUBJECT --deleted` lists all versions",
+        ErrorCode::InvalidSchema => {
+            "--format names the schema's language, and --reference each schema that it imports"
+        }
+        ErrorCode::InvalidSubject => "the subjects of a topic are usually called TOPIC-key and TOPIC-value",
+        ErrorCode::IncompatibleSchema => MAKE_COMPATIBLE,
+        ErrorCode::SchemaChangeRefused => {
+            "`highwater schema settings [SUBJECT]` shows the mode, and `highwater schema set` changes it; an \
+             import ends with `highwater schema import --from URL --finish`"
+        }
+        ErrorCode::SchemaReferenced => {
+            "`highwater schema describe SUBJECT VERSION` shows the schemas that refer to it"
+        }
+        ErrorCode::SchemaAlreadyDeleted => "--permanent removes it for good",
+        ErrorCode::SchemaNotDeleted => "run the command without --permanent first",
         ErrorCode::GroupNotEmpty => END_MEMBERS,
         ErrorCode::LeaderNotAvailable | ErrorCode::NotLeader => {
             "this resolves itself once another replica becomes the leader; `highwater cluster status` shows \

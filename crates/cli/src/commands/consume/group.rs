@@ -140,6 +140,14 @@ impl PrintingMember<'_> {
                 batch = self.retry_notice.poll(&mut self.consumer, GroupConsumer::next_batch, GroupConsumer::last_error) => batch?,
             };
             let records = take_counted(&batch.records, &mut self.records_left);
+            tokio::select! {
+                biased;
+                loaded = self.printer.load_schemas(out, batch.partition, records) => loaded?,
+                () = self.interrupt.wait() => {
+                    let partition = TopicPartition::new(batch.topic, batch.partition);
+                    return Ok(records.first().map(|unprinted| OffsetCommit::new(partition, unprinted.offset)));
+                }
+            }
             for record in records {
                 self.printer.print(out, batch.partition, record)?;
             }

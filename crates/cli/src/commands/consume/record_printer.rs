@@ -7,14 +7,20 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
 use highwater_client::{Header, Record};
+use highwater_schemas::Part;
 use highwater_types::{PartitionIndex, TimestampMs};
-use serde::ser::{Serialize, SerializeMap as _, SerializeSeq as _, Serializer};
+use serde::ser::{Error as _, Serialize, SerializeMap, SerializeSeq as _, Serializer};
+use serde_json::value::RawValue;
 
+use super::record_decoder::{Decoded, RecordDecoder};
 use crate::commands::produce::parse_separator;
 use crate::error::CliError;
-use crate::output::escaped_bytes;
+use crate::output::{escaped_bytes, say};
 
-#[derive(Debug, Clone, Args)]
+const KEY_FIELDS: [&str; 4] = ["key", "key_base64", "key_schema_id", "key_decode_error"];
+const VALUE_FIELDS: [&str; 4] = ["value", "value_base64", "value_schema_id", "value_decode_error"];
+
+#[derive(Debug, Default, Args)]
 pub(super) struct RecordPrinter {
     /// How to print each record
     #[arg(long, value_enum, default_value_t = RecordFormat::Value)]
@@ -26,11 +32,17 @@ pub(super) struct RecordPrinter {
     /// send control sequences to it.
     #[arg(skip)]
     escapes_controls: bool,
+    #[arg(skip)]
+    decoder: Option<Box<RecordDecoder>>,
+    /// Integer keys would otherwise get a warning each.
+    #[arg(skip)]
+    has_warned_of_keys: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 enum RecordFormat {
     /// The value and a newline. On a terminal, control characters are escaped (ESC, for example, as \u{1b})
+    #[default]
     Value,
     /// Only the bytes of the value, without a trailing newline
     Raw,
@@ -59,38 +71,81 @@ impl RecordPrinter {
         self
     }
 
+    pub(super) fn decode_with(&mut self, decoder: RecordDecoder) {
+        self.decoder = Some(Box::new(decoder));
+    }
+
+    /// Must be called before these records are printed. Flushes `out` before it waits for the registry. Cancel-safe.
+    pub(super) async fn load_schemas(
+        &mut self,
+        out: &mut impl Write,
+        partition: PartitionIndex,
+        records: &[Record],
+    ) -> Result<(), CliError> {
+        let Some(decoder) = &mut self.decoder else { return Ok(()) };
+        let prints_keys = self.format == RecordFormat::Json || self.key_separator.is_some();
+        let parts: &[Part] = if prints_keys { &[Part::Key, Part::Value] } else { &[Part::Value] };
+        let missing = decoder.missing(partition, records, parts);
+        if !missing.is_empty() {
+            out.flush()?;
+            decoder.load(&missing).await?;
+        }
+        Ok(())
+    }
+
     pub(super) fn print(
-        &self,
+        &mut self,
         out: &mut impl Write,
         partition: PartitionIndex,
         record: &Record,
     ) -> io::Result<()> {
         if self.format == RecordFormat::Json {
-            return json(out, partition, record);
+            let (key, value) = (self.decode(record, Part::Key), self.decode(record, Part::Value));
+            serde_json::to_writer(
+                &mut *out,
+                &DecodedRecord { partition: Some(partition), record, key, value },
+            )?;
+            return out.write_all(b"\n");
+        }
+        let key = if self.key_separator.is_some() { self.decode(record, Part::Key) } else { Decoded::Plain };
+        let value = self.decode(record, Part::Value);
+        let place = || format!("at offset {} of partition {partition}", record.offset);
+        if let Decoded::Failed { reason } = &key
+            && !self.has_warned_of_keys
+        {
+            self.has_warned_of_keys = true;
+            out.flush()?;
+            say(&format!("warning: some keys are not decoded, first {}: {reason}", place()));
+        }
+        if let Decoded::Failed { reason } = &value {
+            out.flush()?;
+            say(&format!("warning: the value {} is not decoded: {reason}", place()));
         }
         if let Some(separator) = &self.key_separator {
-            out.write_all(&self.shown(record.key.as_deref()))?;
+            out.write_all(&self.shown(record.key.as_deref(), &key))?;
             out.write_all(separator.as_bytes())?;
         }
-        out.write_all(&self.shown(record.value.as_deref()))?;
+        out.write_all(&self.shown(record.value.as_deref(), &value))?;
         match self.format {
             RecordFormat::Raw => Ok(()),
             RecordFormat::Value | RecordFormat::Json => out.write_all(b"\n"),
         }
     }
 
+    fn decode(&self, record: &Record, part: Part) -> Decoded {
+        self.decoder.as_ref().map_or(Decoded::Plain, |decoder| decoder.decode(record, part))
+    }
+
     /// Returns a key or value as it is printed. A missing key or value, such as the value of a tombstone, is
     /// printed as an empty string.
-    fn shown<'a>(&self, bytes: Option<&'a [u8]>) -> Cow<'a, [u8]> {
-        let bytes = bytes.unwrap_or_default();
+    fn shown<'a>(&self, bytes: Option<&'a [u8]>, decoded: &'a Decoded) -> Cow<'a, [u8]> {
+        let bytes = match decoded {
+            Decoded::Json { json, .. } => json.as_bytes(),
+            Decoded::Plain | Decoded::Failed { .. } => bytes.unwrap_or_default(),
+        };
         let is_escaped = self.escapes_controls && self.format != RecordFormat::Raw;
         if is_escaped { escaped_bytes(bytes) } else { Cow::Borrowed(bytes) }
     }
-}
-
-fn json(out: &mut impl Write, partition: PartitionIndex, record: &Record) -> io::Result<()> {
-    serde_json::to_writer(&mut *out, &JsonRecord { partition: Some(partition), record })?;
-    out.write_all(b"\n")
 }
 
 /// A record serialized as JSON.
@@ -103,6 +158,20 @@ pub struct JsonRecord<'a> {
 
 impl Serialize for JsonRecord<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { partition, record } = *self;
+        DecodedRecord { partition, record, key: Decoded::Plain, value: Decoded::Plain }.serialize(serializer)
+    }
+}
+
+struct DecodedRecord<'a> {
+    partition: Option<PartitionIndex>,
+    record: &'a Record,
+    key: Decoded,
+    value: Decoded,
+}
+
+impl Serialize for DecodedRecord<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let record = self.record;
         let mut map = serializer.serialize_map(None)?;
         if let Some(partition) = self.partition {
@@ -112,8 +181,8 @@ impl Serialize for JsonRecord<'_> {
         if record.timestamp != TimestampMs::NONE {
             map.serialize_entry("timestamp", &record.timestamp.0)?;
         }
-        bytes_entry(&mut map, ["key", "key_base64"], record.key.as_deref())?;
-        bytes_entry(&mut map, ["value", "value_base64"], record.value.as_deref())?;
+        part_entries(&mut map, KEY_FIELDS, record.key.as_deref(), &self.key)?;
+        part_entries(&mut map, VALUE_FIELDS, record.value.as_deref(), &self.value)?;
         if !record.headers.is_empty() {
             map.serialize_entry("headers", &JsonHeaders(&record.headers))?;
         }
@@ -144,9 +213,29 @@ impl Serialize for JsonHeader<'_> {
     }
 }
 
+fn part_entries<M: SerializeMap>(
+    map: &mut M,
+    [name, base64_name, id_name, error_name]: [&'static str; 4],
+    bytes: Option<&[u8]>,
+    decoded: &Decoded,
+) -> Result<(), M::Error> {
+    match decoded {
+        Decoded::Plain => bytes_entry(map, [name, base64_name], bytes),
+        Decoded::Json { id, json } => {
+            // Parsing the numbers would round them.
+            map.serialize_entry(name, serde_json::from_str::<&RawValue>(json).map_err(M::Error::custom)?)?;
+            map.serialize_entry(id_name, &id.0)
+        }
+        Decoded::Failed { reason } => {
+            bytes_entry(map, [name, base64_name], bytes)?;
+            map.serialize_entry(error_name, reason)
+        }
+    }
+}
+
 /// Adds a key or value to a JSON object. Valid UTF-8 is written as text under the first name, other bytes as
 /// base64 under the second name.
-fn bytes_entry<M: serde::ser::SerializeMap>(
+fn bytes_entry<M: SerializeMap>(
     map: &mut M,
     [text_name, base64_name]: [&'static str; 2],
     bytes: Option<&[u8]>,
@@ -176,7 +265,8 @@ mod tests {
 
     fn print_json(record: &Record) -> String {
         let mut out = Vec::new();
-        json(&mut out, PartitionIndex(2), record).expect("memory takes it");
+        let mut printer = RecordPrinter { format: RecordFormat::Json, ..Default::default() };
+        printer.print(&mut out, PartitionIndex(2), record).expect("memory takes it");
         String::from_utf8(out).expect("JSON is UTF-8")
     }
 
@@ -199,7 +289,8 @@ mod tests {
     fn produce_accepts_the_json_that_consume_prints() {
         let headers = vec![Header::new("h", Some(Bytes::from_static(&[0xfe]))), Header::new("h", None)];
         let printed = print_json(&Record { headers: headers.clone(), ..record() });
-        let again = crate::commands::produce::json_record::parse(printed.as_bytes()).expect("a record");
+        let again = crate::commands::produce::json_record::parse(printed.as_bytes(), &Default::default())
+            .expect("a record");
         assert_eq!((again.key, again.value, again.headers), (record().key, record().value, headers));
         assert_eq!(again.partition, Some(PartitionIndex(2)));
     }
@@ -207,8 +298,8 @@ mod tests {
     #[test]
     fn keys_separators_and_newlines_depend_on_the_options() {
         let print = |format, separator: Option<&str>| {
-            let printer =
-                RecordPrinter { format, key_separator: separator.map(str::to_owned), escapes_controls: false };
+            let mut printer =
+                RecordPrinter { format, key_separator: separator.map(str::to_owned), ..Default::default() };
             let mut out = Vec::new();
             for record in [record(), Record { value: None, key: None, ..record() }] {
                 printer.print(&mut out, PartitionIndex(0), &record).expect("memory takes it");
@@ -228,8 +319,8 @@ mod tests {
             (RecordFormat::Value, false, b"a\x1b[2J\nb\n"),
             (RecordFormat::Raw, true, b"a\x1b[2J\nb"),
         ] {
-            let (printer, mut out) =
-                (RecordPrinter { format, key_separator: None, escapes_controls }, Vec::new());
+            let (mut printer, mut out) =
+                (RecordPrinter { format, escapes_controls, ..Default::default() }, Vec::new());
             printer.print(&mut out, PartitionIndex(0), &record).expect("memory takes it");
             assert_eq!(out, expected, "{format:?}");
         }

@@ -12,12 +12,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use highwater_client::ProducerRecord;
 use highwater_types::limits::BATCH_BYTES_MAX;
-use highwater_types::text_file::as_utf8;
+use highwater_types::text_file::{as_utf8, bytes_as_utf8};
 use tokio::sync::mpsc;
 
 use crate::commands::produce::InputFormat;
 use crate::commands::produce::input_location::{FileNames, InputLocation};
 use crate::commands::produce::json_record;
+use crate::commands::produce::record_encoder::RecordEncoder;
 use crate::commands::produce::record_options::RecordOptions;
 use crate::error::CliError;
 
@@ -48,6 +49,7 @@ pub(crate) struct Input {
 struct Reader {
     format: InputFormat,
     record_options: RecordOptions,
+    encoder: RecordEncoder,
     items: mpsc::Sender<Result<Item, CliError>>,
     names: FileNames,
     bytes_read: Arc<AtomicU64>,
@@ -56,7 +58,12 @@ struct Reader {
 impl Input {
     /// Starts the thread, which stops at the end of the input, at the first error, or when the returned
     /// `Input` is dropped.
-    pub(crate) fn open(files: Vec<PathBuf>, format: InputFormat, record_options: RecordOptions) -> Self {
+    pub(crate) fn open(
+        files: Vec<PathBuf>,
+        format: InputFormat,
+        record_options: RecordOptions,
+        encoder: RecordEncoder,
+    ) -> Self {
         let (sender, items) = mpsc::channel(RECORDS_MAX);
         let names = FileNames::new(&files);
         let bytes_read = Arc::new(AtomicU64::new(0));
@@ -66,6 +73,7 @@ impl Input {
         let reader = Reader {
             format,
             record_options,
+            encoder,
             items: sender,
             names: names.clone(),
             bytes_read: Arc::clone(&bytes_read),
@@ -146,7 +154,7 @@ impl Reader {
     fn read(&self, source: impl BufRead + 'static, file: usize) -> Result<(), CliError> {
         let unreadable = |cause| self.unreadable(file, cause);
         match self.format {
-            InputFormat::Raw => self.read_whole(source, file).map_err(unreadable),
+            InputFormat::Raw => self.read_whole(source, file),
             InputFormat::Lines | InputFormat::Json => {
                 self.read_lines(as_utf8(source).map_err(unreadable)?, file)
             }
@@ -154,15 +162,22 @@ impl Reader {
     }
 
     /// Reads the whole source as a single value.
-    fn read_whole(&self, source: impl BufRead, file: usize) -> io::Result<()> {
+    fn read_whole(&self, source: impl BufRead, file: usize) -> Result<(), CliError> {
         let (mut value, limit) = (Vec::new(), as_u64(BATCH_BYTES_MAX));
-        source.take(limit + 1).read_to_end(&mut value)?;
+        source.take(limit + 1).read_to_end(&mut value).map_err(|cause| self.unreadable(file, cause))?;
         let location = InputLocation { file, line: None };
         self.bytes_read.fetch_add(as_u64(value.len()), Ordering::Relaxed);
-        self.send(match value.len() > BATCH_BYTES_MAX {
-            true => Item::TooLong(location),
-            false => Item::Record(location, self.record_options.complete(ProducerRecord::value(value))),
-        });
+        if value.len() > BATCH_BYTES_MAX {
+            self.send(Item::TooLong(location));
+            return Ok(());
+        }
+        let value = match &self.encoder.value {
+            Some(encoder) => encoder.encode(&bytes_as_utf8(&value)).map_err(|error| {
+                CliError::InvalidRecord { location: self.names.location(location), reason: error.to_string() }
+            })?,
+            None => value.into(),
+        };
+        self.send(Item::Record(location, self.record_options.complete(ProducerRecord::value(value))));
         Ok(())
     }
 
@@ -213,17 +228,26 @@ impl Reader {
     /// Returns `None` for a line that is only a gap between records.
     fn parse(&self, line: Vec<u8>) -> Result<Option<ProducerRecord>, String> {
         match self.format {
-            InputFormat::Json if line.trim_ascii().is_empty() => Ok(None),
+            _ if self.is_json() && line.trim_ascii().is_empty() => Ok(None),
             InputFormat::Lines if self.record_options.skips(&line) => Ok(None),
-            InputFormat::Json => json_record::parse(&line).map(Some).map_err(|error| error.to_string()),
-            InputFormat::Lines | InputFormat::Raw => self.record_options.parse_line(line).map(Some),
+            InputFormat::Json => {
+                json_record::parse(&line, &self.encoder).map(Some).map_err(|error| error.to_string())
+            }
+            InputFormat::Lines | InputFormat::Raw => {
+                let record = self.record_options.parse_line(line)?;
+                self.encoder.encode_line(record).map(Some).map_err(|error| error.to_string())
+            }
         }
+    }
+
+    fn is_json(&self) -> bool {
+        self.format == InputFormat::Json || self.encoder.value.is_some()
     }
 
     /// Reads a text whose lines end with carriage returns, as some spreadsheets save it. Returns the records with their
     /// line numbers, but only if each line proves to be one. A value can contain carriage returns too, as in HL7.
     fn split_at_carriage_returns(&self, text: &[u8]) -> Option<Vec<(u64, ProducerRecord)>> {
-        if self.format != InputFormat::Json && !self.record_options.needs_key_in_each_line() {
+        if !self.is_json() && !self.record_options.needs_key_in_each_line() {
             return None;
         }
         let mut records = Vec::new();
@@ -295,7 +319,8 @@ mod tests {
         let source = Cursor::new(text.to_vec());
         let task = tokio::task::spawn_blocking(move || {
             let names = FileNames::new(&["input".into()]);
-            let reader = Reader { format, record_options, items, names, bytes_read: Arc::default() };
+            let encoder = RecordEncoder::default();
+            let reader = Reader { format, record_options, encoder, items, names, bytes_read: Arc::default() };
             if let Err(error) = reader.read(source, 0) {
                 reader.items.blocking_send(Err(error)).expect("the test listens");
             }

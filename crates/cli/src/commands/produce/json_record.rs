@@ -6,11 +6,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use highwater_client::{Header, ProducerRecord};
+use highwater_schemas::Part;
 use highwater_types::time_text::parse_zoned_timestamp;
 use highwater_types::{PartitionIndex, TimestampMs};
-use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
+use serde::de::{Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::record_encoder::{EncodeError, PartEncoder, RecordEncoder};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum JsonRecordError {
@@ -36,20 +40,30 @@ pub(crate) enum JsonRecordError {
         "\"timestamp\" is {found}, which is neither a whole number of milliseconds since 1970 nor a time with its zone (2026-01-31T12:00:00Z)"
     )]
     Timestamp { found: Value },
+    #[error("\"{field}\" is not a valid string; to encode JSON, name its subject with {option}")]
+    NotAString { field: &'static str, option: &'static str },
+    #[error("\"{field}\" was decoded; to encode it again, name its subject with {option}")]
+    Decoded { field: &'static str, option: &'static str },
+    #[error(transparent)]
+    Encode(#[from] EncodeError),
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Line {
-    #[serde(default)]
-    key: Option<String>,
+struct Line<'a> {
+    #[serde(default, borrow)]
+    key: Option<&'a RawValue>,
     #[serde(default)]
     key_base64: Option<String>,
     /// The outer `Option` distinguishes a missing field from null.
-    #[serde(default, deserialize_with = "present")]
-    value: Option<Option<String>>,
+    #[serde(default, borrow, deserialize_with = "present")]
+    value: Option<Option<&'a RawValue>>,
     #[serde(default)]
     value_base64: Option<String>,
+    key_schema_id: Option<IgnoredAny>,
+    value_schema_id: Option<IgnoredAny>,
+    key_decode_error: Option<IgnoredAny>,
+    value_decode_error: Option<IgnoredAny>,
     #[serde(default)]
     headers: Headers,
     #[serde(default)]
@@ -58,9 +72,18 @@ struct Line {
     partition: Option<u32>,
     /// Offset of the original record. Ignored, because the new record gets its own offset.
     #[serde(default, rename = "offset")]
-    _offset: serde::de::IgnoredAny,
+    _offset: IgnoredAny,
     #[serde(default, rename = "topic")]
-    _topic: serde::de::IgnoredAny,
+    _topic: IgnoredAny,
+}
+
+/// The fields of a line that describe its key or its value. `consume --decode` adds the last two.
+struct PartFields<'a> {
+    /// Stays text, so that numbers keep all their digits.
+    json: Option<&'a RawValue>,
+    base64: Option<String>,
+    schema_id: Option<IgnoredAny>,
+    decode_error: Option<IgnoredAny>,
 }
 
 #[derive(Default)]
@@ -79,7 +102,7 @@ struct HeaderLine {
     value_base64: Option<String>,
 }
 
-pub(crate) fn parse(line: &[u8]) -> Result<ProducerRecord, JsonRecordError> {
+pub(crate) fn parse(line: &[u8], encoder: &RecordEncoder) -> Result<ProducerRecord, JsonRecordError> {
     let text =
         str::from_utf8(line).map_err(|error| JsonRecordError::NotText { at: error.valid_up_to() + 1 })?;
     match text.trim_start().bytes().next() {
@@ -88,7 +111,7 @@ pub(crate) fn parse(line: &[u8]) -> Result<ProducerRecord, JsonRecordError> {
         Some(b'[') => return Err(JsonRecordError::List),
         _ => return Err(JsonRecordError::NotAnObject),
     }
-    let line: Line = serde_json::from_str(text).map_err(|error| match error.is_eof() {
+    let line: Line<'_> = serde_json::from_str(text).map_err(|error| match error.is_eof() {
         true => JsonRecordError::Unfinished,
         false => JsonRecordError::Json(error),
     })?;
@@ -98,13 +121,57 @@ pub(crate) fn parse(line: &[u8]) -> Result<ProducerRecord, JsonRecordError> {
     if line.value.is_some() && line.value_base64.is_some() {
         return Err(JsonRecordError::Twice("value"));
     }
+    let key = PartFields {
+        json: line.key,
+        base64: line.key_base64,
+        schema_id: line.key_schema_id,
+        decode_error: line.key_decode_error,
+    };
+    let value = PartFields {
+        json: line.value.flatten(),
+        base64: line.value_base64,
+        schema_id: line.value_schema_id,
+        decode_error: line.value_decode_error,
+    };
+    let mut headers = line.headers.0.into_iter().map(header).collect::<Result<Vec<_>, _>>()?;
     Ok(ProducerRecord {
-        key: text_or_base64(line.key, line.key_base64, "key")?,
-        value: text_or_base64(line.value.flatten(), line.value_base64, "value")?,
-        headers: line.headers.0.into_iter().map(header).collect::<Result<_, _>>()?,
+        key: key.into_bytes(Part::Key, encoder.key.as_ref(), &mut headers)?,
+        value: value.into_bytes(Part::Value, encoder.value.as_ref(), &mut headers)?,
+        headers,
         timestamp: line.timestamp.map(timestamp).transpose()?,
         partition: line.partition.map(PartitionIndex),
     })
+}
+
+impl PartFields<'_> {
+    /// Base64, and text that `consume` could not decode, are never encoded.
+    fn into_bytes(
+        self,
+        part: Part,
+        encoder: Option<&PartEncoder>,
+        headers: &mut Vec<Header>,
+    ) -> Result<Option<Bytes>, JsonRecordError> {
+        let (field, option) = match part {
+            Part::Key => ("key", "--key-schema"),
+            Part::Value => ("value", "--schema"),
+        };
+        // A schema can allow null, which is not a tombstone then.
+        let json = self.json.map(RawValue::get).or(self.schema_id.map(|_| "null"));
+        match (json, encoder) {
+            (None, _) => text_or_base64(None, self.base64, field),
+            (Some(_), _) if self.base64.is_some() => Err(JsonRecordError::Twice(field)),
+            (Some(json), Some(encoder)) if self.decode_error.is_none() => {
+                // Readers would prefer the old schema in this header to the new one in the prefix.
+                headers.retain(|header| header.key != part.header());
+                Ok(Some(encoder.encode(json.as_bytes())?))
+            }
+            (Some(_), None) if self.schema_id.is_some() => Err(JsonRecordError::Decoded { field, option }),
+            (Some(json), _) => match serde_json::from_str::<String>(json) {
+                Ok(text) => Ok(Some(text.into())),
+                Err(_) => Err(JsonRecordError::NotAString { field, option }),
+            },
+        }
+    }
 }
 
 /// Parses a timestamp. Some JSON libraries write integers as floats (1.7e12), and spreadsheets write them as
@@ -146,8 +213,8 @@ fn text_or_base64(
     }
 }
 
-fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<String>>, D::Error> {
-    Option::<String>::deserialize(deserializer).map(Some)
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<&'de RawValue>>, D::Error> {
+    Option::deserialize(deserializer).map(Some)
 }
 
 /// Removes the line number from serde's error message. The number is always 1, because each line is parsed
@@ -206,6 +273,10 @@ impl<'de> Visitor<'de> for HeadersVisitor {
 mod tests {
     use super::*;
 
+    fn parse(line: &[u8]) -> Result<ProducerRecord, JsonRecordError> {
+        super::parse(line, &RecordEncoder::default())
+    }
+
     #[test]
     fn all_fields_of_the_object_are_read() {
         let line = r#"{"key":"k","value":"v\né","headers":{"a":"1","b":null},"timestamp":1700000000000,"partition":3}"#;
@@ -246,7 +317,8 @@ mod tests {
         for (line, expected) in [
             (r#"{"key":"k"}"#, "no \"value\""),
             (r#"{"vaule":"v"}"#, "unknown field `vaule`"),
-            (r#"{"value":{"a":1}}"#, "invalid type: map, expected a string at column"),
+            (r#"{"value":{"a":1}}"#, "\"value\" is not a valid string"),
+            (r#"{"key":"k","key_schema_id":1,"value":"v"}"#, "name its subject with --key-schema"),
             (r#"{"value":"v""#, "the object does not end on its line"),
             (r#"{"value":"v"} {"value":"w"}"#, "trailing characters at column"),
             (r#"{"value":"v","value_base64":""}"#, "both \"value\" and \"value_base64\""),

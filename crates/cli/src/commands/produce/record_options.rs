@@ -6,6 +6,9 @@ use highwater_client::v1::TopicDescription;
 use highwater_client::{ClientError, Header, ProducerRecord};
 use highwater_types::PartitionIndex;
 
+use super::record_encoder::RecordEncoder;
+use crate::error::CliError;
+
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct RecordOptions {
     /// Split each line at this separator into a key and a value; \t is a tab
@@ -16,7 +19,7 @@ pub(crate) struct RecordOptions {
     tombstones: bool,
     /// Use this key for records without one, including lines that do not contain the key separator
     #[arg(long, short, value_name = "TEXT")]
-    key: Option<String>,
+    key: Option<Bytes>,
     /// Add this header to every record; may be repeated
     #[arg(long = "header", short = 'H', value_name = "NAME=VALUE", value_parser = parse_header)]
     headers: Vec<(String, String)>,
@@ -57,6 +60,17 @@ impl RecordOptions {
         }
     }
 
+    /// Applies `--key-schema` to `--key`.
+    pub(super) fn encode_key(&mut self, encoder: &RecordEncoder) -> Result<(), CliError> {
+        if let (Some(key), Some(encoder)) = (&mut self.key, &encoder.key) {
+            *key = encoder.encode(key).map_err(|error| CliError::InvalidRecord {
+                location: "--key".to_owned(),
+                reason: error.to_string(),
+            })?;
+        }
+        Ok(())
+    }
+
     /// Creates a record from a line of text.
     ///
     /// # Errors
@@ -78,7 +92,7 @@ impl RecordOptions {
     /// Adds the key, headers and partition given as options. The record's own key takes precedence.
     pub(super) fn complete(&self, mut record: ProducerRecord) -> ProducerRecord {
         if record.key.is_none() {
-            record.key = self.key.clone().map(Bytes::from);
+            record.key = self.key.clone();
         }
         let header = |(name, value): &(String, String)| Header::new(name.clone(), Some(value.clone().into()));
         record.headers.extend(self.headers.iter().map(header));
@@ -117,7 +131,7 @@ mod tests {
         assert_eq!(line("k\tv\tw"), Ok(ProducerRecord::key_value("k", "v\tw")));
         assert_eq!(line("\t"), Ok(ProducerRecord::key_value("", "")));
         assert!(line("k v").is_err_and(|error| error.contains(r#""\t""#)));
-        let with_default = RecordOptions { key: Some("all".to_owned()), ..options.clone() };
+        let with_default = RecordOptions { key: Some("all".into()), ..options.clone() };
         let record = with_default.parse_line(b"k v".to_vec()).map(|record| with_default.complete(record));
         assert_eq!(record, Ok(ProducerRecord::key_value("all", "k v")));
     }
@@ -125,7 +139,7 @@ mod tests {
     #[test]
     fn a_records_own_key_wins_and_the_partition_option_overrides() {
         let options = RecordOptions {
-            key: Some("all".to_owned()),
+            key: Some("all".into()),
             headers: vec![("a".to_owned(), "b=c".to_owned())],
             partition: Some(3),
             ..RecordOptions::default()
