@@ -115,6 +115,9 @@ pub(crate) enum Command {
     /// Create work queues, put and take messages, and show who holds them and why they failed
     #[command(subcommand)]
     Queue(commands::queue::QueueCommand),
+    /// Register, check and delete the schemas of records, and copy them from or to another registry
+    #[command(subcommand)]
+    Schema(commands::schema::SchemaCommand),
     /// Send records from files or stdin to a topic
     Produce(produce::ProduceArgs),
     /// Print records from a topic

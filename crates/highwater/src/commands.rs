@@ -16,6 +16,7 @@ pub(crate) mod quota;
 pub(crate) mod reassign;
 pub(crate) mod recover;
 mod run_node;
+pub(crate) mod schema;
 pub(crate) mod serve;
 pub(crate) mod topic;
 pub(crate) mod tour;
@@ -79,6 +80,9 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
         Command::Queue(command) => {
             block_on(async { queue::run(command, &connect(&global)?, global.output).await })
         }
+        Command::Schema(command) => {
+            block_on(async { schema::run(command, &connect(&global)?, global.output).await })
+        }
         Command::User(command) => block_on(async {
             let (config, profile) = (global.client_config()?, global.read_profile()?);
             user::run(command, &connect(&global)?, &config, profile, global.output).await
@@ -108,6 +112,7 @@ fn check_json_support(command: &Command) -> Result<(), CliError> {
         | Command::Transaction(_)
         | Command::Backup(_)
         | Command::Queue(_)
+        | Command::Schema(_)
         | Command::User(_)
         | Command::Acl(_)
         | Command::Quota(_)

@@ -17,6 +17,7 @@ pub(crate) enum AclCommand {
     #[command(after_help = examples!(
         "highwater acl add billing read --topic orders",
         "highwater acl add shop write --topic 'orders-*'          # all topics with this prefix",
+        "highwater acl add shop write --subject 'com.example.*'   # may register these schemas",
         "highwater acl add '*' all --group tests --deny",
     ))]
     Add(RuleArgs),
@@ -41,6 +42,10 @@ pub(crate) struct RuleArgs {
     /// A transactional id. A * at the end matches all ids with that prefix
     #[arg(long, group = "resource", value_name = "ID")]
     transactional_id: Option<String>,
+    /// A subject of the schema registry. A * at the end matches all names with that prefix. The rules of a topic
+    /// already cover TOPIC-key and TOPIC-value
+    #[arg(long, group = "resource")]
+    subject: Option<String>,
     /// Apply the rule to the cluster itself
     #[arg(long, group = "resource")]
     cluster: bool,
@@ -57,13 +62,13 @@ pub(crate) struct RuleArgs {
 enum Operation {
     /// All operations
     All,
-    /// Read records, or be a member of a group
+    /// Read records or schemas, or be a member of a group
     Read,
-    /// Write records, or use a transactional id
+    /// Write records, register schemas, or use a transactional id
     Write,
     /// Create topics
     Create,
-    /// Delete topics, records or groups
+    /// Delete topics, records, groups or schemas
     Delete,
     /// Change partitions or the cluster
     Alter,
@@ -154,11 +159,12 @@ fn resource(rule: &AccessRule) -> String {
 
 impl RuleArgs {
     fn rule(&self) -> AccessRule {
-        let (kind, name) = match (&self.topic, &self.group, &self.transactional_id) {
+        let (kind, name) = match (&self.topic, &self.group, &self.transactional_id, &self.subject) {
             (Some(topic), ..) => (ResourceKind::Topic, topic.as_str()),
-            (None, Some(group), _) => (ResourceKind::Group, group.as_str()),
-            (None, None, Some(id)) => (ResourceKind::TransactionalId, id.as_str()),
-            (None, None, None) => (ResourceKind::Cluster, "*"),
+            (_, Some(group), ..) => (ResourceKind::Group, group.as_str()),
+            (.., Some(id), _) => (ResourceKind::TransactionalId, id.as_str()),
+            (.., Some(subject)) => (ResourceKind::Subject, subject.as_str()),
+            (None, None, None, None) => (ResourceKind::Cluster, "*"),
         };
         let operation = match self.operation {
             Operation::All => AccessOperation::All,

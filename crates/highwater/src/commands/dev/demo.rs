@@ -2,9 +2,12 @@
 //!
 //! Its topics and queues have limits, so it can run for days.
 
+mod payments;
+
 use std::convert::Infallible;
 use std::time::Duration;
 
+use highwater_cli::error::CliError;
 use highwater_cli::output::say;
 use highwater_client::{
     Client, ClientError, GroupConsumerConfig, NewQueue, NewTopic, ProducerConfig, ProducerRecord,
@@ -33,16 +36,14 @@ pub(super) async fn run(is_wanted: bool, servers: Vec<String>) -> Infallible {
     }
 }
 
-async fn run_shop(servers: &[String]) -> Result<Infallible, ClientError> {
+async fn run_shop(servers: &[String]) -> Result<Infallible, CliError> {
     let client = Client::connect(servers)?;
     let admin = client.admin();
     for (name, partitions, policy) in
         [("orders", 6, "delete"), ("page-views", 3, "delete"), ("stock", 1, "compact")]
     {
-        let topic = NewTopic::new(name).partitions(partitions).config("cleanup.policy", policy);
-        admin
-            .create_topic_if_missing(topic.config("retention.ms", "21600000").config("segment.ms", "3600000"))
-            .await?;
+        let topic = limited_topic(name).partitions(partitions).config("cleanup.policy", policy);
+        admin.create_topic_if_missing(topic).await?;
     }
     // The user may have changed the settings of an existing queue.
     let existing = admin.list_queues("emails").await?;
@@ -51,20 +52,29 @@ async fn run_shop(servers: &[String]) -> Result<Infallible, ClientError> {
             admin.create_queue(NewQueue::new(name).dead_letter_queue(dead_letters).max_messages(1000)).await?;
         }
     }
-    tokio::select! {
+    let Err(error) = tokio::select! {
+        failed = payments::run(&client) => return failed,
         failed = sell(&client) => failed,
         failed = consume(&client, "billing", "orders", Duration::ZERO) => failed,
         failed = consume(&client, "recommendations", "page-views", Duration::ZERO) => failed,
         // Too slow, so that its lag grows.
         failed = consume(&client, "analytics", "orders", ORDER_INTERVAL.mul_f32(1.5)) => failed,
         failed = send_emails(&client) => failed,
-    }
+    };
+    Err(error.into())
+}
+
+fn limited_topic(name: &str) -> NewTopic {
+    NewTopic::new(name).config("retention.ms", "21600000").config("segment.ms", "3600000")
+}
+
+fn below(end: u64) -> u64 {
+    SystemRandom.next_u64() % end
 }
 
 async fn sell(client: &Client) -> Result<Infallible, ClientError> {
     let (producer, emails, began) =
         (client.producer(ProducerConfig::default())?, client.queue("emails"), Instant::now());
-    let below = |end: u64| SystemRandom.next_u64() % end;
     let mut number = 0_u64;
     loop {
         let (id, customer, quantity) = (below(1 << 63), format!("customer-{}", below(200)), 1 + below(4));
