@@ -10,6 +10,7 @@ use highwater_proto::v1;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::v1::record_service_client::RecordServiceClient;
 use highwater_records::{BatchBuilder, Compression};
+use highwater_server::NodeConfig;
 use highwater_types::TimestampMs;
 
 use crate::schemas::{record, register};
@@ -34,7 +35,10 @@ enum Protocol {
 }
 
 async fn start(partitions: u32, settings: &[(&str, &str)]) -> TestNode {
-    let node = TestNode::start_in(tempfile::tempdir().unwrap(), |config| with_amqp(with_kafka(config))).await;
+    let node = TestNode::start_in(tempfile::tempdir().unwrap(), |config| {
+        with_amqp(with_kafka(NodeConfig { http_api: true, ..config }))
+    })
+    .await;
     node.create("orders", partitions, settings).await;
     assert_eq!(register(&node.connect().await, "orders-value", record("Order")).await, Ok(1));
     assert_eq!(register(&node.connect().await, "orders-Refund", record("Refund")).await, Ok(2));

@@ -259,7 +259,10 @@ fn the_bytes_of_format_1_stay_the_same_and_damaged_ones_cause_no_panic() {
     let bytes =
         wire::encode(&Entry { decided_on: Revision(3), nonce: Nonce(4), changes: draft.into_changes() });
     let digest = ring::digest::digest(&ring::digest::SHA256, &bytes);
-    assert_eq!(format!("{digest:?}"), "PIN");
+    assert_eq!(
+        format!("{digest:?}"),
+        "SHA256:c200c3e96c349d60ada5d04353360b4406754efeb923d0c953c39dd689d70146"
+    );
 
     for place in 0..bytes.len() {
         let mut damaged = bytes.to_vec();
