@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use highwater_cli::output::{ProgressBar, bytes, clear_live_line, counted};
-use highwater_types::topic_name::{DELAYED_TOPIC, GROUPS_TOPIC, STRAGGLERS_TOPIC};
+use highwater_types::topic_name::{DELAYED_TOPIC, GROUPS_TOPIC, SCHEMAS_TOPIC, STRAGGLERS_TOPIC};
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
@@ -21,7 +21,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(900);
 /// Maximum number of bytes read from a node's metrics.
 const METRICS_BYTES_MAX: u64 = 8 << 20;
 /// Internal topics that are excluded from the totals.
-const INTERNAL: [&str; 3] = [GROUPS_TOPIC, DELAYED_TOPIC, STRAGGLERS_TOPIC];
+const INTERNAL: [&str; 4] = [GROUPS_TOPIC, DELAYED_TOPIC, SCHEMAS_TOPIC, STRAGGLERS_TOPIC];
 
 /// Status line of a running `dev`. Dropping this value removes the line.
 #[derive(Debug)]
