@@ -106,6 +106,35 @@ export const records = (name, query, signal) => get(["topics", name, "records"],
 /** @type {(name: string, queries: Api.OffsetQuery[]) => Promise<Api.ListOffsetsResponse>} */
 export const offsets = (name, queries) => select(["topics", name, "offsets"], { queries });
 
+/** Old records still use deleted schemas, so the console shows them too. */
+const WITH_DELETED = { deleted: "DELETED_SCHEMAS_INCLUDED" };
+/** @returns {Promise<Api.ListSubjectsResponse>} */
+export const subjects = ({ contains, after } = here().query) =>
+  get(["subjects"], { ...WITH_DELETED, name_contains: contains, after_subject: after, limit: PAGE_SIZE });
+/** @type {(name_prefix: string) => Promise<Api.ListSubjectsResponse>} */
+export const subjectsStartingWith = (name_prefix) => get(["subjects"], { ...WITH_DELETED, name_prefix });
+/** @type {(id: string) => Promise<Required<Api.GetSchemaResponse>>} */
+export const schema = (id) => get(["schemas", "lookup"], { id });
+/** @typedef {Required<Api.SchemaVersion>} Version */
+/** @type {(subject: string, number: string | number) => Promise<Api.GetSchemaVersionResponse & {version: Version}>} */
+export const version = (subject, number) =>
+  get(["subjects", subject, "versions", `${number}`], { include_deleted: true, include_referrers: true });
+/** @type {(subject: string) => Promise<Api.GetSchemaSettingsResponse>} */
+export const schemaSettings = (subject) => get(["schemas", "settings"], { subject });
+
+/** Returns all of them, without their texts. @param {{subject: string} | {id: string}} of */
+export async function versions(of) {
+  /** @type {Api.SchemaVersion[]} */
+  let all = [];
+  for (;;) {
+    const after = { after_subject: all.at(-1)?.subject, after_version: all.at(-1)?.version };
+    /** @type {Api.ListSchemaVersionsResponse} */
+    const listed = await get(["schemas"], { ...of, ...WITH_DELETED, ...after });
+    all = all.concat(listed.versions);
+    if (!listed.has_more) return all;
+  }
+}
+
 /** @type {() => Promise<Api.ListGroupsResponse>} */
 export const groups = () => page("groups");
 /** @type {(name: string) => Promise<Api.DescribeGroupResponse>} */

@@ -10,10 +10,10 @@ import { button, copy } from "./widgets.js";
 /** @typedef {{data: Uint8Array<ArrayBuffer>, text?: string}} Content - Binary data has no text. */
 
 /** More would make the page slow. The rest can be downloaded. */
-const SHOWN_CHARACTERS_MAX = 100_000;
+export const SHOWN_CHARACTERS_MAX = 100_000;
 const SHOWN_BYTES_MAX = 4096;
 const SHOWN_HEADERS_MAX = 1000;
-const INDENT_MAX = 20;
+export const INDENT_MAX = 20;
 const LINE_CHARACTERS_MAX = 200;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"(?:\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\],]+/g;
 
@@ -26,6 +26,10 @@ export function content({ text, base64 }) {
   const isInvalidUtf8 = text === undefined && decoded.includes("\ufffd");
   return { data, text: hasControls || isInvalidUtf8 ? undefined : decoded };
 }
+
+/** @param {Api.DecodedContent | undefined} decoded @returns {Content | undefined} */
+export const decodedContent = ({ json } = {}) =>
+  (json === undefined ? undefined : { data: new TextEncoder().encode(json), text: json });
 
 /** One line. @param {Content | undefined} shown */
 export function summary(shown, ifAbsent = "none", length = LINE_CHARACTERS_MAX) {
@@ -60,8 +64,8 @@ export function headerList(headers) {
   return rows.length > 0 && div("", h("h3", {}, title), h("dl", { class: "facts" }, rows));
 }
 
-/** @param {string} title @param {Content | undefined} shown */
-export function whole(title, shown) {
+/** @param {string} title @param {Content | undefined} shown @param {Node} [schema] - If it was decoded. */
+export function whole(title, shown, schema) {
   if (!shown) return false;
   const { data, text } = shown;
   const isCut = text === undefined ? data.length > SHOWN_BYTES_MAX : text.length > SHOWN_CHARACTERS_MAX;
@@ -72,20 +76,23 @@ export function whole(title, shown) {
   const plain = () => text?.slice(0, SHOWN_CHARACTERS_MAX) ?? dump(data);
   return div("",
     div("bar",
-      h("h3", {}, title, span("muted", about)),
+      h("h3", {}, title, span("muted", about, schema && [", decoded with ", schema])),
       text && button("Copy", () => copy(text), "small"),
-      button("Download", () => download(`${title.toLowerCase()}.bin`, [data]), "small")),
+      button("Download", () => download(`${title.toLowerCase()}.${schema ? "json" : "bin"}`, [data]), "small")),
     h("pre", { class: kind, tabindex: 0 }, json || plain()));
 }
 
 /** @param {string} text */
-function isJson(text) {
+export function isJson(text) {
   try {
     return typeof JSON.parse(text) === "object";
   } catch {
     return false;
   }
 }
+
+/** A name includes its colon. @param {string} json @returns {string[]} */
+export const jsonTokens = (json) => json.match(JSON_TOKEN) ?? [];
 
 /** @param {string} json */
 function formatted(json) {
@@ -95,7 +102,7 @@ function formatted(json) {
     depth += change;
     return `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
   };
-  return [...json.matchAll(JSON_TOKEN)].map(([token]) => {
+  return jsonTokens(json).map((token) => {
     if (token === "{" || token === "[") return token + newLine(1);
     if (token === "}" || token === "]") return newLine(-1) + token;
     if (token === ",") return token + newLine(0);

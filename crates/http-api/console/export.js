@@ -13,7 +13,7 @@ export function download(name, parts) {
 /** Exact, and readable by `highwater produce --format json`. @param {Api.HttpRecord[]} records */
 export function jsonLines(records) {
   return records.map(({ partition, offset, timestamp_ms, ...rest }) => {
-    const json = jsonLine(rest);
+    const json = jsonLine({ ...rest, key_decoded: undefined, value_decoded: undefined });
     // These are digits, which a detour through a JavaScript number could round.
     return `{"partition":${partition},"offset":${offset},"timestamp":${timestamp_ms ?? null},${json.slice(1)}\n`;
   });
@@ -25,10 +25,24 @@ export const jsonLine = ({ headers, ...rest }) =>
 
 /** For spreadsheets, which recognize UTF-8 by its byte order mark. @param {Api.HttpRecord[]} records */
 export function csv(records) {
-  const rows = records.map(({ partition, offset, timestamp_ms, key, key_base64, value, value_base64, headers }) =>
-    [`${partition}`, offset, utcTime(timestamp_ms), key, value, JSON.stringify(headers), key_base64, value_base64]);
+  const rows = records.map((record) => {
+    const { partition, offset, timestamp_ms, headers } = record;
+    const [key, keyBytes] = columns(record.key, record.key_base64, record.key_decoded);
+    const [value, valueBytes] = columns(record.value, record.value_base64, record.value_decoded);
+    return [`${partition}`, offset, utcTime(timestamp_ms), key, value, JSON.stringify(headers), keyBytes, valueBytes];
+  });
   const titles = "\ufeffpartition,offset,time,key,value,headers,key_base64,value_base64\r\n";
   return [titles, ...rows.map((row) => `${row.map(cell).join()}\r\n`)];
+}
+
+/**
+ * Returns a key or a value as text and in base64. A decoded one has both.
+ * @param {string | undefined} text @param {string | undefined} base64 @param {Api.DecodedContent | undefined} decoded
+ */
+function columns(text, base64, { json } = {}) {
+  if (json === undefined) return [text, base64];
+  const encoded = () => btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
+  return [json, base64 ?? encoded()];
 }
 
 /** @param {{value?: string, value_base64?: string}} fields */

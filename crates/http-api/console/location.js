@@ -4,7 +4,7 @@
 /**
  * @typedef {object} Place
  * @property {string} section
- * @property {string} name - Of a topic, group, queue or transaction.
+ * @property {string} name - Of a topic, group, queue, subject or transaction.
  * @property {string} tab
  * @property {Record<string, string | undefined>} query
  */

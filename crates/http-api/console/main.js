@@ -11,6 +11,8 @@ import { groupPage, groupsPage } from "./pages/groups.js";
 import { loginPage } from "./pages/login.js";
 import { overviewPage } from "./pages/overview.js";
 import { queuePage, queuesPage } from "./pages/queues.js";
+import { schemasPage } from "./pages/schemas.js";
+import { subjectPage } from "./pages/subject.js";
 import { topicPage } from "./pages/topic.js";
 import { topicsPage } from "./pages/topics.js";
 import { transactionPage, transactionsPage } from "./pages/transactions.js";
@@ -47,6 +49,7 @@ const SECTIONS = [
   { path: "topics", title: "Topics", list: topicsPage, one: topicPage, icon: "M2 4h12M2 8h8M2 12h10" },
   { path: "groups", title: "Groups", list: groupsPage, one: groupPage, icon: "M2 8h12M14 3H7v10h7" },
   { path: "queues", title: "Queues", list: queuesPage, one: queuePage, icon: "M2 4v8M6 4v8M10 4l4 4l-4 4" },
+  { path: "schemas", title: "Schemas", list: schemasPage, one: subjectPage, icon: "M2 3h12v10H2zM2 6.5h12M6.5 3v10" },
   {
     path: "transactions", title: "Transactions", list: transactionsPage, one: transactionPage,
     needs: "DescribeTransaction", icon: "M4 2H2v12h2M12 2h2v12h-2M5.5 8l2 2l3-4",

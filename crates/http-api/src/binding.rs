@@ -67,10 +67,7 @@ pub(crate) fn wait_time(wait_ms: u32) -> Result<Duration, Failure> {
 fn bind_query(route: &Route, query: &str, message: &mut DynamicMessage) -> Result<(), Failure> {
     let parameters = route.parameters();
     let mut seen = Vec::new();
-    for pair in query.replace('+', " ").split('&').filter(|pair| !pair.is_empty()) {
-        let (name, text) = pair.split_once('=').unwrap_or((pair, ""));
-        let name = decode(name)?;
-        let text = decode(text)?;
+    for (name, text) in query_pairs(query)? {
         let Some(field) = parameters.iter().find(|field| field.name() == name) else {
             let known = parameters.iter().map(FieldDescriptor::name).collect::<Vec<_>>().join(", ");
             let known = if known.is_empty() { "none" } else { &known };
@@ -94,18 +91,32 @@ fn bind_query(route: &Route, query: &str, message: &mut DynamicMessage) -> Resul
     Ok(())
 }
 
-fn decode(encoded: &str) -> Result<String, Failure> {
+pub(crate) fn query_pairs(query: &str) -> Result<Vec<(String, String)>, Failure> {
+    let split = |pair: &str| {
+        let (name, text) = pair.split_once('=').unwrap_or((pair, ""));
+        Ok((decode(name)?, decode(text)?))
+    };
+    query.replace('+', " ").split('&').filter(|pair| !pair.is_empty()).map(split).collect()
+}
+
+pub(crate) fn decode(encoded: &str) -> Result<String, Failure> {
     let decoded = percent_decode_str(encoded).decode_utf8();
     decoded.map(Into::into).map_err(|_| Failure::invalid(format!("'{encoded}' in the URL is not UTF-8")))
 }
 
 fn parse_text(field: &FieldDescriptor, text: &str) -> Result<Value, Failure> {
+    let choices;
     let (value, expected) = match field.kind() {
         Kind::String => return Ok(Value::String(text.to_owned())),
         Kind::Bool => (text.to_ascii_lowercase().parse().ok().map(Value::Bool), "true or false"),
         Kind::Uint32 => (text.parse().ok().map(Value::U32), "a whole number from 0 to 4294967295"),
         Kind::Uint64 => (text.parse().ok().map(Value::U64), "a whole number from 0 on"),
         Kind::Int64 => (text.parse().ok().map(Value::I64), "a whole number"),
+        Kind::Enum(values) => {
+            choices = values.values().map(|value| value.name().to_owned()).collect::<Vec<_>>().join(" or ");
+            let value = values.get_value_by_name(text).or_else(|| values.get_value(text.parse().ok()?));
+            (value.map(|value| Value::EnumNumber(value.number())), choices.as_str())
+        }
         other => unreachable!("a test checks that no parameter is of the kind {other:?}"),
     };
     value.ok_or_else(|| Failure::invalid(format!("'{}' must be {expected}, not '{text}'", field.name())))
@@ -128,7 +139,7 @@ pub(crate) fn parse_json(
     Ok(message)
 }
 
-fn parse_with<'de, S: DeserializeSeed<'de>>(
+pub(crate) fn parse_with<'de, S: DeserializeSeed<'de>>(
     seed: S,
     json: &'de [u8],
     within: &str,

@@ -48,11 +48,14 @@ pub(crate) fn check_host(headers: &HeaderMap, names: &[String]) -> Result<(), Fa
     Err(Failure::new(ErrorCode::AccessDenied, message))
 }
 
-/// For the metrics: refuses a browser that uses an unknown name. Prometheus may use any name. It sends no
-/// `Accept-Language`, and a page cannot make the browser leave that header out.
+/// A page cannot make its browser leave out `Accept-Language`. Of other clients, only `fetch` in Node.js sends it. That
+/// one adds `Sec-Fetch-Mode` alone, whereas a browser sends all such headers or none, and lets no page set them.
+pub(crate) fn is_browser(headers: &HeaderMap) -> bool {
+    let is_node = headers.contains_key("sec-fetch-mode") && !headers.contains_key("sec-fetch-site");
+    headers.contains_key(ORIGIN) || (headers.contains_key(ACCEPT_LANGUAGE) && !is_node)
+}
+
+/// For the metrics: refuses a browser that uses an unknown name. Prometheus may use any name.
 pub fn refuse_rebound_browser(headers: &HeaderMap, names: &[String]) -> Option<Response> {
-    check_host(headers, names)
-        .err()
-        .filter(|_| headers.contains_key(ACCEPT_LANGUAGE))
-        .map(Failure::into_response)
+    check_host(headers, names).err().filter(|_| is_browser(headers)).map(Failure::into_response)
 }

@@ -9,6 +9,7 @@ use highwater_gateway::access::Rights;
 use highwater_listener::connection::ConnectionInfo;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
+use highwater_proto::v1::schema_service_client::SchemaServiceClient;
 use highwater_proto::v1::work_service_client::WorkServiceClient;
 use highwater_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use prost::Message as _;
@@ -53,6 +54,10 @@ impl Caller {
 
     pub(crate) fn queues(&self) -> QueueServiceClient<Self> {
         QueueServiceClient::new(self.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn schemas(&self) -> SchemaServiceClient<Self> {
+        SchemaServiceClient::new(self.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn work(&self) -> WorkServiceClient<Self> {

@@ -29,7 +29,19 @@ pub(crate) fn record_to_json(record: v1::StoredRecord) -> v1::HttpRecord {
     let ((key, key_base64), (value, value_base64)) = (to_json(key), to_json(value));
     let (topic, partition, offset, headers) =
         (Some(topic), Some(partition), Some(offset), headers_to_json(headers));
-    v1::HttpRecord { partition, offset, timestamp_ms, key, key_base64, value, value_base64, headers, topic }
+    v1::HttpRecord {
+        partition,
+        offset,
+        timestamp_ms,
+        key,
+        key_base64,
+        value,
+        value_base64,
+        headers,
+        topic,
+        key_decoded: None,
+        value_decoded: None,
+    }
 }
 
 pub(crate) fn headers_to_json(headers: Vec<v1::Header>) -> Vec<v1::HttpHeader> {

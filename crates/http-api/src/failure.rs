@@ -39,6 +39,12 @@ impl Failure {
         Self { status: StatusCode::NOT_FOUND, ..Self::invalid(message) }
     }
 
+    pub(crate) fn wrong_method(method: &str, path: &str, allowed: impl Iterator<Item = &'static str>) -> Self {
+        let allowed = allowed.collect::<Vec<_>>().join(", ");
+        let failure = Self::invalid(format!("{path} has no method {method}, only {allowed}"));
+        Self { status: StatusCode::METHOD_NOT_ALLOWED, allowed: Some(allowed), ..failure }
+    }
+
     /// For a response of this node's own services that breaks their protocol.
     pub(crate) fn incomplete_response() -> Self {
         Self::new(ErrorCode::Internal, "a call within the node returned no result")
@@ -62,7 +68,12 @@ impl Failure {
     }
 
     pub(crate) fn into_response(self) -> Response {
-        let mut response = response::with_json((self.to_json() + "\n").into());
+        let json = self.to_json();
+        self.into_response_with(json)
+    }
+
+    pub(crate) fn into_response_with(self, json: String) -> Response {
+        let mut response = response::with_json((json + "\n").into());
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
         if self.status == StatusCode::UNAUTHORIZED {

@@ -26,6 +26,17 @@ pub(crate) fn punctuation(json: &[u8]) -> impl Iterator<Item = (usize, u8)> {
     })
 }
 
+/// Leaves out the whitespace that is not in a string.
+pub(crate) fn without_spaces(json: &[u8]) -> impl Iterator<Item = u8> {
+    let mut is_in_string = false;
+    let mut is_escaped = false;
+    json.iter().copied().filter(move |&byte| {
+        is_in_string ^= byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        is_in_string || !byte.is_ascii_whitespace()
+    })
+}
+
 /// Returns the items of an array, or the members of an object. The text must begin with its bracket.
 pub(crate) fn items(json: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut depth = 0_usize;

@@ -1,8 +1,9 @@
-//! The front end for HTTP and JSON, below `/v1`, and the files of the console.
+//! The front end for HTTP and JSON: the API below `/v1`, Confluent's API for schemas, and the files of the console.
 //!
 //! ```text
-//! request ─▶ browser_guard ─▶ login ─▶ routes ─▶ binding ─┬─────────────────────▶ caller ─▶ the gRPC services
-//!                                                         └─▶ records, queues ──▶
+//! request ─▶ browser_guard ─▶ login ─┬─▶ routes ─▶ binding ─┬─────────────────────▶ caller ─▶ the gRPC services
+//!                                    │                      └─▶ records, queues ──▶
+//!                                    └─▶ confluent ───────────────────────────────▶
 //! ```
 //!
 //! This crate never checks a right and never counts a quota. It calls the node's own gRPC services, or the session
@@ -12,6 +13,7 @@ mod binding;
 mod browser_guard;
 mod caller;
 mod cluster;
+mod confluent;
 mod console;
 mod content;
 mod failure;
@@ -37,6 +39,7 @@ use highwater_gateway::access::Login;
 use highwater_gateway::compute::Effort;
 use highwater_listener::Budgets;
 use highwater_listener::connection::ConnectionInfo;
+use highwater_registry::Registry;
 use highwater_types::ErrorCode;
 use http::header::WWW_AUTHENTICATE;
 use http::{Method, Request};
@@ -48,6 +51,7 @@ pub use self::binding::is_well_formed;
 pub use self::browser_guard::refuse_rebound_browser;
 use self::caller::Caller;
 pub use self::caller::{Services, Tracker};
+use self::confluent::Refusal;
 use self::failure::Failure;
 pub use self::records::finds_field;
 pub use self::response::Response;
@@ -55,6 +59,7 @@ pub use self::response::Response;
 /// The HTTP API of a running node.
 pub struct HttpApi {
     gateway: Gateway,
+    registry: Registry,
     services: Services,
     tracker: Tracker,
     budgets: Budgets,
@@ -68,8 +73,10 @@ pub struct HttpApi {
 
 impl HttpApi {
     /// Creates the API, which has no task and no timer while nobody uses it. Cancelling `stopping` ends its streams.
+    #[expect(clippy::too_many_arguments, reason = "there is one caller, and each argument has its own type")]
     pub fn new(
         gateway: Gateway,
+        registry: Registry,
         services: Services,
         tracker: Tracker,
         budgets: Budgets,
@@ -80,6 +87,7 @@ impl HttpApi {
         let searches = Arc::new(Semaphore::new(records::SEARCH_THREADS_MAX));
         Arc::new(Self {
             gateway,
+            registry,
             services,
             tracker,
             budgets,
@@ -91,23 +99,36 @@ impl HttpApi {
         })
     }
 
-    /// Returns whether a path belongs to the API or the console.
+    /// Returns whether a path belongs to one of the APIs or the console.
     pub fn serves(path: &str) -> bool {
-        ["/", "/v1", login::PATH].contains(&path) || path.starts_with("/v1/") || path.starts_with("/console/")
+        ["/", "/v1", login::PATH].contains(&path)
+            || path.starts_with("/v1/")
+            || path.starts_with("/console/")
+            || confluent::serves(path)
     }
 
     /// Returns the response of a node whose API is switched off.
-    pub fn disabled() -> Response {
-        Failure::not_found(
-            "the console and the HTTP API are off on this node: start it with the setting http.api = true",
-        )
-        .into_response()
+    pub fn disabled(path: &str) -> Response {
+        let message =
+            "the console and the HTTP API are off on this node: start it with the setting http.api = true";
+        Self::refuse(path, Failure::not_found(message))
     }
 
     /// Returns the response of a node whose API does not exist yet.
-    pub fn starting() -> Response {
-        Failure::new(ErrorCode::Unavailable, "the node is starting: /readyz tells what it waits for")
-            .into_response()
+    pub fn starting(path: &str) -> Response {
+        let message = "the node is starting: /readyz tells what it waits for";
+        Self::refuse(path, Failure::new(ErrorCode::Unavailable, message))
+    }
+
+    /// Returns the response for a path that nothing serves. Confluent's serializers try paths such as `/associations`,
+    /// and go on only after a 404 in the shape of their registry.
+    pub fn unknown_path() -> Response {
+        let message = "no such path: there is /healthz, /readyz, /metrics, /subjects and /v1/openapi.json";
+        Refusal::from(Failure::not_found(message)).into_response()
+    }
+
+    fn refuse(path: &str, failure: Failure) -> Response {
+        if confluent::serves(path) { Refusal::from(failure).into_response() } else { failure.into_response() }
     }
 
     /// Executes a request. If the future is dropped, a change may or may not take effect.
@@ -118,7 +139,11 @@ impl HttpApi {
     ) -> BoxFuture<'static, Response> {
         Box::pin(async move {
             let is_of_script = request.headers().contains_key("x-requested-with");
-            let mut response = self.execute(request, connection).await.unwrap_or_else(Failure::into_response);
+            let mut response = if confluent::serves(request.uri().path()) {
+                confluent::respond(self, request, connection).await
+            } else {
+                self.execute(request, connection).await.unwrap_or_else(Failure::into_response)
+            };
             if is_of_script {
                 // The browser would ask for a password itself, and keep it after the user has logged out.
                 response.headers_mut().remove(WWW_AUTHENTICATE);

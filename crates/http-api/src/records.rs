@@ -1,8 +1,10 @@
 //! The routes for a topic and its records.
 
+mod decoder;
 mod field;
 mod filter;
 mod reader;
+mod search;
 mod start;
 mod tail;
 mod write;
@@ -15,7 +17,7 @@ use tokio::time::timeout;
 
 pub use self::field::finds_field;
 pub(crate) use self::filter::SEARCH_THREADS_MAX;
-use self::reader::{Reader, read_newest_first};
+use self::reader::Reader;
 pub(crate) use self::start::get_time;
 pub(crate) use self::tail::tail;
 pub(crate) use self::write::{write, write_list, write_one};
@@ -28,9 +30,6 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) async fn read(caller: &Caller, request: v1::ReadRecordsRequest) -> Result<v1::RecordPage, Failure> {
     let wait = wait_time(request.wait_ms)?;
-    if request.newest_first {
-        return read_newest_first(caller, request).await;
-    }
     Reader::open(caller.clone(), request).await?.next_page(wait).await
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_gateway::compute::Effort;
 use highwater_proto::v1;
-use http::{Method, StatusCode};
+use http::Method;
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, MethodDescriptor};
 
@@ -130,6 +130,17 @@ pub(crate) static ROUTES: &[Route] = &[
     route("GET", "/v1/policies", "ListPolicies", Query),
     route("PUT", "/v1/policies/{name}", "SetPolicy", JsonOf("policy")),
     route("DELETE", "/v1/policies/{name}", "DeletePolicy", Query),
+    route("GET", "/v1/subjects", "ListSubjects", Query),
+    route("DELETE", "/v1/subjects/{subject}", "DeleteSchemaVersions", Query),
+    route("POST", "/v1/subjects/{subject}/versions", "RegisterSchema", Json),
+    route("GET", "/v1/subjects/{subject}/versions/{version}", "GetSchemaVersion", Query),
+    route("POST", "/v1/subjects/{subject}/find", "FindSchema", Json),
+    route("POST", "/v1/subjects/{subject}/check", "CheckSchemaCompatibility", Json),
+    route("GET", "/v1/schemas", "ListSchemaVersions", Query),
+    route("GET", "/v1/schemas/lookup", "GetSchema", Query),
+    route("POST", "/v1/schemas/import", "ImportSchemas", Json),
+    route("GET", "/v1/schemas/settings", "GetSchemaSettings", Query),
+    route("PATCH", "/v1/schemas/settings", "AlterSchemaSettings", Json),
     route("GET", "/v1/transactions", "ListTransactions", Query),
     route("GET", "/v1/transactions/{transactional_id}", "DescribeTransaction", Query),
     route("POST", "/v1/transactions/{transactional_id}/abort", "AbortTransaction", Json),
@@ -174,31 +185,32 @@ const fn route(method: &'static str, path: &'static str, operation: &'static str
 
 pub(crate) fn find(method: &Method, path: &str) -> Result<&'static Route, Failure> {
     let method = if method == Method::HEAD { "GET" } else { method.as_str() };
-    let routes: Vec<_> = ROUTES.iter().filter(|route| route.matches(path)).collect();
+    let routes: Vec<_> = ROUTES.iter().filter(|route| fits(route.path, path)).collect();
     if routes.is_empty() {
         return Err(Failure::not_found(format!(
             "there is no {method} {path}: {} lists all routes",
             openapi::PATH
         )));
     }
-    routes.iter().copied().find(|route| route.method == method).ok_or_else(|| {
-        let allowed = routes.iter().map(|route| route.method).collect::<Vec<_>>().join(", ");
-        let failure = Failure::invalid(format!("{path} has no method {method}, only {allowed}"));
-        Failure { status: StatusCode::METHOD_NOT_ALLOWED, allowed: Some(allowed), ..failure }
-    })
+    routes
+        .iter()
+        .copied()
+        .find(|route| route.method == method)
+        .ok_or_else(|| Failure::wrong_method(method, path, routes.iter().map(|route| route.method)))
+}
+
+/// A variable in the template stands for one segment that is not empty.
+pub(crate) fn fits(template: &str, path: &str) -> bool {
+    let mut given = path.split('/');
+    let fits = |own: &str| {
+        given.next().is_some_and(|given| given == own || (own.starts_with('{') && !given.is_empty()))
+    };
+    template.split('/').all(fits) && given.next().is_none()
 }
 
 impl Route {
     const fn by(self, handler: Handler) -> Self {
         Self { handler, ..self }
-    }
-
-    fn matches(&self, path: &str) -> bool {
-        let mut given = path.split('/');
-        let fits = |own: &str| {
-            given.next().is_some_and(|given| given == own || (own.starts_with('{') && !given.is_empty()))
-        };
-        self.path.split('/').all(fits) && given.next().is_none()
     }
 
     pub(crate) fn request(&self) -> MessageDescriptor {

@@ -1,6 +1,6 @@
 //! The HTTP listener. `/healthz` responds as long as the process is running. `/readyz` reports whether the
 //! node is serving requests and, if not, why. `/metrics` returns the metrics in Prometheus text format.
-//! The console and the paths below `/v1` belong to the [`HttpApi`].
+//! All other paths belong to the [`HttpApi`].
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -27,6 +27,8 @@ use tonic::body::Body;
 use crate::config::NodeConfig;
 use crate::metrics;
 
+/// What a node serves also while it starts, and without the API.
+const OWN_PATHS: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 /// Timeout for receiving the head of a client's next request.
 const HEAD_DEADLINE: Duration = Duration::from_secs(10);
 /// Maximum size of a request's head in bytes.
@@ -143,9 +145,12 @@ impl HttpPort {
         if HttpApi::serves(request.uri().path()) {
             return match self.api.as_ref().map(OnceLock::get) {
                 Some(Some(api)) => Arc::clone(api).respond(request.map(Body::new), client).await,
-                Some(None) => HttpApi::starting(),
-                None => HttpApi::disabled(),
+                Some(None) => HttpApi::starting(request.uri().path()),
+                None => HttpApi::disabled(request.uri().path()),
             };
+        }
+        if !OWN_PATHS.contains(&request.uri().path()) {
+            return HttpApi::unknown_path();
         }
         // The metrics name the topics. Only nodes with the API check the host, so that other configurations keep working.
         let needs_no_login = self.login == Login::NotRequired || !client.owner.is_encrypted();
@@ -251,7 +256,7 @@ async fn respond(request: &Request<Incoming>, readiness: &Readiness, sees_all: b
 
 async fn answer(method: &Method, path: &str, readiness: &Readiness) -> (StatusCode, String) {
     let (status, text) = match path {
-        "/healthz" | "/readyz" | "/metrics" if !matches!(*method, Method::GET | Method::HEAD) => {
+        _ if !matches!(*method, Method::GET | Method::HEAD) => {
             (StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD\n".to_owned())
         }
         "/healthz" => (StatusCode::OK, "ok\n".to_owned()),
@@ -270,7 +275,7 @@ async fn answer(method: &Method, path: &str, readiness: &Readiness) -> (StatusCo
             }
         },
         "/metrics" => (StatusCode::OK, readiness.metrics_source().await),
-        _ => (StatusCode::NOT_FOUND, "there is /healthz, /readyz, /metrics and /v1/openapi.json\n".to_owned()),
+        _ => unreachable!("{path} is not among OWN_PATHS"),
     };
     (status, text)
 }
@@ -297,7 +302,6 @@ mod tests {
         assert_eq!(degraded, StatusCode::SERVICE_UNAVAILABLE);
         assert!(why.contains("the journal is damaged"), "{why}");
         assert_eq!(status("/healthz").await, StatusCode::OK);
-        assert_eq!(status("/elsewhere").await, StatusCode::NOT_FOUND);
         assert_eq!(answer(&Method::POST, "/healthz", &readiness).await.0, StatusCode::METHOD_NOT_ALLOWED);
     }
 }

@@ -11,7 +11,7 @@ import { badge, callout, card, choice, field, filter, heading, table } from "../
 const OPERATIONS = [
   "read", "write", "create", "delete", "alter", "describe", "describe-configs", "alter-configs", "all",
 ];
-const RESOURCES = ["topic", "group", "transactional-id", "cluster"];
+const RESOURCES = ["topic", "group", "subject", "transactional-id", "cluster"];
 
 /** @type {import("../main.js").Page} */
 export async function accessPage({ may, login, query: { contains = "" } }) {

@@ -25,6 +25,8 @@ export class RecordReader {
   dropped = 0;
   isAtEnd = false;
   problem = "";
+  /** Why a search may have missed records, on any page so far. */
+  decodeWarning = "";
   /** @type {AbortController | undefined} */
   running;
   #cursor = "";
@@ -53,7 +55,7 @@ export class RecordReader {
         const wait_ms = isLive && this.#cursor ? LIVE_WAIT_MS : 0;
         // The cursor names the partitions, and both together might not fit into the head of a request.
         const position = this.#cursor ? { cursor: this.#cursor, partitions: undefined } : {};
-        const query = { ...this.query, ...position, limit: Math.min(wanted, LIVE_RECORDS_MAX), wait_ms };
+        const query = { ...this.query, ...position, limit: Math.min(wanted, LIVE_RECORDS_MAX), wait_ms, decode: true };
         const page = await api.records(this.topic, query, signal);
         if (signal.aborted) return;
         this.#add(page);
@@ -91,6 +93,7 @@ export class RecordReader {
     this.#cursor = page.cursor;
     this.isAtEnd = page.is_at_end;
     this.problem = page.errors[0]?.message ?? "";
+    this.decodeWarning ||= page.decode_warning ?? "";
     this.scanned += Number(page.scanned);
     this.remaining = Number(page.remaining);
     this.heldBack = Number(page.held_back);

@@ -1,6 +1,6 @@
 // The records of a topic: browse, search, follow and export them.
 
-import { content, entry, entryTitles, headerList, summary, whole } from "../content.js";
+import { content, decodedContent, entry, entryTitles, headerList, summary, whole } from "../content.js";
 import { div, h, span, update, valuesOf } from "../dom.js";
 import { csv, download, jsonLines } from "../export.js";
 import { command, count, counted } from "../format.js";
@@ -8,6 +8,7 @@ import { go, href } from "../location.js";
 import { badge, button, callout, card, choice, copy, field, firstSteps, form } from "../widgets.js";
 import { withZone, zoneName } from "../zone.js";
 import { RecordReader } from "./record_reader.js";
+import { schemaLink } from "./schema_text.js";
 
 /** @import { Place } from "../location.js" */
 /** @import { Mode } from "./record_reader.js" */
@@ -55,9 +56,10 @@ export function recordsTab({ name, partitions: all }, query, left, actions) {
   const list = recordList(name, actions);
   const end = div("");
   const reader = new RecordReader(name, { partitions, ...start, [by]: query.search }, mode, (reader) => {
-    const { records, problem } = reader;
+    const { records, problem, decodeWarning } = reader;
     list.show(mode === "live" ? newestFirst(records) : records);
-    update(status, statusBar(reader, query), problem && callout("bad", problem), heldBackNotice(reader));
+    update(status, statusBar(reader, query), problem && callout("bad", problem), heldBackNotice(reader),
+      decodeWarning && callout("warn", "This search may miss records", decodeWarning));
     update(end, expectsNone && !records.length && !problem ? noRecords(name) : ending(reader, query, leftOut));
   });
   left.addEventListener("abort", () => reader.stop());
@@ -185,7 +187,7 @@ function heldBackNotice({ heldBack }) {
  * @param {RecordReader} reader @param {Place["query"]} query @param {number} leftOut - Partitions that are not read.
  */
 function ending(reader, { search }, leftOut) {
-  const { records, running, mode, isAtEnd, heldBack, problem } = reader;
+  const { records, running, mode, isAtEnd, heldBack, problem, decodeWarning } = reader;
   if (records.length) {
     const hasMore = mode !== "live" && !running && !isAtEnd;
     const more = mode === "newest" ? "Older records" : "More records";
@@ -195,22 +197,43 @@ function ending(reader, { search }, leftOut) {
   if (!isAtEnd) return div("empty", running ? "Reading…" : "Nothing so far.");
   if (mode === "live") return div("empty", "New records will appear here.");
   if (leftOut) return div("empty", "Nothing found in the partitions that were read.");
+  if (decodeWarning) return div("empty", "Nothing found in what could be decoded.");
   if (search) return div("empty", heldBack ? "Nothing found before the open transaction." : "No record matches.");
   return div("empty", `There is no committed record${mode === "forward" ? " from there on" : ""}.`);
 }
 
 /** @param {string} topic @param {Api.HttpRecord} record @param {Actions} actions */
 function row(topic, record, actions) {
-  const { partition, offset, timestamp_ms, headers } = record;
+  const { partition, offset, timestamp_ms, headers, key_decoded, value_decoded } = record;
   const key = content({ text: record.key, base64: record.key_base64 });
   const value = valueOf(record);
   const fromHere = href(["topics", topic, "records"], { partitions: partition, from: offset });
-  return entry(`${partition} : ${offset}`, timestamp_ms, [summary(key), summary(value, "tombstone")], () => [
-    whole("Value", value),
-    whole("Key", key),
+  const valueCell = summary(decodedContent(value_decoded) ?? value, "tombstone");
+  // A key gets no badge, because each integer of 64 bits looks as if it named a schema.
+  const cells = [
+    summary(decodedContent(key_decoded) ?? key),
+    value_decoded?.error ? span("", badge("warn", "not decoded"), " ", valueCell) : valueCell,
+  ];
+  return entry(`${partition} : ${offset}`, timestamp_ms, cells, () => [
+    part("Value", value, value_decoded),
+    part("Key", key, key_decoded),
     headerList(headers.map((header) => ({ key: header.key, value: valueOf(header) }))),
     div("bar", h("a", { href: fromHere }, "Read on from this record"), actions(record)),
   ]);
+}
+
+/**
+ * @param {string} title @param {ReturnType<typeof content>} stored @param {Api.DecodedContent | undefined} decoded
+ * @returns {(Node | false)[]}
+ */
+function part(title, stored, decoded) {
+  if (!decoded) return [whole(title, stored)];
+  const { schema_id: id, error } = decoded;
+  const schema = id === undefined ? undefined : schemaLink(id, `schema ${id}`);
+  const name = title.toLowerCase();
+  if (!error) return [whole(title, decodedContent(decoded), schema), whole(`Stored ${name}`, stored)];
+  const reason = span("", error, schema && [". See ", schema]);
+  return [callout("plain", `This ${name} seems to name a schema, but was not decoded`, reason), whole(title, stored)];
 }
 
 /** @param {{value?: string, value_base64?: string}} recordOrHeader */

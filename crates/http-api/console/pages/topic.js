@@ -8,6 +8,7 @@ import { bytes, command, count, duration, rate, sum, word } from "../format.js";
 import { badge, card, figures, gaps, heading, link, omitted, table, tabs, unlessUnknown } from "../widgets.js";
 import { recordActions, writeRecord } from "./record_changes.js";
 import { isAvailable, isUnwritten, noRecords, recordsTab } from "./records.js";
+import { schemasTab } from "./schemas.js";
 import { addPartitions, changeSetting, deleteTopic } from "./topic_changes.js";
 
 /** @type {Api.Metric[]} */
@@ -23,11 +24,12 @@ export async function topicPage({ name, tab, query, left, may: mayAnywhere }) {
       may.has("Produce") && action("Write a record", () => writeRecord(name), "primary"),
       may.has("AddPartitions") && action("Add partitions", () => addPartitions(topic)),
       may.has("DeleteTopic") && action("Delete", () => deleteTopic(topic, sizeOf(topic.partitions)), "danger")),
-    tabs({ "": "Summary", records: may.has("Consume") && "Records", settings: "Settings" }),
+    tabs({ "": "Summary", records: may.has("Consume") && "Records", schemas: "Schemas", settings: "Settings" }),
   ];
   if (tab === "records") {
     return [head, recordsTab(topic, query, left, (record) => recordActions(topic, record, may, mayAnywhere))];
   }
+  if (tab === "schemas") return [head, await schemasTab(name)];
   return [head, tab === "settings" ? settings(topic, may) : await summary(topic)];
 }
 

@@ -1,17 +1,15 @@
 //! Decides which records match a search. There are no scripts, and a pattern takes linear time.
 
 use std::borrow::Cow;
-use std::sync::Arc;
 
 use highwater_gateway::compute::{ComputeThreads, Effort};
 use highwater_proto::v1;
+use highwater_schemas::Part;
 use regex::bytes::{Regex, RegexBuilder};
-use tokio::sync::Semaphore;
-use tokio::time::Instant;
 
 use super::field::{Field, unquoted};
 use crate::failure::Failure;
-use crate::json_text::unescaped;
+use crate::json_text::{unescaped, without_spaces};
 
 /// Searches take turns on this many threads, so that they leave the cores to producers and consumers.
 pub(crate) const SEARCH_THREADS_MAX: usize = 2;
@@ -25,6 +23,13 @@ static COMPILERS: ComputeThreads = ComputeThreads::new(SEARCH_THREADS_MAX);
 /// Conditions that must all hold.
 pub(super) struct Filter(Vec<Condition>);
 
+/// A record, with the JSON of the parts that were decoded.
+pub(super) struct Candidate<'a> {
+    pub(super) record: &'a v1::Record,
+    pub(super) key_json: Option<String>,
+    pub(super) value_json: Option<String>,
+}
+
 enum Condition {
     Key(String),
     /// Matches in the key, the value or a header.
@@ -36,12 +41,12 @@ enum Condition {
 
 impl Filter {
     /// Returns `None` if the request has no condition.
-    pub(super) async fn of(request: &v1::ReadRecordsRequest) -> Result<Option<Arc<Self>>, Failure> {
+    pub(super) async fn of(request: &v1::ReadRecordsRequest) -> Result<Option<Self>, Failure> {
         let has_pattern =
             [&request.regex, &request.contains, &request.search].iter().any(|text| !text.is_empty());
         let request = request.clone();
         let filter = COMPILERS.run(Effort::long_if(has_pattern), move || Self::compile(&request)).await?;
-        Ok((!filter.0.is_empty()).then(|| Arc::new(filter)))
+        Ok((!filter.0.is_empty()).then_some(filter))
     }
 
     fn compile(request: &v1::ReadRecordsRequest) -> Result<Self, Failure> {
@@ -62,37 +67,45 @@ impl Filter {
         Ok(Self(conditions))
     }
 
-    /// Returns the records, and whether each one matches. After the deadline, judges no more than the first.
-    pub(super) async fn judge(
-        self: Arc<Self>,
-        records: Vec<v1::Record>,
-        threads: &Arc<Semaphore>,
-        deadline: Instant,
-    ) -> (Vec<v1::Record>, Vec<bool>) {
-        let turn = Arc::clone(threads).acquire_owned().await;
-        let judging = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
-            let in_time =
-                records.iter().enumerate().take_while(|(number, _)| *number == 0 || Instant::now() < deadline);
-            let verdicts = in_time.map(|(_, record)| self.matches(record)).collect();
-            (records, verdicts)
-        });
-        match judging.await.map_err(tokio::task::JoinError::try_into_panic) {
-            Ok(judged) => judged,
-            Err(Ok(panic)) => std::panic::resume_unwind(panic),
-            // The runtime is shutting down, and drops this task too.
-            Err(Err(_)) => std::future::pending().await,
-        }
+    pub(super) fn looks_at(&self, part: Part) -> bool {
+        self.0.iter().any(|condition| match condition {
+            Condition::Key(_) => part == Part::Key,
+            Condition::Field(_) => part == Part::Value,
+            Condition::Pattern(_) | Condition::Either(..) => true,
+        })
     }
 
-    fn matches(&self, record: &v1::Record) -> bool {
-        let has_field = |field: &Field| record.value.as_ref().is_some_and(|json| field.is_in(json));
+    pub(super) fn matches(&self, candidate: &Candidate<'_>) -> bool {
         self.0.iter().all(|condition| match condition {
-            Condition::Key(key) => record.key.as_deref() == Some(key.as_bytes()),
-            Condition::Pattern(pattern) => has_pattern(record, pattern),
-            Condition::Field(field) => has_field(field),
-            Condition::Either(pattern, field) => has_pattern(record, pattern) || has_field(field),
+            Condition::Key(key) => candidate.has_key(key),
+            Condition::Pattern(pattern) => candidate.has_pattern(pattern),
+            Condition::Field(field) => candidate.has_field(field),
+            Condition::Either(pattern, field) => candidate.has_pattern(pattern) || candidate.has_field(field),
         })
+    }
+}
+
+impl Candidate<'_> {
+    /// A decoded string is also found without its quotes.
+    fn has_key(&self, key: &str) -> bool {
+        let is_same = |json: &str| {
+            without_spaces(json.as_bytes()).eq(without_spaces(key.as_bytes()))
+                || serde_json::from_str::<String>(json).is_ok_and(|text| text == key)
+        };
+        self.record.key.as_deref() == Some(key.as_bytes()) || self.key_json.as_deref().is_some_and(is_same)
+    }
+
+    fn has_field(&self, field: &Field) -> bool {
+        let json = self.value_json.as_deref().map(str::as_bytes).or(self.record.value.as_deref());
+        json.is_some_and(|json| field.is_in(json))
+    }
+
+    fn has_pattern(&self, pattern: &Regex) -> bool {
+        let v1::Record { key, value, headers, .. } = self.record;
+        let headers = headers.iter().flat_map(|header| [Some(header.key.as_bytes()), header.value.as_deref()]);
+        let stored = [key.as_deref(), value.as_deref()].into_iter().chain(headers).flatten();
+        let decoded = self.key_json.iter().chain(&self.value_json).map(String::as_bytes);
+        decoded.chain(stored).any(|text| is_in_text(pattern, text, ESCAPE_LEVELS_MAX))
     }
 }
 
@@ -149,13 +162,6 @@ fn unusable(parameter: &str, cause: impl std::fmt::Display) -> Failure {
     Failure::invalid(format!("'{parameter}' cannot be used: {cause}"))
 }
 
-fn has_pattern(record: &v1::Record, pattern: &Regex) -> bool {
-    let headers =
-        record.headers.iter().flat_map(|header| [Some(header.key.as_bytes()), header.value.as_deref()]);
-    let mut texts = [record.key.as_deref(), record.value.as_deref()].into_iter().chain(headers).flatten();
-    texts.any(|text| is_in_text(pattern, text, ESCAPE_LEVELS_MAX))
-}
-
 /// Many libraries write `Müller` as `M\u00fcller`.
 fn is_in_text(pattern: &Regex, text: &[u8], escape_levels: usize) -> bool {
     pattern.is_match(text)
@@ -170,7 +176,8 @@ mod tests {
     fn finds(search: &str, value: &'static str) -> bool {
         let request = v1::ReadRecordsRequest { search: search.to_owned(), ..Default::default() };
         let filter = Filter::compile(&request).expect(search);
-        filter.matches(&v1::Record { value: Some(value.into()), ..Default::default() })
+        let record = v1::Record { value: Some(value.into()), ..Default::default() };
+        filter.matches(&Candidate { record: &record, key_json: None, value_json: None })
     }
 
     #[test]

@@ -1,18 +1,21 @@
 //! Translates between the HTTP API's messages and the gateway's readers of topics.
+//!
+//! Only decoding shows how many records fit into a page. If too many were read, the reader returns to its cursor and
+//! reads fewer. Invariant: the cursor moves only with a page that is returned.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use highwater_gateway::calls::read::{
-    Judge, NewestFirstReader, PAGE_RECORDS_MAX, Page, PageOptions, Survey, TopicReader,
+    NewestFirstReader, PAGE_RECORDS_MAX, Page, PageOptions, Survey, TopicReader,
 };
 use highwater_gateway::convert::broker_error::detail;
 use highwater_gateway::forward::Origin;
 use highwater_proto::v1;
-use tokio::sync::Semaphore;
 
-use super::filter::Filter;
+use super::decoder::decode_page;
+use super::search::Search;
 use super::start::start_reader;
 use crate::binding::at_most;
 use crate::caller::{Caller, FETCH};
@@ -21,81 +24,125 @@ use crate::failure::Failure;
 
 const PAGE_RECORDS_DEFAULT: u32 = 100;
 
-/// Reads forward, for one page or for a tail.
+/// Reads one page, or the pages of a tail.
 pub(super) struct Reader {
     pub(super) caller: Caller,
-    pub(super) topic: TopicReader,
-    options: PageOptions,
+    /// Its cursor is the position after the last returned page.
+    request: v1::ReadRecordsRequest,
+    search: Option<Arc<Search>>,
+    /// `None` after a page was discarded.
+    source: Option<Source>,
+}
+
+enum Source {
+    Forward(Box<TopicReader>),
+    Backward(Box<NewestFirstReader>),
 }
 
 impl Reader {
-    pub(super) async fn open(caller: Caller, request: v1::ReadRecordsRequest) -> Result<Self, Failure> {
-        let options = page_options(&caller, &request).await?;
-        let session = caller.api.gateway.session(caller.rights.clone(), Origin::Client);
-        let topic = match request.cursor.as_str() {
-            "" => start_reader(&session, &request, caller.api.gateway.clock().now()).await?,
-            cursor => TopicReader::resume(&session, &request.topic, cursor).await?,
+    pub(super) async fn open(caller: Caller, mut request: v1::ReadRecordsRequest) -> Result<Self, Failure> {
+        if request.newest_first && request.wait_ms > 0 {
+            return Err(Failure::invalid(
+                "'newest_first' reads towards older records, so there are none to wait for: leave out 'wait_ms'",
+            ));
+        }
+        let search = Search::of(&caller, &request).await?;
+        request.limit = match request.limit {
+            0 => PAGE_RECORDS_DEFAULT,
+            limit => at_most("limit", limit, PAGE_RECORDS_MAX)?,
         };
-        Ok(Self { caller, topic, options })
+        let source = Source::open(&caller, &request).await?;
+        request.cursor = source.cursor();
+        Ok(Self { caller, request, search, source: Some(source) })
+    }
+
+    pub(super) fn cursor(&self) -> String {
+        self.request.cursor.clone()
+    }
+
+    /// Checks that the topic is still the same, and adds its new partitions.
+    pub(super) async fn refresh(&mut self) -> Result<(), Failure> {
+        if let Some(Source::Forward(reader)) = &mut self.source {
+            reader.refresh().await?;
+        }
+        Ok(())
     }
 
     /// Waits for at most `wait` if no record matches yet. Fails only if there is no record to return. Not cancel-safe.
     pub(super) async fn next_page(&mut self, wait: Duration) -> Result<v1::RecordPage, Failure> {
-        let read = self.topic.next_page(&self.options, wait).err_into::<Failure>().boxed();
-        let page = self.caller.counted_as(FETCH, read).await?;
-        Ok(page_to_json(page, self.topic.cursor()))
-    }
-}
-
-pub(super) async fn read_newest_first(
-    caller: &Caller,
-    request: v1::ReadRecordsRequest,
-) -> Result<v1::RecordPage, Failure> {
-    if request.wait_ms > 0 {
-        return Err(Failure::invalid(
-            "'newest_first' reads towards older records, so there are none to wait for: leave out 'wait_ms'",
-        ));
-    }
-    let options = page_options(caller, &request).await?;
-    let session = caller.api.gateway.session(caller.rights.clone(), Origin::Client);
-    let mut reader = match request.cursor.as_str() {
-        "" => {
-            let forward = start_reader(&session, &request, caller.api.gateway.clock().now()).await?;
-            NewestFirstReader::before(&session, &forward)
+        let mut records_max = self.request.limit;
+        loop {
+            let read = self.read(records_max, wait).await;
+            let searched = self.search.as_deref().map_or(Ok(None), Search::end_page);
+            let decode_warning = searched.inspect_err(|_| self.source = None)?;
+            let (mut page, cursor) = read?;
+            let stored = std::mem::take(&mut page.records);
+            let count = stored.len();
+            let records = match self.request.decode {
+                true => decode_page(&self.caller, stored).await,
+                false => stored.into_iter().map(record_to_json).collect(),
+            };
+            if records.len() == count {
+                self.request.cursor.clone_from(&cursor);
+                return Ok(v1::RecordPage { decode_warning, ..page_to_json(page, records, cursor) });
+            }
+            // The next attempt can get other records. Halving bounds the attempts, because one record always fits.
+            records_max = records.len().min(count / 2) as u32;
+            self.source = None;
         }
-        cursor => NewestFirstReader::resume(&session, &request.topic, cursor).await?,
-    };
-    let page = caller.counted_as(FETCH, reader.next_page(&options).err_into::<Failure>().boxed()).await?;
-    Ok(page_to_json(page, reader.cursor()))
+    }
+
+    /// Returns a page, and the cursor after it.
+    async fn read(&mut self, records_max: u32, wait: Duration) -> Result<(Page, String), Failure> {
+        let source = match &mut self.source {
+            Some(source) => source,
+            none => none.insert(Source::open(&self.caller, &self.request).await?),
+        };
+        let judge = self.search.clone().map(Search::into_judge);
+        let options = PageOptions { records_max, bytes_max: usize::MAX, survey: Survey::AllLeaders, judge };
+        let read = match source {
+            Source::Forward(reader) => reader.next_page(&options, wait),
+            Source::Backward(reader) => reader.next_page(&options),
+        };
+        let page = self.caller.counted_as(FETCH, read.err_into::<Failure>().boxed()).await?;
+        Ok((page, source.cursor()))
+    }
 }
 
-async fn page_options(caller: &Caller, request: &v1::ReadRecordsRequest) -> Result<PageOptions, Failure> {
-    let judge = Filter::of(request).await?.map(|filter| judge_by(filter, Arc::clone(&caller.api.searches)));
-    let records_max = match request.limit {
-        0 => PAGE_RECORDS_DEFAULT,
-        limit => at_most("limit", limit, PAGE_RECORDS_MAX)?,
-    };
-    Ok(PageOptions { records_max, bytes_max: usize::MAX, survey: Survey::AllLeaders, judge })
+impl Source {
+    async fn open(caller: &Caller, request: &v1::ReadRecordsRequest) -> Result<Self, Failure> {
+        let session = caller.api.gateway.session(caller.rights.clone(), Origin::Client);
+        let v1::ReadRecordsRequest { topic, cursor, newest_first, .. } = request;
+        if !cursor.is_empty() {
+            return Ok(match newest_first {
+                true => Self::Backward(NewestFirstReader::resume(&session, topic, cursor).await?.into()),
+                false => Self::Forward(TopicReader::resume(&session, topic, cursor).await?.into()),
+            });
+        }
+        let forward = start_reader(&session, request, caller.api.gateway.clock().now()).await?;
+        Ok(match newest_first {
+            true => Self::Backward(NewestFirstReader::before(&session, &forward).into()),
+            false => Self::Forward(forward.into()),
+        })
+    }
+
+    fn cursor(&self) -> String {
+        match self {
+            Self::Forward(reader) => reader.cursor(),
+            Self::Backward(reader) => reader.cursor(),
+        }
+    }
 }
 
-fn judge_by(filter: Arc<Filter>, threads: Arc<Semaphore>) -> Judge {
-    Box::new(move |records, deadline| {
-        let filter = Arc::clone(&filter);
-        let threads = Arc::clone(&threads);
-        async move { filter.judge(records, &threads, deadline).await }.boxed()
-    })
-}
-
-fn page_to_json(page: Page, cursor: String) -> v1::RecordPage {
-    let records =
-        page.records.into_iter().map(|record| v1::HttpRecord { topic: None, ..record_to_json(record) });
+fn page_to_json(page: Page, records: Vec<v1::HttpRecord>, cursor: String) -> v1::RecordPage {
     v1::RecordPage {
-        records: records.collect(),
+        records: records.into_iter().map(|record| v1::HttpRecord { topic: None, ..record }).collect(),
         cursor,
         scanned: page.scanned,
         remaining: page.remaining,
         is_at_end: page.is_at_end,
         errors: page.errors.into_iter().map(detail).collect(),
         held_back: page.held_back,
+        decode_warning: None,
     }
 }

@@ -32,7 +32,7 @@ struct Tail {
 }
 
 pub(crate) async fn tail(mut caller: Caller, request: v1::TailRecordsRequest) -> Result<Response, Failure> {
-    let v1::TailRecordsRequest { topic, partitions, from, cursor, contains, regex, field, search, key } =
+    let v1::TailRecordsRequest { topic, partitions, from, cursor, contains, regex, field, search, key, decode } =
         request;
     let cursor = caller.last_event_id.take().unwrap_or(cursor);
     let from = if from.is_empty() { "latest".to_owned() } else { from };
@@ -49,6 +49,7 @@ pub(crate) async fn tail(mut caller: Caller, request: v1::TailRecordsRequest) ->
         search,
         key,
         newest_first: false,
+        decode,
     };
     let stopping = caller.api.stopping.clone().cancelled_owned();
     let mut tail = Tail { reader: Reader::open(caller, request).await?, refreshed_at: Instant::now() };
@@ -80,7 +81,7 @@ impl Tail {
                 // An expired login looks transient too, but needs a new request.
                 self.reader.caller.rights.check_login()?;
                 v1::RecordPage {
-                    cursor: self.reader.topic.cursor(),
+                    cursor: self.reader.cursor(),
                     errors: vec![*failure.detail],
                     ..Default::default()
                 }
@@ -99,7 +100,7 @@ impl Tail {
 
     async fn next_page(&mut self, wait: Duration) -> Result<v1::RecordPage, Failure> {
         if self.refreshed_at.elapsed() >= HEARTBEAT_INTERVAL {
-            self.reader.topic.refresh().await?;
+            self.reader.refresh().await?;
             self.refreshed_at = Instant::now();
         }
         self.reader.next_page(wait).await

@@ -76,6 +76,14 @@ fn with_list(mut write: TopicWrite, list: &RecordList) -> Result<TopicWrite, Fai
 }
 
 fn new_record(record: v1::HttpRecord) -> Result<v1::NewRecord, Failure> {
+    let lacks_key = record.key_decoded.is_some() && record.key.is_none() && record.key_base64.is_none();
+    let lacks_value = record.value_decoded.is_some() && record.value.is_none() && record.value_base64.is_none();
+    // The record would silently lose its key, or become a tombstone.
+    if lacks_key || lacks_value {
+        return Err(Failure::invalid(
+            "'key_decoded' and 'value_decoded' are not written: send the bytes, or use `highwater produce --schema`",
+        ));
+    }
     Ok(v1::NewRecord {
         key: from_json("key", record.key, record.key_base64)?,
         value: from_json("value", record.value, record.value_base64)?,
