@@ -7,6 +7,7 @@ import requests
 from harness import Cluster, wait_for
 
 from http_api.api import Api, user
+from http_api.registry import Registry
 
 
 def all_routes(api):
@@ -90,6 +91,7 @@ def test_only_browsers_need_a_known_name_for_the_metrics(node):
 def test_the_api_is_off_until_a_setting_switches_it_on(tmp_path):
     with Cluster(tmp_path) as node:
         assert "http.api" in Api(node).refusal(404, "GET", "/topics")
+        assert "http.api" in Registry(Api(node)).call("GET", "/subjects", 404)["message"]
         node.stop()
         node.settings[1] |= {"http.api": "true", "http.hosts": "broker"}
         node.start()

@@ -29,6 +29,21 @@ def test_lists_are_filtered_by_any_part_of_a_name(api):
         assert [listed[field] for listed in api.get(f"/{kind}", name_contains=part)[kind]] == [name]
 
 
+def test_each_call_of_the_registry_has_a_route(api):
+    subject, definition = "/subjects/a%2Fb", {"text": '"int"'}
+    version = api.wait_for_success("POST", f"{subject}/versions", json={"definition": definition})["version"]
+    assert api.post(f"{subject}/find", definition=definition)["version"] == api.get(f"{subject}/versions/0")["version"] == version
+    assert api.get("/schemas/lookup", guid=version["guid"])["id"] == version["id"]
+    assert api.post(f"{subject}/check", definition={"text": '"string"'})["incompatibilities"]
+    api.call("PATCH", "/schemas/settings", json={"subject": "copy", "set": {"mode": "IMPORT"}})
+    assert api.get("/schemas/settings", subject="copy")["own"] == {"mode": "IMPORT"}
+    assert api.post("/schemas/import", versions=[version | {"subject": "copy"}])["changed_count"] == 1
+    assert api.call("DELETE", subject) == {"versions": [1]}
+    assert [listed["subject"] for listed in api.get("/schemas")["versions"]] == ["copy"]
+    assert [listed["name"] for listed in api.get("/subjects", deleted="DELETED_SCHEMAS_ONLY")["subjects"]] == ["a/b"]
+    assert "DELETED_SCHEMAS_INCLUDED" in api.refusal(400, "GET", "/subjects?deleted=true")
+
+
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_json_that_windows_has_saved_is_understood(api, encoding):
     api.call("POST", "/topics", data=f'{{\r\n"name": "{encoding}", "partitions": 2}}\r\n'.encode(encoding))
@@ -86,11 +101,12 @@ def test_generated_requests_get_the_responses_that_the_openapi_document_describe
 
 def try_operation(api, operation):
     # Generated names would find nothing. An earlier operation may have deleted these.
-    existing = {"topic": "t", "queue": "q", "group": "g", "node_id": "1", "partition": 0}
+    existing = {"topic": "t", "queue": "q", "group": "g", "node_id": "1", "partition": 0, "subject": "s", "version": 0}
     api.send("POST", "/topics", json={"name": "t"})
     api.send("POST", "/topics/t/record", data="a")
     api.send("POST", "/groups/g/offsets", json={"offsets": [{"topic": "t"}]})
     api.send("POST", "/queues", json={"name": "q"})
+    api.send("POST", "/subjects/s/versions", json={"definition": {"text": '"int"'}})
     schemathesis.checks.load_all_checks()
     names = ["not_a_server_error", "content_type_conformance", "response_schema_conformance"]
     checks = schemathesis.checks.CHECKS.get_by_names(names)
