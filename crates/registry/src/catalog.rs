@@ -18,10 +18,8 @@ use crate::definition::{Digest, StoredSchema};
 use crate::settings::{Mode, Settings};
 use crate::subject::{Subject, VersionChoice, VersionKey, VersionNumber};
 
-/// A change copies one chunk of each map, so the chunks are small.
-const CHUNK: usize = 32;
-type Map<K, V> = immutable_chunkmap::map::Map<K, V, CHUNK>;
-type Set<K> = immutable_chunkmap::set::Set<K, CHUNK>;
+type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
+type Set<K> = rpds::RedBlackTreeSetSync<K>;
 
 /// All schemas, versions and settings.
 #[derive(Clone, Default)]

@@ -14,11 +14,11 @@ use crate::settings::Settings;
 use crate::subject::{Subject, VersionKey, VersionNumber};
 
 /// Memory for a schema's fields and its places in the indexes, beside its texts.
-const SCHEMA_BYTES: usize = 512;
+const SCHEMA_BYTES: usize = 640;
 /// The same for a version, a reference, or the settings of a subject.
-const ITEM_BYTES: usize = 256;
-/// What a retired id keeps.
-const RETIRED_BYTES: usize = 64;
+const ITEM_BYTES: usize = 384;
+/// What a retired id keeps: its digest, and a node of the tree.
+const RETIRED_BYTES: usize = 96;
 
 /// One record of the log. Its changes take effect together, or not at all.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,15 +97,16 @@ impl Catalog {
     fn add_schema(&mut self, schema: &Arc<StoredSchema>) {
         let id = schema.id;
         assert!(self.schema(id).is_none(), "schema {id} is added twice");
-        if let Some(earlier) = self.retired.remove_cow(&id) {
+        if let Some(earlier) = self.retired.get(&id).copied() {
             assert_eq!(earlier, schema.meaning, "id {id} gets a second meaning");
+            self.retired.remove_mut(&id);
             self.memory_bytes -= RETIRED_BYTES;
         }
-        self.schemas.insert_cow(id, Arc::clone(schema));
-        self.by_guid.insert_cow((schema.guid, id));
-        self.by_normalized_form.insert_cow((schema.forms.normalized, id));
+        self.schemas.insert_mut(id, Arc::clone(schema));
+        self.by_guid.insert_mut((schema.guid, id));
+        self.by_normalized_form.insert_mut((schema.forms.normalized, id));
         for reference in &schema.definition.references {
-            self.referrers.insert_cow((reference.version.clone(), id));
+            self.referrers.insert_mut((reference.version.clone(), id));
         }
         self.last_id = self.last_id.max(Some(id));
         self.memory_bytes += schema_bytes(schema);
@@ -113,25 +114,26 @@ impl Catalog {
 
     fn retire(&mut self, schema: &StoredSchema) {
         let id = schema.id;
-        self.schemas.remove_cow(&id);
-        self.by_guid.remove_cow(&(schema.guid, id));
-        self.by_normalized_form.remove_cow(&(schema.forms.normalized, id));
+        self.schemas.remove_mut(&id);
+        self.by_guid.remove_mut(&(schema.guid, id));
+        self.by_normalized_form.remove_mut(&(schema.forms.normalized, id));
         for reference in &schema.definition.references {
-            self.referrers.remove_cow(&(reference.version.clone(), id));
+            self.referrers.remove_mut(&(reference.version.clone(), id));
         }
-        self.retired.insert_cow(id, schema.meaning);
+        self.retired.insert_mut(id, schema.meaning);
         self.memory_bytes -= schema_bytes(schema) - RETIRED_BYTES;
     }
 
     fn put_version(&mut self, key: &VersionKey, id: SchemaId, status: Status) {
         let schema = Arc::clone(self.schema(id).expect("a schema is added before its version"));
-        match self.versions.insert_cow(key.clone(), Version { key: key.clone(), schema, status }) {
+        match self.version(key) {
             Some(earlier) => assert_eq!(earlier.schema.id, id, "{key} gets another schema"),
             None => {
-                self.uses.insert_cow((id, key.clone()));
+                self.uses.insert_mut((id, key.clone()));
                 self.memory_bytes += item_bytes(&key.subject);
             }
         }
+        self.versions.insert_mut(key.clone(), Version { key: key.clone(), schema, status });
     }
 
     fn delete_version(&mut self, key: &VersionKey, deletion: Deletion) {
@@ -139,8 +141,8 @@ impl Catalog {
         if deletion == Deletion::Soft {
             return self.put_version(key, schema.id, Status::SoftDeleted);
         }
-        self.versions.remove_cow(key);
-        self.uses.remove_cow(&(schema.id, key.clone()));
+        self.versions.remove_mut(key);
+        self.uses.remove_mut(&(schema.id, key.clone()));
         self.memory_bytes -= item_bytes(&key.subject);
         if self.uses(schema.id).next().is_none() {
             self.retire(&schema);
@@ -149,11 +151,11 @@ impl Catalog {
 
     fn set_settings(&mut self, subject: &Option<Subject>, settings: &Settings) {
         let bytes = subject.as_ref().map_or(0, item_bytes);
-        if self.settings.remove_cow(subject).is_some() {
+        if self.settings.remove_mut(subject) {
             self.memory_bytes -= bytes;
         }
         if *settings != Settings::default() {
-            self.settings.insert_cow(subject.clone(), settings.clone());
+            self.settings.insert_mut(subject.clone(), settings.clone());
             self.memory_bytes += bytes;
         }
     }
