@@ -53,19 +53,16 @@ def schemas(servers: Servers, lengths: Lengths) -> Iterator[str]:
 
 
 def validation(servers: Servers, lengths: Lengths) -> Iterator[str]:
-    """One cluster has a topic for each level. The baseline gets the same bytes."""
-    cluster = servers.highwater_services(3)
-    topics = [(level, cluster) for level in LEVELS]
+    """Each level has a cluster of its own, because a turn leaves checkpoints and deletions to the next one."""
+    topics = [(level, servers.highwater_services(3)) for level in LEVELS]
     if servers.baseline:
         topics.append(("baseline", servers.highwater_services(3, binary=servers.baseline)))
     for topic in topics:
         kafka_load(*topic, "-create", "-partitions=3")
         # Bounds the disk space.
         kafka_load(*topic, "-set=retention.ms=1")
-    with closing(Registry(cluster)) as registry:
-        [schema_id] = {registry.call("POST", f"/subjects/{level}-value/versions", {"schema": json.dumps(ORDER)})["id"] for level in LEVELS}
-    for level in LEVELS:
-        kafka_load(level, cluster, f"-set=value.schema.validation={level}")
+    # All clusters get the same bytes, including the baseline.
+    [schema_id] = {validate_orders(level, cluster) for level, cluster in topics[:len(LEVELS)]}
 
     def load(place: int, *options: object) -> dict[str, float]:
         name, nodes = topics[place]
@@ -84,6 +81,14 @@ def validation(servers: Servers, lengths: Lengths) -> Iterator[str]:
         for place, (name, _) in enumerate(topics):
             rate, cpu = (ratio(rounds, place, figure) if place else "" for figure in ["rate", "cpu_us"])
             yield row(SIZES[size], compression, name, typical(rounds, place, "rate"), rate, f"{typical(rounds, place, 'cpu_us')} µs", cpu)
+
+
+def validate_orders(level: str, cluster: Cluster) -> int:
+    """Sets the validation of the topic that is named after its level. Returns the id of its schema."""
+    with closing(Registry(cluster)) as registry:
+        registered = registry.call("POST", f"/subjects/{level}-value/versions", {"schema": json.dumps(ORDER)})
+    kafka_load(level, cluster, f"-set=value.schema.validation={level}")
+    return int(registered["id"])
 
 
 def lookups(servers: Servers, lengths: Lengths) -> Iterator[str]:
