@@ -76,7 +76,7 @@ fn new_certificates_and_a_new_authority_interrupt_no_client() {
 
     cluster.done(None, &["cluster", "prepare", "--renew"]);
     for node in 1..=NODES {
-        cluster.replace_certificates(node, &read(&cluster.file(&format!("node-{node}.toml"))));
+        cluster.reload_certificates(node, 1);
     }
     pauses.push(("new certificates", load.take_pause_max()));
 

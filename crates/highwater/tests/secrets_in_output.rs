@@ -106,7 +106,7 @@ fn no_command_and_no_node_prints_a_secret() {
         &["user", "list"][..],
         &["acl", "list"],
         &["quota", "list"],
-        &["cluster", "status"],
+        &["cluster", "status", "--wait", "healthy", "--timeout", "90s"],
         &["cluster", "describe"],
         &["serve", "--check", "--config", "highwater-secrets/node-1.toml"],
     ] {

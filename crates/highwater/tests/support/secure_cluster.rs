@@ -100,18 +100,27 @@ impl SecureCluster {
 
     /// Replaces the configuration of a running node, and waits until the node uses the certificates in it.
     pub(crate) fn replace_certificates(&self, node: u8, configuration: &str) {
-        const REPLACED: &str = "the node uses its new certificate";
-        let count = || fs::read_to_string(self.log(node)).expect("readable").matches(REPLACED).count();
-        let before = count();
+        let before = self.certificate_changes(node);
         let path = self.file(&format!("node-{node}.toml"));
         // Replace the file atomically, because the node may read it at any time. The file contains a private
         // key, so write the new text to a copy of it, which has the same restricted permissions.
         fs::copy(&path, path.with_extension("new")).expect("copied");
         fs::write(path.with_extension("new"), configuration).expect("written");
         fs::rename(path.with_extension("new"), path).expect("replaced");
+        self.reload_certificates(node, before + 1);
+    }
+
+    /// Asks a node to read its configuration, and waits until its certificates have changed a number of times since its
+    /// start. The node also reads the file by itself, so that may have happened already.
+    pub(crate) fn reload_certificates(&self, node: u8, changes: usize) {
         let process = self.nodes.iter().find(|(running, _)| *running == node).expect("it runs");
         process.1.signal("HUP").expect("it runs");
-        wait_for("the node uses its new certificates", || count() > before);
+        wait_for("the node uses its new certificates", || self.certificate_changes(node) >= changes);
+    }
+
+    fn certificate_changes(&self, node: u8) -> usize {
+        let log = fs::read_to_string(self.log(node)).expect("readable");
+        log.matches("the node uses its new certificate").count()
     }
 
     /// Runs a command as the administrator.
