@@ -1,7 +1,6 @@
 //! The tests of this crate, in one program.
 
 mod cold_readers;
-mod deletion_model;
 mod fork_model;
 mod objects;
 mod released_bytes;

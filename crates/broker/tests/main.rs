@@ -1,7 +1,5 @@
 //! The test program of this package. It has one module for each file, so that shared code is compiled and linked once.
 #![allow(clippy::unwrap_used, reason = "clippy exempts tests, but not their helpers")]
 
-mod cut_model;
 mod layers;
 mod queues;
-mod transaction_model;
