@@ -3,7 +3,8 @@
 //! Uploads, commits, the two halves of a restore point, expiry and a restore interleave freely, so each may be that of a deposed
 //! leader. Whatever has once counted as garbage is doomed: a late request may delete it at any time. Each known bug breaks one rule.
 
-use std::collections::{BTreeSet, HashSet};
+use std::cell::RefCell;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use highwater_archive::{
     Bounds, Manifest, ManifestChange, ManifestVersion, ObjectKey, ObjectRecord, Owner, PartitionEntry,
@@ -245,18 +246,9 @@ impl World {
             Some(Bug::UndeletableTopicSwept) if point.topic == Topic::Deleted => point.topic = Topic::Purged,
             _ => {}
         }
-        let topics = matches!(point.topic, Topic::Live | Topic::Deleted).then_some(PARTITION.topic);
-        let mut roots = Roots::new(
-            point_id(point.number),
-            &point.contents(),
-            MetadataVersion(point.metadata_version),
-            topics.into_iter().collect(),
-        );
-        if let Some(pinned) = self.pinned.filter(|_| bug != Some(Bug::PinIgnored)) {
-            roots.pin(&pinned.contents());
-        }
+        let pinned = self.pinned.filter(|_| bug != Some(Bug::PinIgnored));
         self.oldest = Some(place);
-        self.doomed.extend(self.objects.iter().filter(|object| roots.is_garbage(&object.record().key)));
+        self.doomed.extend(self.objects.iter().filter(|object| is_garbage(**object, point, pinned)));
     }
 
     /// Another cluster restores from any point with the highest number, because it cannot tell which one was recorded.
@@ -277,6 +269,26 @@ impl World {
             .flatten()
             .any(|object| self.doomed.contains(&object))
     }
+}
+
+/// Asks the real [`Roots`] each question once. Formatting and parsing keys would otherwise take most of the time.
+fn is_garbage(object: Object, oldest: Point, pinned: Option<Point>) -> bool {
+    type Question = (Object, Point, Option<Point>);
+    thread_local!(static ANSWERS: RefCell<HashMap<Question, bool>> = RefCell::default());
+    let ask = || {
+        let topics = matches!(oldest.topic, Topic::Live | Topic::Deleted).then_some(PARTITION.topic);
+        let mut roots = Roots::new(
+            point_id(oldest.number),
+            &oldest.contents(),
+            MetadataVersion(oldest.metadata_version),
+            topics.into_iter().collect(),
+        );
+        if let Some(pinned) = pinned {
+            roots.pin(&pinned.contents());
+        }
+        roots.is_garbage(&object.record().key)
+    };
+    ANSWERS.with_borrow_mut(|answers| *answers.entry((object, oldest, pinned)).or_insert_with(ask))
 }
 
 fn point_id(number: u64) -> RestorePointId {
