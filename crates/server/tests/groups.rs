@@ -14,7 +14,7 @@ use tonic::{Code, Status};
 
 use crate::support;
 use crate::support::simulated::{Simulated, live};
-use crate::support::{AnyNode, TestNode, append, code, is_leaderless, once_led, three_nodes};
+use crate::support::{AnyNode, TestNode, append, code, is_answer_lost, is_leaderless, once_led, three_nodes};
 
 type Client = GroupServiceClient<Channel>;
 
@@ -279,7 +279,7 @@ async fn a_new_coordinator_keeps_members_partitions_and_offsets() {
     member.client = groups(&nodes[0]).await;
     soon("another coordinates", async {
         while let Err(status) = member.beat("g").await {
-            assert_eq!(status.code(), Code::Unavailable, "{status:?}");
+            assert!(status.code() == Code::Unavailable || is_answer_lost(&status), "{status:?}");
             sleep(Duration::from_millis(20)).await;
         }
     })
