@@ -76,6 +76,8 @@ async fn restarting_leaders_lose_repeat_and_reorder_no_record_of_an_idempotent_p
         sent
     };
     let bounce = async {
+        // The client has the address of one node, which must run until it has named the others.
+        soon("the first records are acknowledged", acked.clone().changed()).await.expect("the producer runs");
         for _ in 0..2 {
             bounce_leader(&mut nodes, &acked).await;
         }
