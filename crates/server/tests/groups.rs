@@ -14,7 +14,7 @@ use tonic::{Code, Status};
 
 use crate::support;
 use crate::support::simulated::{Simulated, live};
-use crate::support::{AnyNode, TestNode, append, code, is_answer_lost, is_leaderless, once_led, three_nodes};
+use crate::support::{AnyNode, TestNode, append, code, is_leaderless, once_led, three_nodes};
 
 type Client = GroupServiceClient<Channel>;
 
@@ -277,9 +277,14 @@ async fn a_new_coordinator_keeps_members_partitions_and_offsets() {
     let place = nodes.iter().position(|node| node.node.id().0 == coordinator).expect("one of them");
     let directory = nodes.swap_remove(place).stop().await;
     member.client = groups(&nodes[0]).await;
+    // A call that is forwarded on the closed connection has an unknown outcome.
+    eventually("the node has noticed that the coordinator is gone", async || {
+        !describe(&mut member.client, "g").await.is_err_and(|status| code(&status) == "TIMEOUT")
+    })
+    .await;
     soon("another coordinates", async {
         while let Err(status) = member.beat("g").await {
-            assert!(status.code() == Code::Unavailable || is_answer_lost(&status), "{status:?}");
+            assert_eq!(status.code(), Code::Unavailable, "{status:?}");
             sleep(Duration::from_millis(20)).await;
         }
     })

@@ -314,7 +314,7 @@ pub(crate) async fn once_led<T>(mut call: impl AsyncFnMut() -> Result<tonic::Res
         loop {
             match call().await {
                 Ok(answer) => return answer.into_inner(),
-                Err(status) => assert!(is_leaderless(&status) || is_answer_lost(&status), "{status:?}"),
+                Err(status) => assert!(is_leaderless(&status), "{status:?}"),
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -328,11 +328,6 @@ const LEADERLESS: [&str; 3] = ["NOT_LEADER", "LEADER_NOT_AVAILABLE", "OFFSET_NOT
 /// Returns whether a call failed because the partition or group has no leader at the moment.
 pub(crate) fn is_leaderless(status: &Status) -> bool {
     LEADERLESS.contains(&code(status).as_str())
-}
-
-/// Returns whether a node has forwarded a call before it noticed that the leader had closed their connection.
-pub(crate) fn is_answer_lost(status: &Status) -> bool {
-    code(status) == "TIMEOUT" && status.message().contains("was lost: transport error")
 }
 
 /// Returns the log start offset and the high watermark of a partition. Waits while the partition changes its leader,
