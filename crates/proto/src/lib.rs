@@ -29,6 +29,8 @@ pub use error_detail::ERROR_DOMAIN;
 /// Metadata key. With the value "true", a node sends empty responses on a quiet `ProduceStream`, `CommitStream` or
 /// `ReceiveReplies`, so that proxies keep it open.
 pub const HEARTBEATS_KEY: &str = "highwater-heartbeats";
+/// Metadata with the virtual host of a `ReceiveReplies` call. It is binary, because a name can have any characters.
+pub const VIRTUAL_HOST_KEY: &str = "highwater-virtual-host-bin";
 
 /// Encoded `FileDescriptorSet` of the API, including comments, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.bin");
