@@ -10781,6 +10781,9 @@ pub struct EnqueueMessagesRequest {
     /// Time until consumers can receive them, in milliseconds.
     #[prost(uint64, tag = "3")]
     pub delay_ms: u64,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// Puts the body of the request into a queue, as one message.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10794,6 +10797,9 @@ pub struct EnqueueMessageRequest {
     /// The content.
     #[prost(bytes = "bytes", tag = "3")]
     pub body: ::prost::bytes::Bytes,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// Publishes messages to the queues that are bound to an exchange.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10807,6 +10813,9 @@ pub struct RouteMessagesRequest {
     /// The messages, at least one.
     #[prost(message, repeated, tag = "3")]
     pub messages: ::prost::alloc::vec::Vec<HttpMessage>,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// Takes the next message of a queue.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10821,6 +10830,9 @@ pub struct TakeMessageRequest {
     /// means 30000.
     #[prost(uint32, tag = "3")]
     pub hold_ms: u32,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The result of taking a message.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10866,6 +10878,9 @@ pub struct AckMessageRequest {
     /// Receipt of the taken message.
     #[prost(string, tag = "2")]
     pub receipt: ::prost::alloc::string::String,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "3")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// Returns a taken message to its queue.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10879,6 +10894,9 @@ pub struct RequeueMessageRequest {
     /// Time until consumers can receive it, in milliseconds.
     #[prost(uint64, tag = "3")]
     pub delay_ms: u64,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// Makes a taken message a dead letter. If its queue keeps none, the message is deleted.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10892,6 +10910,9 @@ pub struct RejectMessageRequest {
     /// Reason, which the dead letter keeps.
     #[prost(string, tag = "3")]
     pub error: ::prost::alloc::string::String,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// Keeps a taken message for longer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10905,6 +10926,9 @@ pub struct ExtendMessageRequest {
     /// Minimum time from now until the message returns to its queue, in milliseconds, up to 12 hours. 0 means 30000.
     #[prost(uint32, tag = "3")]
     pub hold_ms: u32,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The outcome is stored on a majority of the replicas.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11657,6 +11681,9 @@ pub struct CreateQueueRequest {
     /// Time after which the queue is deleted if nobody uses it, in milliseconds. Absent for never.
     #[prost(uint64, optional, tag = "9")]
     pub expires_ms: ::core::option::Option<u64>,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "10")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The queue exists.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11696,6 +11723,9 @@ pub struct AlterQueueRequest {
     /// Limits to remove. A limit that the request also sets is rejected with INVALID_REQUEST.
     #[prost(enumeration = "QueueLimit", repeated, tag = "8")]
     pub remove_limits: ::prost::alloc::vec::Vec<i32>,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "9")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The settings have been changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11706,6 +11736,9 @@ pub struct DeleteQueueRequest {
     /// Name of the queue.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "2")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The queue is deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11725,6 +11758,12 @@ pub struct ListQueuesRequest {
     /// List only queues whose names contain this text, in any case. Version 0.3 ignores it.
     #[prost(string, tag = "4")]
     pub name_contains: ::prost::alloc::string::String,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "5")]
+    pub virtual_host: ::prost::alloc::string::String,
+    /// Lists the queues of all virtual hosts, sorted by host and name. Excludes "virtual_host".
+    #[prost(bool, tag = "6")]
+    pub all_virtual_hosts: bool,
 }
 /// A page of queues.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11735,6 +11774,9 @@ pub struct ListQueuesResponse {
     /// Token for the next page. Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
+    /// Repeats the virtual host of the request. Version 0.3 leaves it empty, because it has listed "/" instead.
+    #[prost(string, tag = "3")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// A queue.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11800,6 +11842,9 @@ pub struct Queue {
     /// none, or with `error`.
     #[prost(uint64, tag = "20")]
     pub blocked: u64,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "21")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// A queue to describe.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11810,6 +11855,9 @@ pub struct DescribeQueueRequest {
     /// Whether to return the consumers, messages and dead letters. Without them, the call is cheaper.
     #[prost(bool, tag = "2")]
     pub include_messages: bool,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "3")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// Description of a queue.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11941,6 +11989,9 @@ pub struct PutMessagesRequest {
     /// Delayed messages are not part of the queue's length, and go to the queue even if it is full by then.
     #[prost(uint64, tag = "3")]
     pub delay_ms: u64,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The messages are in the queue.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11997,6 +12048,9 @@ pub struct TakeMessagesStart {
     /// stream ends with TIMEOUT. Every request renews the lease, also a "finish" without ids. 0 means no limit.
     #[prost(uint32, tag = "6")]
     pub lease_ms: u32,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "7")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// Removes messages from the queue, because the work is done.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12109,6 +12163,9 @@ pub struct PurgeQueueRequest {
     /// Name of the queue.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "2")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The messages are removed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12123,6 +12180,9 @@ pub struct RedriveQueueRequest {
     /// Name of the queue that contains the dead letters.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "2")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// Dead letters were moved.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12150,6 +12210,9 @@ pub struct PublishMessagesRequest {
     /// The messages, at least one.
     #[prost(message, repeated, tag = "3")]
     pub messages: ::prost::alloc::vec::Vec<NewQueueMessage>,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The messages are published.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12171,6 +12234,9 @@ pub struct SubscribeQueueRequest {
     /// word and "#" for any number of words. If the list is empty, the queue gets no messages from the exchange.
     #[prost(string, repeated, tag = "3")]
     pub routing_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The subscription has been changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12237,6 +12303,13 @@ pub struct QueuePolicy {
     /// What happens at these limits. Does not apply to queues that differ from the default.
     #[prost(enumeration = "QueueOverflow", tag = "9")]
     pub overflow: i32,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "10")]
+    pub virtual_host: ::prost::alloc::string::String,
+    /// Whether the policy was set in RabbitMQ's format: "queues" is a regular expression, and there may be more settings
+    /// than this message shows. SetPolicy refuses such a policy.
+    #[prost(bool, tag = "11")]
+    pub is_rabbitmq_policy: bool,
 }
 /// A policy to create or replace.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12254,6 +12327,9 @@ pub struct DeletePolicyRequest {
     /// Name of the policy.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "2")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The policy does not exist any more.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12264,7 +12340,11 @@ pub struct DeletePolicyResponse {
 }
 /// Asks for all policies.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListPoliciesRequest {}
+pub struct ListPoliciesRequest {
+    /// Lists the policies of all virtual hosts, instead of those of "/".
+    #[prost(bool, tag = "1")]
+    pub all_virtual_hosts: bool,
+}
 /// All policies.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListPoliciesResponse {
@@ -12285,6 +12365,9 @@ pub struct BrowseQueueRequest {
     /// has a page of its own.
     #[prost(uint32, tag = "3")]
     pub max_message_bytes: u32,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// Up to 50 messages, or about 1 MiB of them.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12334,6 +12417,9 @@ pub struct ListBindingsRequest {
     /// Name of the queue.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "2")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The bindings of a queue.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12462,7 +12548,10 @@ pub mod queue_service_client {
     ///
     /// Every node accepts every call. While a queue has no leader, the response is LEADER_NOT_AVAILABLE or
     /// NOT_LEADER, and the client retries. A failed call ends with a status; see ErrorDetail. UNKNOWN_QUEUE means
-    /// that the queue does not exist.
+    /// that the queue or its virtual host does not exist.
+    ///
+    /// Virtual hosts other than "/" exist only when no node runs version 0.3 any more. That version ignores the field
+    /// "virtual_host", so name a host only after it was created, or after ListQueues has repeated its name.
     #[derive(Debug, Clone)]
     pub struct QueueServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -12844,6 +12933,8 @@ pub mod queue_service_client {
         ///
         /// With the metadata "highwater-heartbeats: true", the node sends an empty response after 10 s of silence, so
         /// that proxies keep the stream open.
+        ///
+        /// Replies come only from the virtual host in the metadata "highwater-virtual-host-bin", by default from "/".
         pub async fn receive_replies(
             &mut self,
             request: impl tonic::IntoRequest<super::ReceiveRepliesRequest>,
@@ -13132,6 +13223,8 @@ pub mod queue_service_server {
         ///
         /// With the metadata "highwater-heartbeats: true", the node sends an empty response after 10 s of silence, so
         /// that proxies keep the stream open.
+        ///
+        /// Replies come only from the virtual host in the metadata "highwater-virtual-host-bin", by default from "/".
         async fn receive_replies(
             &self,
             request: tonic::Request<super::ReceiveRepliesRequest>,
@@ -13192,7 +13285,10 @@ pub mod queue_service_server {
     ///
     /// Every node accepts every call. While a queue has no leader, the response is LEADER_NOT_AVAILABLE or
     /// NOT_LEADER, and the client retries. A failed call ends with a status; see ErrorDetail. UNKNOWN_QUEUE means
-    /// that the queue does not exist.
+    /// that the queue or its virtual host does not exist.
+    ///
+    /// Virtual hosts other than "/" exist only when no node runs version 0.3 any more. That version ignores the field
+    /// "virtual_host", so name a host only after it was created, or after ListQueues has repeated its name.
     #[derive(Debug)]
     pub struct QueueServiceServer<T> {
         inner: Arc<T>,
@@ -16510,6 +16606,9 @@ pub struct TakeRequest {
     /// Human-readable name of the client. Its first 64 bytes are shown in the description of the queue.
     #[prost(string, tag = "6")]
     pub client_id: ::prost::alloc::string::String,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "7")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// Messages for a worker.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -16562,6 +16661,9 @@ pub struct ExtendRequest {
     /// The new lease, from now, as in TakeRequest. A lease that lasts longer than that stays as it is.
     #[prost(uint32, tag = "3")]
     pub lease_ms: u32,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The leases are renewed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16588,6 +16690,9 @@ pub struct SettleRequest {
     /// With OUTCOME_REJECT: the reason, which the dead letter keeps, up to 1000 bytes.
     #[prost(string, tag = "5")]
     pub error: ::prost::alloc::string::String,
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "6")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The outcome is stored.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
