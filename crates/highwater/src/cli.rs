@@ -115,6 +115,9 @@ pub(crate) enum Command {
     /// Create work queues, put and take messages, and show who holds them and why they failed
     #[command(subcommand)]
     Queue(commands::queue::QueueCommand),
+    /// Move in from RabbitMQ, and manage virtual hosts with their users, permissions and policies
+    #[command(subcommand)]
+    Rabbitmq(commands::rabbitmq::RabbitmqCommand),
     /// Register, check and delete the schemas of records, and copy them from or to another registry
     #[command(subcommand)]
     Schema(commands::schema::SchemaCommand),

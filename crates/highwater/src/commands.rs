@@ -13,6 +13,7 @@ pub(crate) mod node;
 pub(crate) mod partition;
 pub(crate) mod queue;
 pub(crate) mod quota;
+pub(crate) mod rabbitmq;
 pub(crate) mod reassign;
 pub(crate) mod recover;
 mod run_node;
@@ -80,6 +81,9 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
         Command::Queue(command) => {
             block_on(async { queue::run(command, &connect(&global)?, global.output).await })
         }
+        Command::Rabbitmq(command) => {
+            block_on(async { rabbitmq::run(command, &connect(&global)?, global.output).await })
+        }
         Command::Schema(command) => {
             block_on(async { schema::run(command, &connect(&global)?, global.output).await })
         }
@@ -112,6 +116,7 @@ fn check_json_support(command: &Command) -> Result<(), CliError> {
         | Command::Transaction(_)
         | Command::Backup(_)
         | Command::Queue(_)
+        | Command::Rabbitmq(_)
         | Command::Schema(_)
         | Command::User(_)
         | Command::Acl(_)

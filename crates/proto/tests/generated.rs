@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 
-const FILES: [&str; 16] = [
+const FILES: [&str; 17] = [
     "highwater/internal/v1/cluster_service.proto",
     "highwater/internal/v1/share_group_service.proto",
     "highwater/v1/access_service.proto",
@@ -19,6 +19,7 @@ const FILES: [&str; 16] = [
     "highwater/v1/log_service.proto",
     "highwater/v1/monitor_service.proto",
     "highwater/v1/queue_service.proto",
+    "highwater/v1/rabbit_mq_service.proto",
     "highwater/v1/record_service.proto",
     "highwater/v1/records.proto",
     "highwater/v1/schema_service.proto",

@@ -1,0 +1,1 @@
+//! RabbitMQ's definitions files: their JSON, and the plan of an import.

@@ -1,0 +1,1 @@
+//! Lists, changes, imports and exports RabbitMQ's objects for a client.
