@@ -14174,6 +14174,998 @@ pub mod queue_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Request of ImportDefinitions.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportDefinitionsRequest {
+    /// JSON in UTF-8 or UTF-16, up to 19 MiB.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub file: ::prost::bytes::Bytes,
+    /// Import the file's exchanges, queues, bindings, policies and limits into this existing host. If empty, import everything.
+    #[prost(string, tag = "2")]
+    pub virtual_host: ::prost::alloc::string::String,
+    /// Only report what would happen.
+    #[prost(bool, tag = "3")]
+    pub validate_only: bool,
+    /// Leave out what Highwater does not support, instead of refusing the file.
+    #[prost(bool, tag = "4")]
+    pub skip_unsupported: bool,
+}
+/// Response of ImportDefinitions.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImportDefinitionsResponse {
+    /// Why the file was refused. If there is a problem, nothing was changed.
+    #[prost(string, repeated, tag = "1")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The objects in the file, by kind.
+    #[prost(message, repeated, tag = "2")]
+    pub counts: ::prost::alloc::vec::Vec<DefinitionCount>,
+    /// What was left out because of "skip_unsupported".
+    #[prost(string, repeated, tag = "3")]
+    pub skipped: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Where the result differs from the file, such as a renamed user.
+    #[prost(string, repeated, tag = "4")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// What an import does with the objects of one kind.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DefinitionCount {
+    /// As in ListDefinitionsRequest.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// New objects.
+    #[prost(uint32, tag = "2")]
+    pub created: u32,
+    /// Existing objects that get the file's values.
+    #[prost(uint32, tag = "3")]
+    pub changed: u32,
+    /// Existing objects that stay as they are.
+    #[prost(uint32, tag = "4")]
+    pub unchanged: u32,
+}
+/// Request of ExportDefinitions.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportDefinitionsRequest {
+    /// Export only the exchanges, queues, bindings, policies and limits of this host. If empty, export everything.
+    #[prost(string, tag = "1")]
+    pub virtual_host: ::prost::alloc::string::String,
+}
+/// Response of ExportDefinitions.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportDefinitionsResponse {
+    /// JSON.
+    #[prost(string, tag = "1")]
+    pub file: ::prost::alloc::string::String,
+    /// What the file cannot express, such as a password that RabbitMQ cannot check.
+    #[prost(string, repeated, tag = "2")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Request of ListDefinitions.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDefinitionsRequest {
+    /// One of vhosts, users, permissions, topic_permissions, vhost_limits, global_parameters, policies, operator_policies,
+    /// exchanges, queues and bindings.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// If empty, all hosts.
+    #[prost(string, tag = "2")]
+    pub virtual_host: ::prost::alloc::string::String,
+}
+/// Response of ListDefinitions.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDefinitionsResponse {
+    /// A JSON array.
+    #[prost(string, tag = "1")]
+    pub definitions: ::prost::alloc::string::String,
+}
+/// Request of SetDefinition.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetDefinitionRequest {
+    /// As in ListDefinitionsRequest.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// A JSON object, such as {"user": "ann", "vhost": "shop", "configure": "", "write": ".*", "read": ".*"}.
+    #[prost(string, tag = "2")]
+    pub definition: ::prost::alloc::string::String,
+}
+/// Response of SetDefinition.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetDefinitionResponse {
+    /// Whether the object did not exist before.
+    #[prost(bool, tag = "1")]
+    pub is_new: bool,
+}
+/// Request of DeleteDefinition.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteDefinitionRequest {
+    /// As in ListDefinitionsRequest.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// The host that contains the object. If empty, "/".
+    #[prost(string, tag = "2")]
+    pub virtual_host: ::prost::alloc::string::String,
+    /// Name of the object. For permissions, the user.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    /// For topic permissions, the exchange. If absent, all exchanges.
+    #[prost(string, optional, tag = "4")]
+    pub exchange: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Response of DeleteDefinition.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteDefinitionResponse {
+    /// Whether there was such an object.
+    #[prost(bool, tag = "1")]
+    pub existed: bool,
+}
+/// Request of ListVirtualHosts.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListVirtualHostsRequest {}
+/// Response of ListVirtualHosts.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListVirtualHostsResponse {
+    /// Their names, in order.
+    #[prost(string, repeated, tag = "1")]
+    pub virtual_hosts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Request of ListExchanges.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListExchangesRequest {
+    /// If empty, "/".
+    #[prost(string, tag = "1")]
+    pub virtual_host: ::prost::alloc::string::String,
+    /// Return only this exchange, with its bindings.
+    #[prost(string, optional, tag = "2")]
+    pub exchange: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Response of ListExchanges.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListExchangesResponse {
+    /// Ordered by name. The default exchange has an empty name.
+    #[prost(message, repeated, tag = "1")]
+    pub exchanges: ::prost::alloc::vec::Vec<Exchange>,
+}
+/// An exchange.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Exchange {
+    /// Its name.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The type with which it was declared, such as "topic".
+    #[prost(string, tag = "2")]
+    pub r#type: ::prost::alloc::string::String,
+    /// Whether it was declared as durable.
+    #[prost(bool, tag = "3")]
+    pub is_durable: bool,
+    /// Whether it is deleted with its last binding.
+    #[prost(bool, tag = "4")]
+    pub is_auto_delete: bool,
+    /// Whether only other exchanges may send messages to it.
+    #[prost(bool, tag = "5")]
+    pub is_internal: bool,
+    /// Its arguments, as a JSON object.
+    #[prost(string, tag = "6")]
+    pub arguments: ::prost::alloc::string::String,
+    /// Number of bindings that start at it.
+    #[prost(uint32, tag = "7")]
+    pub binding_count: u32,
+    /// The first 1,000 of them, if the request names the exchange.
+    #[prost(message, repeated, tag = "8")]
+    pub bindings: ::prost::alloc::vec::Vec<ExchangeBinding>,
+}
+/// A binding that starts at an exchange.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExchangeBinding {
+    /// Name of the queue or exchange to which it leads.
+    #[prost(string, tag = "1")]
+    pub destination: ::prost::alloc::string::String,
+    /// Whether the destination is an exchange.
+    #[prost(bool, tag = "2")]
+    pub is_to_exchange: bool,
+    /// Routing key, pattern or weight.
+    #[prost(string, tag = "3")]
+    pub routing_key: ::prost::alloc::string::String,
+    /// Its arguments, as a JSON object.
+    #[prost(string, tag = "4")]
+    pub arguments: ::prost::alloc::string::String,
+}
+/// Generated client implementations.
+pub mod rabbit_mq_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Manages what a RabbitMQ installation consists of. A definition is one JSON object, as in RabbitMQ's definitions files.
+    ///
+    /// Every node accepts every call, and every call can be repeated.
+    #[derive(Debug, Clone)]
+    pub struct RabbitMqServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl RabbitMqServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> RabbitMqServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> RabbitMqServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            RabbitMqServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Checks a whole definitions file, and applies it if it has no problem. Deletes nothing. Thousands of queues can take
+        /// minutes, so set a long deadline.
+        pub async fn import_definitions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportDefinitionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportDefinitionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RabbitMqService/ImportDefinitions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.RabbitMqService", "ImportDefinitions"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Writes a definitions file that RabbitMQ accepts. It contains the hashes of passwords.
+        pub async fn export_definitions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportDefinitionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportDefinitionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RabbitMqService/ExportDefinitions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.RabbitMqService", "ExportDefinitions"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists the definitions of one kind that the client may see.
+        pub async fn list_definitions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListDefinitionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDefinitionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RabbitMqService/ListDefinitions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.RabbitMqService", "ListDefinitions"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Creates or changes one object. Exchanges and queues cannot be changed.
+        pub async fn set_definition(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetDefinitionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetDefinitionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RabbitMqService/SetDefinition",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.RabbitMqService", "SetDefinition"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Deletes one object, but no exchange, queue or binding. A virtual host is deleted with all its queues and messages.
+        pub async fn delete_definition(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteDefinitionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteDefinitionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RabbitMqService/DeleteDefinition",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.RabbitMqService", "DeleteDefinition"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists the virtual hosts that the client may see.
+        pub async fn list_virtual_hosts(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListVirtualHostsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListVirtualHostsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RabbitMqService/ListVirtualHosts",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.RabbitMqService", "ListVirtualHosts"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Lists the exchanges of a virtual host, or describes one with its bindings.
+        pub async fn list_exchanges(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListExchangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListExchangesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.RabbitMqService/ListExchanges",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("highwater.v1.RabbitMqService", "ListExchanges"),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+    }
+}
+/// Generated server implementations.
+pub mod rabbit_mq_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with RabbitMqServiceServer.
+    #[async_trait]
+    pub trait RabbitMqService: std::marker::Send + std::marker::Sync + 'static {
+        /// Checks a whole definitions file, and applies it if it has no problem. Deletes nothing. Thousands of queues can take
+        /// minutes, so set a long deadline.
+        async fn import_definitions(
+            &self,
+            request: tonic::Request<super::ImportDefinitionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportDefinitionsResponse>,
+            tonic::Status,
+        >;
+        /// Writes a definitions file that RabbitMQ accepts. It contains the hashes of passwords.
+        async fn export_definitions(
+            &self,
+            request: tonic::Request<super::ExportDefinitionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportDefinitionsResponse>,
+            tonic::Status,
+        >;
+        /// Lists the definitions of one kind that the client may see.
+        async fn list_definitions(
+            &self,
+            request: tonic::Request<super::ListDefinitionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDefinitionsResponse>,
+            tonic::Status,
+        >;
+        /// Creates or changes one object. Exchanges and queues cannot be changed.
+        async fn set_definition(
+            &self,
+            request: tonic::Request<super::SetDefinitionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetDefinitionResponse>,
+            tonic::Status,
+        >;
+        /// Deletes one object, but no exchange, queue or binding. A virtual host is deleted with all its queues and messages.
+        async fn delete_definition(
+            &self,
+            request: tonic::Request<super::DeleteDefinitionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteDefinitionResponse>,
+            tonic::Status,
+        >;
+        /// Lists the virtual hosts that the client may see.
+        async fn list_virtual_hosts(
+            &self,
+            request: tonic::Request<super::ListVirtualHostsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListVirtualHostsResponse>,
+            tonic::Status,
+        >;
+        /// Lists the exchanges of a virtual host, or describes one with its bindings.
+        async fn list_exchanges(
+            &self,
+            request: tonic::Request<super::ListExchangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListExchangesResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Manages what a RabbitMQ installation consists of. A definition is one JSON object, as in RabbitMQ's definitions files.
+    ///
+    /// Every node accepts every call, and every call can be repeated.
+    #[derive(Debug)]
+    pub struct RabbitMqServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> RabbitMqServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for RabbitMqServiceServer<T>
+    where
+        T: RabbitMqService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/highwater.v1.RabbitMqService/ImportDefinitions" => {
+                    #[allow(non_camel_case_types)]
+                    struct ImportDefinitionsSvc<T: RabbitMqService>(pub Arc<T>);
+                    impl<
+                        T: RabbitMqService,
+                    > tonic::server::UnaryService<super::ImportDefinitionsRequest>
+                    for ImportDefinitionsSvc<T> {
+                        type Response = super::ImportDefinitionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportDefinitionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RabbitMqService>::import_definitions(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportDefinitionsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.RabbitMqService/ExportDefinitions" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportDefinitionsSvc<T: RabbitMqService>(pub Arc<T>);
+                    impl<
+                        T: RabbitMqService,
+                    > tonic::server::UnaryService<super::ExportDefinitionsRequest>
+                    for ExportDefinitionsSvc<T> {
+                        type Response = super::ExportDefinitionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportDefinitionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RabbitMqService>::export_definitions(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportDefinitionsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.RabbitMqService/ListDefinitions" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListDefinitionsSvc<T: RabbitMqService>(pub Arc<T>);
+                    impl<
+                        T: RabbitMqService,
+                    > tonic::server::UnaryService<super::ListDefinitionsRequest>
+                    for ListDefinitionsSvc<T> {
+                        type Response = super::ListDefinitionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListDefinitionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RabbitMqService>::list_definitions(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListDefinitionsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.RabbitMqService/SetDefinition" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetDefinitionSvc<T: RabbitMqService>(pub Arc<T>);
+                    impl<
+                        T: RabbitMqService,
+                    > tonic::server::UnaryService<super::SetDefinitionRequest>
+                    for SetDefinitionSvc<T> {
+                        type Response = super::SetDefinitionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetDefinitionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RabbitMqService>::set_definition(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetDefinitionSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.RabbitMqService/DeleteDefinition" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteDefinitionSvc<T: RabbitMqService>(pub Arc<T>);
+                    impl<
+                        T: RabbitMqService,
+                    > tonic::server::UnaryService<super::DeleteDefinitionRequest>
+                    for DeleteDefinitionSvc<T> {
+                        type Response = super::DeleteDefinitionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteDefinitionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RabbitMqService>::delete_definition(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteDefinitionSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.RabbitMqService/ListVirtualHosts" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListVirtualHostsSvc<T: RabbitMqService>(pub Arc<T>);
+                    impl<
+                        T: RabbitMqService,
+                    > tonic::server::UnaryService<super::ListVirtualHostsRequest>
+                    for ListVirtualHostsSvc<T> {
+                        type Response = super::ListVirtualHostsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListVirtualHostsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RabbitMqService>::list_virtual_hosts(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListVirtualHostsSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.RabbitMqService/ListExchanges" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListExchangesSvc<T: RabbitMqService>(pub Arc<T>);
+                    impl<
+                        T: RabbitMqService,
+                    > tonic::server::UnaryService<super::ListExchangesRequest>
+                    for ListExchangesSvc<T> {
+                        type Response = super::ListExchangesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListExchangesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RabbitMqService>::list_exchanges(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListExchangesSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for RabbitMqServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "highwater.v1.RabbitMqService";
+    impl<T> tonic::server::NamedService for RabbitMqServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// A new writer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InitWriterRequest {
