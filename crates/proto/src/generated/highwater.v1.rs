@@ -11001,6 +11001,9 @@ pub struct GetMetricHistoryRequest {
     /// A day in steps of five minutes, instead of ten minutes in steps of five seconds.
     #[prost(bool, tag = "3")]
     pub whole_day: bool,
+    /// Virtual host of the queues. Empty for "/".
+    #[prost(string, tag = "4")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// The selected series.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11067,7 +11070,7 @@ pub struct TopicLag {
 /// Selects connections.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListConnectionsRequest {
-    /// Only connections with this text in their protocol, address, user or client.
+    /// Only connections with this text in their protocol, address, user, client or virtual host.
     #[prost(string, tag = "1")]
     pub contains: ::prost::alloc::string::String,
 }
@@ -11108,6 +11111,9 @@ pub struct OpenConnection {
     /// Time since it was accepted, in milliseconds.
     #[prost(uint64, tag = "7")]
     pub age_ms: u64,
+    /// Virtual host of an AMQP connection. Empty for other protocols.
+    #[prost(string, tag = "8")]
+    pub virtual_host: ::prost::alloc::string::String,
 }
 /// What a series measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -11139,6 +11145,14 @@ pub enum Metric {
     StoredBytes = 11,
     /// How full the fullest disk is. Only for the cluster.
     DiskUsedPercent = 12,
+    /// Messages stored per second, in a queue or in all queues.
+    PublishedMessages = 13,
+    /// Messages delivered to consumers per second.
+    DeliveredMessages = 14,
+    /// Messages that consumers have acknowledged per second.
+    AcknowledgedMessages = 15,
+    /// Messages delivered per second that a consumer may have received before.
+    RedeliveredMessages = 16,
 }
 impl Metric {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -11160,6 +11174,10 @@ impl Metric {
             Self::ProduceP99Ms => "METRIC_PRODUCE_P99_MS",
             Self::StoredBytes => "METRIC_STORED_BYTES",
             Self::DiskUsedPercent => "METRIC_DISK_USED_PERCENT",
+            Self::PublishedMessages => "METRIC_PUBLISHED_MESSAGES",
+            Self::DeliveredMessages => "METRIC_DELIVERED_MESSAGES",
+            Self::AcknowledgedMessages => "METRIC_ACKNOWLEDGED_MESSAGES",
+            Self::RedeliveredMessages => "METRIC_REDELIVERED_MESSAGES",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -11178,6 +11196,10 @@ impl Metric {
             "METRIC_PRODUCE_P99_MS" => Some(Self::ProduceP99Ms),
             "METRIC_STORED_BYTES" => Some(Self::StoredBytes),
             "METRIC_DISK_USED_PERCENT" => Some(Self::DiskUsedPercent),
+            "METRIC_PUBLISHED_MESSAGES" => Some(Self::PublishedMessages),
+            "METRIC_DELIVERED_MESSAGES" => Some(Self::DeliveredMessages),
+            "METRIC_ACKNOWLEDGED_MESSAGES" => Some(Self::AcknowledgedMessages),
+            "METRIC_REDELIVERED_MESSAGES" => Some(Self::RedeliveredMessages),
             _ => None,
         }
     }
