@@ -1057,6 +1057,9 @@ pub struct UseBrowserLoginResponse {
     /// For the cookie.
     #[prost(string, tag = "2")]
     pub secret: ::prost::alloc::string::String,
+    /// Whether the user has logged in with the password of a RabbitMQ account.
+    #[prost(bool, tag = "3")]
+    pub is_account: bool,
 }
 /// Request of CallBackups.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
