@@ -84,6 +84,9 @@ impl FeatureLevel {
     pub const DIRECT_WRITES: Self = Self(19);
     /// The schema registry, its topic settings and its access rules. Older leaders would validate no record.
     pub const SCHEMAS: Self = Self(19);
+    /// Virtual hosts, stored arguments, policies with patterns, and new types of queues and exchanges. Older nodes
+    /// cannot decode the commands.
+    pub const VIRTUAL_HOSTS: Self = Self(19);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every

@@ -411,8 +411,29 @@ pub const ACCESS_NAME_BYTES_MAX: usize = 255;
 pub const EXCHANGES_MAX: usize = 10_000;
 /// Maximum number of queues.
 pub const QUEUES_MAX: usize = 20_000;
-/// Maximum number of policies for queues. After each change to one of them, all are compared with all queues.
-pub const POLICIES_MAX: usize = 256;
+/// Maximum number of policies. NServiceBus sets one for each queue.
+pub const POLICIES_MAX: usize = QUEUES_MAX;
+/// The same, while the cluster may have nodes without virtual hosts.
+pub const POLICIES_MAX_IN_UPGRADE: usize = 256;
+/// Maximum number of virtual hosts. All of them share the limits for exchanges, queues, bindings and policies.
+pub const VIRTUAL_HOSTS_MAX: usize = 5000;
+/// Maximum number of RabbitMQ's global parameters.
+pub const GLOBAL_PARAMETERS_MAX: usize = 256;
+/// Maximum size of a global parameter's value.
+pub const GLOBAL_PARAMETER_BYTES_MAX: usize = 16 << 10;
+/// Maximum size of the arguments of a queue or an exchange, of a policy's definition, and of the description and tags
+/// of a virtual host. Every snapshot contains them.
+pub const STORED_ARGUMENTS_BYTES_MAX: usize = 2048;
+/// Maximum number of changes to virtual hosts in one metadata command. Other commands wait while it is applied.
+pub const HOST_CHANGES_PER_COMMAND_MAX: usize = 250;
+/// Maximum length of the regular expression in a policy or a permission.
+pub const NAME_PATTERN_BYTES_MAX: usize = 4096;
+/// Maximum size of such an expression after compilation.
+pub const NAME_PATTERN_COMPILED_BYTES_MAX: usize = 4 << 20;
+/// How often one match may backtrack. Enough to try every start and end in the longest name.
+pub const NAME_PATTERN_BACKTRACKS_MAX: usize = 100_000;
+/// Maximum total weight of the bindings of a consistent-hash exchange. A message costs one hash for each unit.
+pub const HASH_WEIGHT_MAX: u32 = 10_000;
 /// Maximum number of bindings, across all exchanges. This and the next two limits keep the metadata snapshot
 /// much smaller than [`PEER_SNAPSHOT_BYTES_MAX`].
 pub const BINDINGS_MAX: usize = 50_000;
