@@ -10,7 +10,7 @@ use crate::error::ClientError;
 use crate::group::{GroupConsumer, GroupConsumerConfig, RebalanceListener};
 use crate::handler::{GroupHandler, GroupHandlerConfig, RecordHandler};
 use crate::producer::{Producer, ProducerConfig};
-use crate::queue::{EventBus, Queue};
+use crate::queue::{EventBus, Queue, checked_host};
 use crate::table::Table;
 use crate::transaction::{TransactionConfig, TransactionalProducer};
 
@@ -46,6 +46,23 @@ impl Client {
     /// Returns the same errors as [`Client::connect`].
     pub fn with_config(config: ClientConfig) -> Result<Self, ClientError> {
         Ok(Self { cluster: Arc::new(Cluster::new(&config.bounded())?) })
+    }
+
+    /// Returns a client whose queues, event buses and policies are those of a virtual host. Topics and groups belong to
+    /// no host. The new client has its own connections. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns `UNKNOWN_QUEUE` if the host does not exist, `UNSUPPORTED` if a node is too old for virtual hosts, or
+    /// another error if the cluster is unreachable.
+    pub async fn in_virtual_host(&self, name: &str) -> Result<Self, ClientError> {
+        let mut cluster = Cluster::new(&self.cluster.config)?;
+        cluster.virtual_host = checked_host(&self.cluster, name).await?;
+        Ok(Self { cluster: Arc::new(cluster) })
+    }
+
+    /// Returns the virtual host of the client's queues, or `None` for `/`.
+    pub fn virtual_host(&self) -> Option<&str> {
+        Some(self.cluster.virtual_host.as_str()).filter(|name| !name.is_empty())
     }
 
     /// Returns a handle for a work queue. Does not check whether the queue exists.

@@ -47,6 +47,8 @@ pub(crate) const MOVES_WITHOUT_BACKOFF: u32 = 3;
 pub(crate) struct Cluster {
     pub(crate) connections: Connections,
     pub(crate) config: ClientConfig,
+    /// Virtual host of the client's queues. Empty for `/`, as in requests.
+    pub(crate) virtual_host: String,
     /// Receives the replies to all calls of the client.
     pub(crate) replies: Replies,
     cache: RwLock<MetadataCache>,
@@ -66,6 +68,7 @@ impl Cluster {
         Ok(Self {
             connections,
             config: config.clone(),
+            virtual_host: String::new(),
             replies: Replies::default(),
             cache,
             changed: watch::Sender::new(0),

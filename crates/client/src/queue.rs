@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_proto::v1::{self, DescribeQueueRequest, PutMessagesRequest, TakeMessagesStart};
+use highwater_types::ErrorCode;
 use highwater_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -110,7 +111,12 @@ impl Queue {
         }
         // Rounded up, so that the messages never come too early.
         let delay_ms = u64::try_from(delay.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
-        let request = PutMessagesRequest { queue: self.name.to_string(), messages, delay_ms };
+        let request = PutMessagesRequest {
+            queue: self.name.to_string(),
+            messages,
+            delay_ms,
+            virtual_host: self.cluster.virtual_host.clone(),
+        };
         let bytes = request.encoded_len();
         let call = |server: Server| {
             let request = request.clone();
@@ -167,7 +173,11 @@ impl Queue {
     }
 
     async fn measure(&self) -> Result<v1::Queue, ClientError> {
-        let request = DescribeQueueRequest { name: self.name.to_string(), include_messages: false };
+        let request = DescribeQueueRequest {
+            name: self.name.to_string(),
+            include_messages: false,
+            virtual_host: self.cluster.virtual_host.clone(),
+        };
         let call = |server: Server| {
             let request = request.clone();
             async move {
@@ -225,6 +235,7 @@ impl Queue {
             client_id: client_id(),
             max_message_bytes: GRPC_MESSAGE_BYTES_MAX as u32,
             lease_ms: 0,
+            virtual_host: self.cluster.virtual_host.clone(),
         }
     }
 }
@@ -238,6 +249,27 @@ fn client_id() -> String {
 fn program() -> String {
     let path = std::env::current_exe().unwrap_or_default();
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+/// Returns the name of a virtual host for requests, once a node has confirmed that the host exists. Version 0.3 would
+/// serve these requests from `/`, but a cluster with a further host has no such node.
+pub(crate) async fn checked_host(cluster: &Arc<Cluster>, name: &str) -> Result<String, ClientError> {
+    if matches!(name, "" | "/") {
+        return Ok(String::new());
+    }
+    let call = |server: Server| async move {
+        // No name is this long, so the node counts no queue.
+        let name_prefix = "-".repeat(usize::from(u8::MAX) + 1);
+        let request =
+            v1::ListQueuesRequest { virtual_host: name.to_owned(), name_prefix, ..Default::default() };
+        let listed = server.queues().list_queues(request).await?;
+        if listed.get_ref().virtual_host != name {
+            let message = "this node is too old for virtual hosts: finish the upgrade of all nodes";
+            return Err(v1::ErrorDetail::new(ErrorCode::Unsupported, message).into_status());
+        }
+        Ok(listed)
+    };
+    Ok(call_queue(cluster, call).await?.virtual_host)
 }
 
 /// Makes a call to any node, and repeats it until it succeeds, fails permanently or times out. Only for calls that are

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use super::Admin;
 use crate::connections::Server;
 use crate::error::ClientError;
-use crate::queue::call_queue;
+use crate::queue::{call_queue, checked_host};
 
 /// A queue to create.
 ///
@@ -193,7 +193,8 @@ impl Admin {
     /// Returns an error if the queue exists with other settings, or if the cluster rejects the request or is
     /// unreachable.
     pub async fn create_queue(&self, queue: impl Into<CreateQueueRequest>) -> Result<bool, ClientError> {
-        let request: CreateQueueRequest = queue.into();
+        let mut request: CreateQueueRequest = queue.into();
+        request.virtual_host = self.host_for(&request.virtual_host).await?;
         Ok(call!(self, create_queue, request)?.is_new)
     }
 
@@ -205,7 +206,8 @@ impl Admin {
     /// Returns `UNKNOWN_QUEUE` if the queue does not exist, or another error if the cluster rejects the request or is
     /// unreachable.
     pub async fn alter_queue(&self, change: impl Into<AlterQueueRequest>) -> Result<(), ClientError> {
-        let request: AlterQueueRequest = change.into();
+        let mut request: AlterQueueRequest = change.into();
+        request.virtual_host = self.host_for(&request.virtual_host).await?;
         call!(self, alter_queue, request).map(drop)
     }
 
@@ -217,7 +219,8 @@ impl Admin {
     /// Returns `UNKNOWN_QUEUE` if the queue does not exist, or another error if the cluster rejects the request or is
     /// unreachable.
     pub async fn delete_queue(&self, name: &str) -> Result<(), ClientError> {
-        let request = DeleteQueueRequest { name: name.to_owned() };
+        let request =
+            DeleteQueueRequest { name: name.to_owned(), virtual_host: self.cluster.virtual_host.clone() };
         let sends = Mutex::new(0_u32);
         let call = |server: Server| {
             *sends.lock() += 1;
@@ -237,13 +240,39 @@ impl Admin {
     /// Returns an error if the cluster rejects the request or is unreachable. If only the length of a queue is unknown,
     /// the call succeeds, and the queue contains the error.
     pub async fn list_queues(&self, prefix: &str) -> Result<Vec<Queue>, ClientError> {
+        self.list_pages(ListQueuesRequest {
+            name_prefix: prefix.to_owned(),
+            virtual_host: self.cluster.virtual_host.clone(),
+            ..Default::default()
+        })
+        .await
+    }
+
+    /// Like [`Admin::list_queues`], for all virtual hosts, ordered by host and name.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Admin::list_queues`].
+    pub async fn list_queues_of_all_hosts(&self, prefix: &str) -> Result<Vec<Queue>, ClientError> {
+        self.list_pages(ListQueuesRequest {
+            name_prefix: prefix.to_owned(),
+            all_virtual_hosts: true,
+            ..Default::default()
+        })
+        .await
+    }
+
+    /// Returns the virtual host that a request names, or else that of the client.
+    async fn host_for(&self, named: &str) -> Result<String, ClientError> {
+        match named {
+            "" => Ok(self.cluster.virtual_host.clone()),
+            named => checked_host(&self.cluster, named).await,
+        }
+    }
+
+    async fn list_pages(&self, first: ListQueuesRequest) -> Result<Vec<Queue>, ClientError> {
         let (mut queues, mut page_token) = (Vec::new(), String::new());
         loop {
-            let request = ListQueuesRequest {
-                name_prefix: prefix.to_owned(),
-                page_token: page_token.clone(),
-                ..ListQueuesRequest::default()
-            };
+            let request = ListQueuesRequest { page_token: page_token.clone(), ..first.clone() };
             let page = call!(self, list_queues, request)?;
             if page.queues.is_empty() && !page.next_page_token.is_empty() {
                 return Err(self.protocol("an empty page of queues that is not the last"));
@@ -263,7 +292,15 @@ impl Admin {
     /// Returns `UNKNOWN_QUEUE` if the queue does not exist, or another error if the cluster rejects the request or is
     /// unreachable.
     pub async fn describe_queue(&self, name: &str) -> Result<DescribeQueueResponse, ClientError> {
-        call!(self, describe_queue, DescribeQueueRequest { name: name.to_owned(), include_messages: true })
+        call!(
+            self,
+            describe_queue,
+            DescribeQueueRequest {
+                name: name.to_owned(),
+                virtual_host: self.cluster.virtual_host.clone(),
+                include_messages: true
+            }
+        )
     }
 
     /// Deletes all messages that no consumer holds, and returns their number.
@@ -273,7 +310,12 @@ impl Admin {
     /// # Errors
     /// Returns the same errors as [`Admin::describe_queue`].
     pub async fn purge_queue(&self, name: &str) -> Result<u64, ClientError> {
-        Ok(call!(self, purge_queue, PurgeQueueRequest { name: name.to_owned() })?.purged)
+        Ok(call!(
+            self,
+            purge_queue,
+            PurgeQueueRequest { name: name.to_owned(), virtual_host: self.cluster.virtual_host.clone() }
+        )?
+        .purged)
     }
 
     /// Creates a policy, which contains settings for all queues with matching names, or replaces the one with the same name.
@@ -284,6 +326,7 @@ impl Admin {
     /// # Errors
     /// Returns an error if the cluster rejects the policy or is unreachable.
     pub async fn set_policy(&self, policy: QueuePolicy) -> Result<(), ClientError> {
+        let policy = QueuePolicy { virtual_host: self.host_for(&policy.virtual_host).await?, ..policy };
         call!(self, set_policy, SetPolicyRequest { policy: Some(policy) }).map(drop)
     }
 
@@ -295,7 +338,8 @@ impl Admin {
     /// Returns an error if the cluster rejects the request or is unreachable.
     pub async fn delete_policy(&self, name: &str) -> Result<bool, ClientError> {
         let sends = Mutex::new(0_u32);
-        let request = DeletePolicyRequest { name: name.to_owned() };
+        let request =
+            DeletePolicyRequest { name: name.to_owned(), virtual_host: self.cluster.virtual_host.clone() };
         let call = |server: Server| {
             *sends.lock() += 1;
             let request = request.clone();
@@ -306,12 +350,14 @@ impl Admin {
         Ok(deleted.is_deleted || *sends.lock() > 1)
     }
 
-    /// Lists all policies, ordered by name. Cancel-safe.
+    /// Lists the policies of the client's virtual host, ordered by name. Cancel-safe.
     ///
     /// # Errors
     /// Returns an error if the cluster rejects the request or is unreachable.
     pub async fn list_policies(&self) -> Result<Vec<QueuePolicy>, ClientError> {
-        Ok(call!(self, list_policies, ListPoliciesRequest {})?.policies)
+        let host = &self.cluster.virtual_host;
+        let listed = call!(self, list_policies, ListPoliciesRequest { all_virtual_hosts: !host.is_empty() })?;
+        Ok(listed.policies.into_iter().filter(|policy| policy.virtual_host == *host).collect())
     }
 
     /// Moves dead letters back to the queues that they came from. `name` is the queue that contains them. Returns how
@@ -325,7 +371,11 @@ impl Admin {
     pub async fn redrive_queue(&self, name: &str) -> Result<RedriveQueueResponse, ClientError> {
         let mut total = RedriveQueueResponse::default();
         loop {
-            let part = call!(self, redrive_queue, RedriveQueueRequest { name: name.to_owned() })?;
+            let part = call!(
+                self,
+                redrive_queue,
+                RedriveQueueRequest { name: name.to_owned(), virtual_host: self.cluster.virtual_host.clone() }
+            )?;
             total.moved += part.moved;
             total.kept = part.kept;
             total.is_done = part.is_done;

@@ -60,6 +60,7 @@ impl EventBus {
             exchange: self.name.to_string(),
             routing_key: event.to_owned(),
             messages: vec![message.into().into_proto()],
+            virtual_host: self.cluster.virtual_host.clone(),
         };
         let bytes = request.encoded_len();
         let call = |server: Server| {
@@ -135,7 +136,12 @@ impl Subscription {
             Err(error) if is_missing(&error) => {
                 let expires_ms = self.expires.map(|expires| expires.as_millis() as u64);
                 let name = self.queue.name().to_owned();
-                let request = CreateQueueRequest { name, expires_ms, ..CreateQueueRequest::default() };
+                let request = CreateQueueRequest {
+                    name,
+                    expires_ms,
+                    virtual_host: self.bus.cluster.virtual_host.clone(),
+                    ..CreateQueueRequest::default()
+                };
                 let call = |server: Server| {
                     let request = request.clone();
                     async move { server.queues().create_queue(request).await }
@@ -152,6 +158,7 @@ impl Subscription {
             queue: self.queue.name().to_owned(),
             exchange: self.bus.name.to_string(),
             routing_keys: vec![self.events.clone()],
+            virtual_host: self.bus.cluster.virtual_host.clone(),
         };
         let call = |server: Server| {
             let request = request.clone();
@@ -200,7 +207,10 @@ impl Subscription {
 
     /// Deletes the queue, because nobody else uses it.
     async fn delete(&self) -> Result<(), ClientError> {
-        let request = DeleteQueueRequest { name: self.queue.name().to_owned() };
+        let request = DeleteQueueRequest {
+            name: self.queue.name().to_owned(),
+            virtual_host: self.bus.cluster.virtual_host.clone(),
+        };
         let call = |server: Server| {
             let request = request.clone();
             async move { server.queues().delete_queue(request).await }

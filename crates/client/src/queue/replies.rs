@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_proto::HEARTBEATS_KEY;
 use highwater_proto::v1::{ReceiveRepliesRequest, ReceiveRepliesResponse};
+use highwater_proto::{HEARTBEATS_KEY, VIRTUAL_HOST_KEY};
 use highwater_types::limits::GRPC_MESSAGE_BYTES_MAX;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -98,6 +98,10 @@ impl ReplyStream {
         let mut request =
             Request::new(ReceiveRepliesRequest { max_message_bytes: GRPC_MESSAGE_BYTES_MAX as u32 });
         request.metadata_mut().insert(HEARTBEATS_KEY, MetadataValue::from_static("true"));
+        if !cluster.virtual_host.is_empty() {
+            let host = MetadataValue::from_bytes(cluster.virtual_host.as_bytes());
+            request.metadata_mut().insert_bin(VIRTUAL_HOST_KEY, host);
+        }
         let opened = client.receive_replies(request);
         let mut replies = response_within(within, server, opened).await?;
         let first = timeout(within, replies.message()).await.map_err(|_| no_answer(server, within))?;
