@@ -113,8 +113,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Transaction(commands::transaction::TransactionCommand),
     /// Create work queues, put and take messages, and show who holds them and why they failed
-    #[command(subcommand)]
-    Queue(commands::queue::QueueCommand),
+    Queue(commands::queue::QueueArgs),
     /// Move in from RabbitMQ, and manage virtual hosts with their users, permissions and policies
     #[command(subcommand)]
     Rabbitmq(commands::rabbitmq::RabbitmqCommand),

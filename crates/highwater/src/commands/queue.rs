@@ -10,6 +10,7 @@ mod put;
 mod redrive;
 mod take;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use highwater_cli::args::OutputFormat;
 use highwater_cli::error::CliError;
@@ -21,8 +22,18 @@ use serde_json::json;
 use crate::confirm::confirm;
 use crate::delete_by_name::delete_by_name;
 
+#[derive(Debug, Args)]
+#[command(arg_required_else_help = true)]
+pub(crate) struct QueueArgs {
+    /// Virtual host of the queues and policies, instead of /
+    #[arg(long, global = true, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    vhost: Option<String>,
+    #[command(subcommand)]
+    command: QueueCommand,
+}
+
 #[derive(Debug, Subcommand)]
-pub(crate) enum QueueCommand {
+enum QueueCommand {
     /// Create a queue
     Create(create::CreateArgs),
     /// Change the settings of a queue. Its messages and consumers stay
@@ -40,6 +51,9 @@ pub(crate) enum QueueCommand {
         /// List only queues whose names start with this text
         #[arg(default_value = "")]
         prefix: String,
+        /// List the queues of all virtual hosts
+        #[arg(long, conflicts_with = "vhost")]
+        all_vhosts: bool,
     },
     /// Show how old the oldest message is, who holds which message, and why messages failed
     #[command(after_help = examples!(
@@ -78,13 +92,17 @@ pub(crate) struct PurgeArgs {
     yes: bool,
 }
 
-pub(crate) async fn run(command: QueueCommand, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    match command {
+pub(crate) async fn run(args: QueueArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
+    let client = &match &args.vhost {
+        Some(host) => client.in_virtual_host(host).await?,
+        None => client.clone(),
+    };
+    match args.command {
         QueueCommand::Create(args) => create::run(args, client, format).await,
         QueueCommand::Alter(args) => alter::run(args, client, format).await,
         QueueCommand::Put(args) => put::run(args, client, format).await,
         QueueCommand::Take(args) => take::run(args, client, format).await,
-        QueueCommand::List { prefix } => list::run(&prefix, client, format).await,
+        QueueCommand::List { prefix, all_vhosts } => list::run(&prefix, all_vhosts, client, format).await,
         QueueCommand::Describe { queue } => describe::run(&queue, client, format).await,
         QueueCommand::Purge(args) => purge(args, client, format).await,
         QueueCommand::Redrive(args) => redrive::run(args, client, format).await,
@@ -93,6 +111,14 @@ pub(crate) async fn run(command: QueueCommand, client: &Client, format: OutputFo
             let delete = async |queue: &str| client.admin().delete_queue(queue).await;
             delete_by_name("queue", "queue", queues, format, delete).await
         }
+    }
+}
+
+/// Returns the start of a suggested command. Without the host, it would act on a namesake in `/`.
+fn command_in(client: &Client) -> String {
+    match client.virtual_host() {
+        Some(host) => format!("highwater queue --vhost '{}'", host.replace('\'', r"'\''")),
+        None => "highwater queue".to_owned(),
     }
 }
 

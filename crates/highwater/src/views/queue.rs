@@ -7,11 +7,14 @@ use highwater_client::v1;
 use highwater_types::TimestampMs;
 use serde::Serialize;
 
+const DEFAULT_HOST: &str = "/";
+
 /// A queue, as printed by `queue list --output json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(serde::Deserialize))]
 pub(crate) struct QueueSummaryView {
     pub(crate) queue: String,
+    pub(crate) vhost: String,
     pub(crate) topic: String,
     /// Messages that no consumer holds. Unknown values are `None`.
     pub(crate) waiting: Option<u64>,
@@ -110,6 +113,7 @@ impl QueueSummaryView {
         };
         Self {
             queue: queue.name,
+            vhost: if queue.virtual_host.is_empty() { DEFAULT_HOST.to_owned() } else { queue.virtual_host },
             topic: queue.topic,
             waiting: is_known.then_some(queue.waiting),
             held: is_known.then_some(queue.held),
@@ -233,6 +237,9 @@ impl QueueView {
         if let Some(policy) = &summary.policy {
             text += &fact("policy", policy);
         }
+        if summary.vhost != DEFAULT_HOST {
+            text += &fact("virtual host", &summary.vhost);
+        }
         if summary.topic != summary.queue {
             text += &fact("topic", &summary.topic);
         }
@@ -292,8 +299,9 @@ impl QueueView {
 }
 
 pub(crate) fn queue_table(queues: &[QueueSummaryView]) -> Table {
-    let headings = ["QUEUE", "WAITING", "HELD", "CONSUMERS", "OLDEST", "DEAD LETTERS"];
-    let mut table = Table::new(&headings).optional(&["DEAD LETTERS", "CONSUMERS"]);
+    let has_hosts = queues.iter().any(|queue| queue.vhost != DEFAULT_HOST);
+    let headings = ["QUEUE", "VHOST", "WAITING", "HELD", "CONSUMERS", "OLDEST", "DEAD LETTERS"];
+    let mut table = Table::new(&headings).optional(&["VHOST", "DEAD LETTERS", "CONSUMERS"]);
     for queue in queues {
         let number = |number: Option<u64>| number.map_or_else(|| "?".to_owned(), |number| number.to_string());
         let oldest = match (queue.waiting, queue.held) {
@@ -302,6 +310,7 @@ pub(crate) fn queue_table(queues: &[QueueSummaryView]) -> Table {
         };
         table.row(vec![
             queue.queue.clone(),
+            if has_hosts { queue.vhost.clone() } else { String::new() },
             queue.with_blocked(number(queue.waiting)),
             number(queue.held),
             number(queue.consumers.map(u64::from)),

@@ -7,6 +7,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::output::{Screen, print_json, print_text, say};
 use highwater_client::{Client, Clock as _, SystemClock};
 
+use super::command_in;
 use crate::views::QueueView;
 
 pub(super) async fn run(queue: &str, client: &Client, format: OutputFormat) -> Result<(), CliError> {
@@ -18,7 +19,7 @@ pub(super) async fn run(queue: &str, client: &Client, format: OutputFormat) -> R
     print_text(&view.render(&Screen::stdout()))?;
     let failed_in: BTreeSet<&str> = view.dead_letters.iter().map(|letter| letter.queue.as_str()).collect();
     for queue in failed_in {
-        say(&format!("`highwater queue redrive {queue}` moves failed messages back to their queues"));
+        say(&format!("`{} redrive {queue}` moves failed messages back to their queues", command_in(client)));
     }
     Ok(())
 }

@@ -6,21 +6,33 @@ use highwater_cli::output::{Screen, counted, print_json, print_text, say};
 use highwater_client::{Client, Clock as _, SystemClock};
 use highwater_types::topic_name::DELAYED_TOPIC;
 
+use super::command_in;
 use crate::views::{QueueSummaryView, queue_table};
 
-pub(super) async fn run(prefix: &str, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    let queues = client.admin().list_queues(prefix).await?;
+pub(super) async fn run(
+    prefix: &str,
+    all_vhosts: bool,
+    client: &Client,
+    format: OutputFormat,
+) -> Result<(), CliError> {
+    let queues = match all_vhosts {
+        true => client.admin().list_queues_of_all_hosts(prefix).await?,
+        false => client.admin().list_queues(prefix).await?,
+    };
     let now = SystemClock.now();
     let queues: Vec<_> = queues.into_iter().map(|queue| QueueSummaryView::new(queue, now)).collect();
     match (format, prefix) {
         (OutputFormat::Json, _) => return print_json(&queues),
         (OutputFormat::Table, "") if queues.is_empty() => {
-            say("no queues; create one with `highwater queue create NAME`");
+            say(&format!("no queues; create one with `{} create NAME`", command_in(client)));
         }
         (OutputFormat::Table, prefix) if queues.is_empty() => {
-            say(&format!("no queue's name begins with '{prefix}'; `highwater queue list` shows all"));
+            say(&format!("no queue's name begins with '{prefix}'; `{} list` shows all", command_in(client)));
         }
         (OutputFormat::Table, _) => print_text(&queue_table(&queues).render_on(&Screen::stdout()))?,
+    }
+    if queues.is_empty() && !all_vhosts {
+        say("`highwater queue list --all-vhosts` also looks in other virtual hosts");
     }
     for queue in queues {
         if let Some(error) = queue.error {
@@ -29,7 +41,8 @@ pub(super) async fn run(prefix: &str, client: &Client, format: OutputFormat) -> 
     }
     let delayed = count_delayed(client).await;
     if delayed > 0 {
-        say(&format!("not in a queue yet: {}", counted(delayed, "delayed message")));
+        let scope = if client.virtual_host().is_some() { ", in all virtual hosts" } else { "" };
+        say(&format!("not in a queue yet{scope}: {}", counted(delayed, "delayed message")));
     }
     Ok(())
 }

@@ -11,6 +11,7 @@ use highwater_client::Client;
 use highwater_client::v1::{QueueOverflow, QueuePolicy};
 use serde_json::{Value, json};
 
+use super::command_in;
 use super::limits::{Overflow, parse_size};
 
 #[derive(Debug, Subcommand)]
@@ -83,6 +84,7 @@ async fn set(args: SetArgs, client: &Client, format: OutputFormat) -> Result<(),
         max_messages: args.max_messages,
         max_bytes: args.max_bytes,
         overflow: args.overflow.map_or(QueueOverflow::Unspecified, QueueOverflow::from).into(),
+        ..QueuePolicy::default()
     };
     client.admin().set_policy(policy).await?;
     match format {
@@ -97,7 +99,7 @@ async fn list(client: &Client, format: OutputFormat) -> Result<(), CliError> {
         return print_json(&policies.iter().map(as_json).collect::<Vec<_>>());
     }
     if policies.is_empty() {
-        say("no policies; create one with `highwater queue policy set`");
+        say(&format!("no policies; create one with `{} policy set`", command_in(client)));
         return Ok(());
     }
     let mut table = Table::new(&["POLICY", "QUEUES", "PRIORITY", "SETTINGS"]);
@@ -115,7 +117,7 @@ async fn delete(policies: Vec<String>, client: &Client, format: OutputFormat) ->
             OutputFormat::Json => print_json(&json!({ "policy": name, "deleted": is_deleted }))?,
             OutputFormat::Table if is_deleted => print_text(&format!("deleted policy {}\n", escaped(&name)))?,
             OutputFormat::Table => {
-                say(&format!("there is no policy {name}; `highwater queue policy list` shows all"))
+                say(&format!("there is no policy {name}; `{} policy list` shows all", command_in(client)))
             }
         }
     }
@@ -133,6 +135,7 @@ fn settings(policy: &QueuePolicy) -> Vec<String> {
         policy.max_messages.map(|messages| format!("at most {}", counted(messages, "message"))),
         policy.max_bytes.map(|size| format!("at most {}", bytes(size))),
         overflow(policy).map(str::to_owned),
+        policy.is_rabbitmq_policy.then(|| "see `highwater rabbitmq policy list`".to_owned()),
     ]
     .into_iter()
     .flatten()
@@ -153,6 +156,7 @@ fn as_json(policy: &QueuePolicy) -> Value {
     json!({
         "policy": policy.name,
         "queues": policy.queues,
+        "is_rabbitmq_policy": policy.is_rabbitmq_policy,
         "priority": policy.priority,
         "dead_letter_queue": (!target.is_empty()).then_some(target),
         "delivery_limit": policy.delivery_limit,

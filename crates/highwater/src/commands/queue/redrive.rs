@@ -8,6 +8,8 @@ use highwater_cli::output::{counted, escaped, print_json, print_text, say};
 use highwater_client::Client;
 use serde_json::json;
 
+use super::command_in;
+
 #[derive(Debug, Args)]
 #[command(after_help = examples!(
     "highwater queue describe emails                          # shows where its failed messages are",
@@ -35,7 +37,8 @@ pub(super) async fn run(args: RedriveArgs, client: &Client, format: OutputFormat
         let described = client.admin().describe_queue(&queue).await?.queue.unwrap_or_default();
         for failed in described.dead_letter_queues {
             say(&format!(
-                "the failed messages of queue {queue} are in {failed}: `highwater queue redrive {failed}`"
+                "the failed messages of queue {queue} are in {failed}: `{} redrive {failed}`",
+                command_in(client)
             ));
         }
     }
