@@ -32,6 +32,11 @@ impl Api {
     }
 }
 
+/// Moves a session to the virtual host that a request names.
+pub(crate) async fn in_host(queues: QueueSession, host: &str) -> Result<QueueSession, Status> {
+    if host.is_empty() { Ok(queues) } else { queues.in_host(host).await.map_err(broker_error).map_err(status) }
+}
+
 #[tonic::async_trait]
 impl QueueService for Api {
     type ReceiveRepliesStream = ResponseStream<v1::ReceiveRepliesResponse>;
@@ -41,7 +46,7 @@ impl QueueService for Api {
         &self,
         request: Request<v1::CreateQueueRequest>,
     ) -> Result<Response<v1::CreateQueueResponse>, Status> {
-        let queues = self.queues(&request);
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let request = request.into_inner();
         record_topic(&request.name);
         queues.create(request).await.map(Response::new).map_err(status)
@@ -51,7 +56,7 @@ impl QueueService for Api {
         &self,
         request: Request<v1::AlterQueueRequest>,
     ) -> Result<Response<v1::AlterQueueResponse>, Status> {
-        let queues = self.queues(&request);
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let request = request.into_inner();
         record_topic(&request.name);
         queues.alter(request).await.map_err(status)?;
@@ -62,7 +67,7 @@ impl QueueService for Api {
         &self,
         request: Request<v1::DeleteQueueRequest>,
     ) -> Result<Response<v1::DeleteQueueResponse>, Status> {
-        let queues = self.queues(&request);
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let name = request.into_inner().name;
         record_topic(&name);
         let deleted = async { queues.delete(&queues.find(to::DeleteTopic, &name).await?).await };
@@ -74,15 +79,15 @@ impl QueueService for Api {
         &self,
         request: Request<v1::ListQueuesRequest>,
     ) -> Result<Response<v1::ListQueuesResponse>, Status> {
-        let queues = self.queues(&request);
-        Ok(Response::new(queues.list(request.into_inner()).await))
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
+        queues.list(request.into_inner()).await.map(Response::new).map_err(status)
     }
 
     async fn describe_queue(
         &self,
         request: Request<v1::DescribeQueueRequest>,
     ) -> Result<Response<v1::DescribeQueueResponse>, Status> {
-        let queues = self.queues(&request);
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let request = request.into_inner();
         record_topic(&request.name);
         queues.describe(request).await.map(Response::new).map_err(status)
@@ -92,7 +97,7 @@ impl QueueService for Api {
         &self,
         request: Request<v1::PutMessagesRequest>,
     ) -> Result<Response<v1::PutMessagesResponse>, Status> {
-        let queues = self.queues(&request);
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let request = request.into_inner();
         record_topic(&request.queue);
         queues.put(request).await.map_err(status)?;
@@ -124,7 +129,7 @@ impl QueueService for Api {
         &self,
         request: Request<v1::PurgeQueueRequest>,
     ) -> Result<Response<v1::PurgeQueueResponse>, Status> {
-        let queues = self.queues(&request);
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let name = request.into_inner().name;
         record_topic(&name);
         let purged = queues.purge(&name).await.map_err(broker_error).map_err(status)?;
@@ -135,7 +140,7 @@ impl QueueService for Api {
         &self,
         request: Request<v1::RedriveQueueRequest>,
     ) -> Result<Response<v1::RedriveQueueResponse>, Status> {
-        let queues = self.queues(&request);
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let client = ConnectionInfo::of(&request).and_then(|connection| connection.peer);
         let name = request.into_inner().name;
         record_topic(&name);
@@ -146,7 +151,7 @@ impl QueueService for Api {
         &self,
         request: Request<v1::PublishMessagesRequest>,
     ) -> Result<Response<v1::PublishMessagesResponse>, Status> {
-        let queues = self.queues(&request);
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let request = request.into_inner();
         record_topic(&request.exchange);
         let queues = queues.publish(request).await.map_err(status)?;
@@ -157,7 +162,7 @@ impl QueueService for Api {
         &self,
         request: Request<v1::SubscribeQueueRequest>,
     ) -> Result<Response<v1::SubscribeQueueResponse>, Status> {
-        let queues = self.queues(&request);
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let request = request.into_inner();
         record_topic(&request.queue);
         queues.subscribe(request).await.map_err(status)?;
@@ -168,12 +173,13 @@ impl QueueService for Api {
         &self,
         request: Request<v1::ReceiveRepliesRequest>,
     ) -> Result<Response<Self::ReceiveRepliesStream>, Status> {
+        let queues = in_host(self.queues(&request), &replies::host_of(request.metadata())?).await?;
         let meter = self.session(&request).meter(Transfer::Consume);
         let connection = ConnectionInfo::of(&request);
         let (responses, response) =
             ResponseSender::open(RESPONSES_WAITING_MAX, self.outbound.clone(), connection);
         let limit = MessageLimit::of(request.get_ref().max_message_bytes);
-        let mailbox = self.queues(&request).open_mailbox(0);
+        let mailbox = queues.open_mailbox(0);
         tokio::spawn(self.clone().pass_on_replies(mailbox, meter, limit, responses).in_current_span());
         Ok(Heartbeats::on_request(&request).add_to(response))
     }
@@ -182,7 +188,8 @@ impl QueueService for Api {
         &self,
         request: Request<v1::SetPolicyRequest>,
     ) -> Result<Response<v1::SetPolicyResponse>, Status> {
-        let queues = self.queues(&request);
+        let host = request.get_ref().policy.as_ref().map_or("", |policy| &policy.virtual_host);
+        let queues = in_host(self.queues(&request), host).await?;
         let request = request.into_inner();
         queues.put_policy(request).await.map_err(status)?;
         Ok(Response::new(v1::SetPolicyResponse {}))
@@ -192,7 +199,7 @@ impl QueueService for Api {
         &self,
         request: Request<v1::DeletePolicyRequest>,
     ) -> Result<Response<v1::DeletePolicyResponse>, Status> {
-        let queues = self.queues(&request);
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
         let name = request.into_inner().name;
         let is_deleted = queues.remove_policy(&name).await.map_err(status)?;
         Ok(Response::new(v1::DeletePolicyResponse { is_deleted }))
@@ -202,7 +209,7 @@ impl QueueService for Api {
         &self,
         request: Request<v1::ListPoliciesRequest>,
     ) -> Result<Response<v1::ListPoliciesResponse>, Status> {
-        let policies = self.queues(&request).policies().map_err(status)?;
+        let policies = self.queues(&request).policies(*request.get_ref()).map_err(status)?;
         Ok(Response::new(v1::ListPoliciesResponse { policies }))
     }
 
@@ -210,13 +217,15 @@ impl QueueService for Api {
         &self,
         request: Request<v1::BrowseQueueRequest>,
     ) -> Result<Response<v1::BrowseQueueResponse>, Status> {
-        self.queues(&request).browse(request.into_inner()).await.map(Response::new).map_err(status)
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
+        queues.browse(request.into_inner()).await.map(Response::new).map_err(status)
     }
 
     async fn list_bindings(
         &self,
         request: Request<v1::ListBindingsRequest>,
     ) -> Result<Response<v1::ListBindingsResponse>, Status> {
-        self.queues(&request).bindings(&request.get_ref().name).await.map(Response::new).map_err(status)
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
+        queues.bindings(&request.get_ref().name).await.map(Response::new).map_err(status)
     }
 }

@@ -10,12 +10,14 @@ use tonic::{Request, Response, Status};
 
 use crate::Api;
 use crate::call_layer::{OutboundPermits, record_topic};
+use crate::queue_service::in_host;
 
 #[tonic::async_trait]
 impl WorkService for Api {
     async fn take(&self, request: Request<v1::TakeRequest>) -> Result<Response<v1::TakeResponse>, Status> {
         record_topic(&request.get_ref().queue);
-        let (queues, connection) = (self.queues(&request), ConnectionInfo::of(&request));
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
+        let connection = ConnectionInfo::of(&request);
         let client = connection.as_ref().and_then(|connection| connection.peer);
         let taken =
             queues.take_leased(request.into_inner(), client, self.outbound.clone()).await.map_err(status)?;
@@ -31,7 +33,8 @@ impl WorkService for Api {
         request: Request<v1::ExtendRequest>,
     ) -> Result<Response<v1::ExtendResponse>, Status> {
         record_topic(&request.get_ref().queue);
-        self.queues(&request).extend_leases(request.into_inner()).await.map(Response::new).map_err(status)
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
+        queues.extend_leases(request.into_inner()).await.map(Response::new).map_err(status)
     }
 
     async fn settle(
@@ -39,6 +42,7 @@ impl WorkService for Api {
         request: Request<v1::SettleRequest>,
     ) -> Result<Response<v1::SettleResponse>, Status> {
         record_topic(&request.get_ref().queue);
-        self.queues(&request).settle_leases(request.into_inner()).await.map(Response::new).map_err(status)
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
+        queues.settle_leases(request.into_inner()).await.map(Response::new).map_err(status)
     }
 }

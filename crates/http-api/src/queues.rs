@@ -24,8 +24,9 @@ pub(crate) async fn put(
     caller: &Caller,
     request: v1::EnqueueMessagesRequest,
 ) -> Result<v1::PutMessagesResponse, Failure> {
-    let v1::EnqueueMessagesRequest { queue, messages, delay_ms } = request;
-    let request = v1::PutMessagesRequest { queue, messages: messages_from_json(messages)?, delay_ms };
+    let v1::EnqueueMessagesRequest { queue, messages, delay_ms, virtual_host } = request;
+    let request =
+        v1::PutMessagesRequest { queue, messages: messages_from_json(messages)?, delay_ms, virtual_host };
     Ok(caller.queues().put_messages(request).await?.into_inner())
 }
 
@@ -33,17 +34,22 @@ pub(crate) async fn put_one(
     caller: &Caller,
     request: v1::EnqueueMessageRequest,
 ) -> Result<v1::PutMessagesResponse, Failure> {
-    let v1::EnqueueMessageRequest { queue, delay_ms, body } = request;
+    let v1::EnqueueMessageRequest { queue, delay_ms, body, virtual_host } = request;
     let messages = vec![v1::HttpMessage { body_base64: Some(body), ..Default::default() }];
-    put(caller, v1::EnqueueMessagesRequest { queue, messages, delay_ms }).await
+    put(caller, v1::EnqueueMessagesRequest { queue, messages, delay_ms, virtual_host }).await
 }
 
 pub(crate) async fn publish(
     caller: &Caller,
     request: v1::RouteMessagesRequest,
 ) -> Result<v1::PublishMessagesResponse, Failure> {
-    let v1::RouteMessagesRequest { exchange, routing_key, messages } = request;
-    let request = v1::PublishMessagesRequest { exchange, routing_key, messages: messages_from_json(messages)? };
+    let v1::RouteMessagesRequest { exchange, routing_key, messages, virtual_host } = request;
+    let request = v1::PublishMessagesRequest {
+        exchange,
+        routing_key,
+        messages: messages_from_json(messages)?,
+        virtual_host,
+    };
     Ok(caller.queues().publish_messages(request).await?.into_inner())
 }
 
@@ -51,16 +57,18 @@ pub(crate) async fn take(
     caller: &Caller,
     request: v1::TakeMessageRequest,
 ) -> Result<v1::TakeMessageResponse, Failure> {
-    let v1::TakeMessageRequest { queue, wait_ms, hold_ms } = request;
+    let v1::TakeMessageRequest { queue, wait_ms, hold_ms, virtual_host } = request;
     let lease_ms = lease_ms(hold_ms)?;
     let wait = wait_time(wait_ms)?;
     let cluster = caller.api.gateway.cluster();
     // Like `basic.get`, this route neither waits for a single active consumer nor stops it. A lease would do both.
-    let taken = if cluster.supports_leases() && !cluster.has_single_active_consumer(&queue).await {
+    let taken = if cluster.supports_leases() && !cluster.has_single_active_consumer(&virtual_host, &queue).await
+    {
         let wait_ms = Some(wait_ms);
         let client_id = "http".to_owned();
         let request = v1::TakeRequest {
             queue,
+            virtual_host,
             max_messages: 1,
             wait_ms,
             lease_ms,
@@ -73,7 +81,7 @@ pub(crate) async fn take(
         }
         response.messages.pop()
     } else {
-        caller.api.held.take(caller, queue, wait, Duration::from_millis(lease_ms.into())).await?
+        caller.api.held.take(caller, virtual_host, queue, wait, Duration::from_millis(lease_ms.into())).await?
     };
     let message = taken.map(|taken| {
         let v1::LeasedMessage {
@@ -102,37 +110,46 @@ pub(crate) async fn take(
 }
 
 pub(crate) async fn ack(caller: &Caller, request: v1::AckMessageRequest) -> Result<v1::StoredOutcome, Failure> {
-    settle(caller, settlement(request.queue, request.receipt, v1::Outcome::Finish)).await
+    settle(caller, settlement(request.virtual_host, request.queue, request.receipt, v1::Outcome::Finish)).await
 }
 
 pub(crate) async fn requeue(
     caller: &Caller,
     request: v1::RequeueMessageRequest,
 ) -> Result<v1::StoredOutcome, Failure> {
-    let v1::RequeueMessageRequest { queue, receipt, delay_ms } = request;
-    settle(caller, v1::SettleRequest { delay_ms, ..settlement(queue, receipt, v1::Outcome::Requeue) }).await
+    let v1::RequeueMessageRequest { queue, receipt, delay_ms, virtual_host } = request;
+    settle(
+        caller,
+        v1::SettleRequest { delay_ms, ..settlement(virtual_host, queue, receipt, v1::Outcome::Requeue) },
+    )
+    .await
 }
 
 pub(crate) async fn reject(
     caller: &Caller,
     request: v1::RejectMessageRequest,
 ) -> Result<v1::StoredOutcome, Failure> {
-    let v1::RejectMessageRequest { queue, receipt, error } = request;
-    settle(caller, v1::SettleRequest { error, ..settlement(queue, receipt, v1::Outcome::Reject) }).await
+    let v1::RejectMessageRequest { queue, receipt, error, virtual_host } = request;
+    settle(caller, v1::SettleRequest { error, ..settlement(virtual_host, queue, receipt, v1::Outcome::Reject) })
+        .await
 }
 
 pub(crate) async fn extend(
     caller: &Caller,
     request: v1::ExtendMessageRequest,
 ) -> Result<v1::StoredOutcome, Failure> {
-    let v1::ExtendMessageRequest { queue, receipt, hold_ms } = request;
+    let v1::ExtendMessageRequest { queue, receipt, hold_ms, virtual_host } = request;
     if holder_of(&receipt).is_some() {
         let message = "the message has no lease, because it was taken below feature level 19 or from a queue with a \
                        single active consumer: take with a longer 'hold_ms'";
         return Err(Failure::new(ErrorCode::Unsupported, message));
     }
-    let request =
-        v1::ExtendRequest { queue: queue.clone(), receipts: vec![receipt], lease_ms: lease_ms(hold_ms)? };
+    let request = v1::ExtendRequest {
+        virtual_host,
+        queue: queue.clone(),
+        receipts: vec![receipt],
+        lease_ms: lease_ms(hold_ms)?,
+    };
     confirm(&queue, caller.work().extend(request).await.map(|response| response.into_inner().ended_receipts))
 }
 
@@ -140,15 +157,21 @@ fn lease_ms(hold_ms: u32) -> Result<u32, Failure> {
     if hold_ms == 0 { Ok(HOLD_MS_DEFAULT) } else { at_most("hold_ms", hold_ms, SHARE_LEASE_MS_MAX) }
 }
 
-fn settlement(queue: String, receipt: String, outcome: v1::Outcome) -> v1::SettleRequest {
-    v1::SettleRequest { queue, receipts: vec![receipt], outcome: outcome.into(), ..Default::default() }
+fn settlement(virtual_host: String, queue: String, receipt: String, outcome: v1::Outcome) -> v1::SettleRequest {
+    v1::SettleRequest {
+        virtual_host,
+        queue,
+        receipts: vec![receipt],
+        outcome: outcome.into(),
+        ..Default::default()
+    }
 }
 
 /// The receipt decides where the message is, because the feature level may have risen since it was taken.
 async fn settle(caller: &Caller, request: v1::SettleRequest) -> Result<v1::StoredOutcome, Failure> {
     let queue = request.queue.clone();
     if holder_of(&request.receipts[0]).is_some() {
-        let held = caller.api.held.remove(caller, &queue, &request.receipts[0])?;
+        let held = caller.api.held.remove(caller, &request.virtual_host, &queue, &request.receipts[0])?;
         return held.settle(request).await;
     }
     confirm(&queue, caller.work().settle(request).await.map(|response| response.into_inner().ended_receipts))

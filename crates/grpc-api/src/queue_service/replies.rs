@@ -2,10 +2,12 @@
 
 use highwater_gateway::convert::broker_error::{detail, shutting_down, status};
 use highwater_gateway::quotas::Meter;
-use highwater_gateway::{MessageLimit, ReplyMailbox};
-use highwater_proto::v1;
+use highwater_gateway::{BrokerError, MessageLimit, ReplyMailbox};
+use highwater_proto::{VIRTUAL_HOST_KEY, v1};
 use highwater_queues::api_messages::content;
 use prost::Message as _;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
 
 use crate::Api;
 use crate::response_stream::{ResponseSender, StreamEnd};
@@ -59,6 +61,15 @@ impl Api {
             }
         }
     }
+}
+
+/// Returns the virtual host from which a client expects its replies.
+pub(super) fn host_of(metadata: &MetadataMap) -> Result<String, Status> {
+    let Some(value) = metadata.get_bin(VIRTUAL_HOST_KEY) else { return Ok(String::new()) };
+    let name = value.to_bytes().ok().and_then(|name| String::from_utf8(name.into()).ok());
+    name.ok_or_else(|| {
+        status(BrokerError::invalid_request(format!("'{VIRTUAL_HOST_KEY}' must be a name in UTF-8")))
+    })
 }
 
 /// A real id is a short string of AMQP. A longer header with this name could break the stream by itself.

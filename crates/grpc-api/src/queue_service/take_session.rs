@@ -159,6 +159,8 @@ where
             Some(Err(broken)) => return Err(StreamEnd::Failed(broken)),
             None => return Ok(None),
         };
+        self.queues = self.queues.in_host(&start.virtual_host).await.map_err(broker_error)?;
+        self.deliverer = self.queues.deliverer();
         let queues = self.queues.named(&start.client_id, self.client);
         let queue_changes = queues.watch();
         let grant = queues.find(to::Consume, &start.queue).await.map_err(broker_error)?;

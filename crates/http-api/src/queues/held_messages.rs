@@ -39,6 +39,7 @@ struct Receipts {
 }
 
 pub(super) struct Held {
+    host: String,
     queue: String,
     user: Option<String>,
     consumer: Consumer,
@@ -63,6 +64,7 @@ impl HeldMessages {
     pub(super) async fn take(
         &self,
         caller: &Caller,
+        host: String,
         queue: String,
         wait: Duration,
         hold: Duration,
@@ -74,9 +76,11 @@ impl HeldMessages {
             ));
         }
         // This comes first even if the client would wait, so that a short wait cannot hide a message or an error.
-        let mut taken = Consumer::take(caller, &queue, IfEmpty::Return).await?;
+        let mut taken = Consumer::take(caller, &host, &queue, IfEmpty::Return).await?;
         if taken.is_none() && !wait.is_zero() {
-            taken = timeout(wait, Consumer::take(caller, &queue, IfEmpty::Wait)).await.unwrap_or(Ok(None))?;
+            taken = timeout(wait, Consumer::take(caller, &host, &queue, IfEmpty::Wait))
+                .await
+                .unwrap_or(Ok(None))?;
         }
         let Some((consumer, message)) = taken else { return Ok(None) };
         let random = caller.api.gateway.random();
@@ -95,7 +99,7 @@ impl HeldMessages {
         receipts.bytes += bytes;
         receipts.held.insert(
             receipt.clone(),
-            Held { queue, user, consumer, delivery_id: message.delivery_id, bytes, _expiry },
+            Held { host, queue, user, consumer, delivery_id: message.delivery_id, bytes, _expiry },
         );
         let v1::TakenMessage {
             body, headers, timestamp_ms, offset, returns, is_redelivered, routing_key, ..
@@ -113,7 +117,13 @@ impl HeldMessages {
     }
 
     /// Hands a message to the user who took it, for its outcome.
-    pub(super) fn remove(&self, caller: &Caller, queue: &str, receipt: &str) -> Result<Held, Failure> {
+    pub(super) fn remove(
+        &self,
+        caller: &Caller,
+        host: &str,
+        queue: &str,
+        receipt: &str,
+    ) -> Result<Held, Failure> {
         if let Some(issuer) = holder_of(receipt).filter(|issuer| *issuer != node_of(caller)) {
             let failure = Failure::invalid(format!(
                 "the message was taken from node {issuer}: send its outcome to that node"
@@ -124,6 +134,7 @@ impl HeldMessages {
         let is_own = receipts
             .held
             .get(receipt)
+            .filter(|held| held.host == host || matches!((held.host.as_str(), host), ("" | "/", "" | "/")))
             .is_some_and(|held| held.queue == queue && held.user.as_deref() == caller.rights.user());
         is_own.then(|| receipts.remove(receipt)).flatten().ok_or_else(|| not_held(queue))
     }
@@ -168,6 +179,7 @@ impl Held {
 impl Consumer {
     async fn take(
         caller: &Caller,
+        host: &str,
         queue: &str,
         if_empty: IfEmpty,
     ) -> Result<Option<(Self, v1::TakenMessage)>, Failure> {
@@ -175,6 +187,7 @@ impl Consumer {
         let events = caller.queues().take_messages(UnboundedReceiverStream::new(unsent)).await?.into_inner();
         let mut consumer = Self { requests, events };
         consumer.send(Request::Start(v1::TakeMessagesStart {
+            virtual_host: host.to_owned(),
             queue: queue.to_owned(),
             capacity: 1,
             takes_one: matches!(if_empty, IfEmpty::Return),
