@@ -163,11 +163,21 @@ pub enum Mutant {
     PointerIntoDeletedSegment,
     /// A start truncates segments before its checkpoint has replaced the pointers into them (R28).
     CutBeforeCopied,
+    /// An ordered queue delivers a message although an earlier one with its key is unfinished (K1).
+    KeyOvertaken,
+    /// A new coordinator of an ordered queue does not know who holds which message (K2).
+    AssignmentsForgotten,
+    /// In an ordered queue, a repeated outcome also ends the next delivery of its message.
+    OutcomeUnfenced,
+    /// In an ordered queue, a consumer can finish a message that another one is processing.
+    LateFinishAccepted,
+    /// Retention frees the key of a message that a consumer is processing.
+    DeletionFreesKey,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 74] = [
+    pub const ALL: [Self; 79] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::AppliedPastDurable,
@@ -242,6 +252,11 @@ impl Mutant {
         Self::StagedCutOff,
         Self::PointerIntoDeletedSegment,
         Self::CutBeforeCopied,
+        Self::KeyOvertaken,
+        Self::AssignmentsForgotten,
+        Self::OutcomeUnfenced,
+        Self::LateFinishAccepted,
+        Self::DeletionFreesKey,
     ];
 }
 
