@@ -2608,6 +2608,9 @@ pub struct JoinRequest {
     /// Whether the client sees records only after GrantLeases. Until then, nothing counts as delivered.
     #[prost(bool, tag = "10")]
     pub worker: bool,
+    /// Whether the consumer's node knows the group as that of an ordered queue. The coordinator must agree.
+    #[prost(bool, tag = "11")]
+    pub ordered: bool,
 }
 /// Requests the next records.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2689,6 +2692,9 @@ pub struct SettleRequest {
     /// Number of the last delivery that the consumer has received. 0 if it has received none. Only used with 'capacity'.
     #[prost(uint64, tag = "9")]
     pub received: u64,
+    /// In an ordered queue: the numbers of the deliveries that these outcomes end.
+    #[prost(uint64, repeated, tag = "10")]
+    pub deliveries: ::prost::alloc::vec::Vec<u64>,
 }
 /// Records to deliver again.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2834,6 +2840,9 @@ pub struct DescribeResponse {
     /// Unfinished records among the newest ones of the log.
     #[prost(message, repeated, tag = "4")]
     pub newest: ::prost::alloc::vec::Vec<RecordRange>,
+    /// The oldest record and the number of records of a key that crowds an ordered queue's window.
+    #[prost(message, optional, tag = "5")]
+    pub crowding_key: ::core::option::Option<RecordRange>,
 }
 /// A consumer of a group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

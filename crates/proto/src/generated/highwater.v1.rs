@@ -10768,6 +10768,10 @@ pub struct HttpMessage {
     /// Text that the reply repeats.
     #[prost(string, tag = "7")]
     pub correlation_id: ::prost::alloc::string::String,
+    /// A queue with order_by delivers the messages of one key one at a time, in order. Consumers get the key as the
+    /// header "x-order-key".
+    #[prost(string, tag = "8")]
+    pub key: ::prost::alloc::string::String,
 }
 /// Puts messages into a queue.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10800,6 +10804,9 @@ pub struct EnqueueMessageRequest {
     /// Virtual host. Empty means "/".
     #[prost(string, tag = "4")]
     pub virtual_host: ::prost::alloc::string::String,
+    /// Key of the message, for a queue with order_by.
+    #[prost(string, tag = "5")]
+    pub key: ::prost::alloc::string::String,
 }
 /// Publishes messages to the queues that are bound to an exchange.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11706,6 +11713,10 @@ pub struct CreateQueueRequest {
     /// Virtual host. Empty means "/".
     #[prost(string, tag = "10")]
     pub virtual_host: ::prost::alloc::string::String,
+    /// Delivers the messages of each key one at a time, in order. Says what the key is unless a message has an explicit
+    /// one: "routing-key" or "header:NAME". Empty for a queue without this order. Excludes max_priority.
+    #[prost(string, tag = "11")]
+    pub order_by: ::prost::alloc::string::String,
 }
 /// The queue exists.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11716,6 +11727,9 @@ pub struct CreateQueueResponse {
     /// Topic with the queue's messages. It has the same name as the queue if a topic can have this name.
     #[prost(string, tag = "2")]
     pub topic: ::prost::alloc::string::String,
+    /// Whether the queue is ordered by key. Versions up to 0.3 ignore order_by, and never set this.
+    #[prost(bool, tag = "3")]
+    pub is_ordered: bool,
 }
 /// New settings of a queue. Settings that the request does not contain stay as they are.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11867,6 +11881,9 @@ pub struct Queue {
     /// Virtual host. Empty means "/".
     #[prost(string, tag = "21")]
     pub virtual_host: ::prost::alloc::string::String,
+    /// What the queue is ordered by: "routing-key" or "header:NAME". Empty if it has no order per key.
+    #[prost(string, tag = "22")]
+    pub order_by: ::prost::alloc::string::String,
 }
 /// A queue to describe.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11900,6 +11917,22 @@ pub struct DescribeQueueResponse {
     /// itself if it contains dead letters.
     #[prost(message, repeated, tag = "5")]
     pub dead_letters: ::prost::alloc::vec::Vec<DeadLetter>,
+    /// Set if an ordered queue cannot look further ahead, and one key takes much of the room.
+    #[prost(message, optional, tag = "6")]
+    pub crowding_key: ::core::option::Option<CrowdingKey>,
+}
+/// A key with so many unfinished messages that later messages of other keys have to wait.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CrowdingKey {
+    /// The first 255 bytes of the key, as text. Empty if the client may not read the queue.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// Offset of the key's oldest unfinished message.
+    #[prost(int64, tag = "2")]
+    pub offset: i64,
+    /// Number of its messages among those that the queue has looked at.
+    #[prost(uint64, tag = "3")]
+    pub messages: u64,
 }
 /// A consumer of a queue.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11997,6 +12030,10 @@ pub struct NewQueueMessage {
     /// "correlation-id".
     #[prost(string, tag = "6")]
     pub correlation_id: ::prost::alloc::string::String,
+    /// A queue with order_by delivers the messages of one key one at a time, in order. Consumers get the key as the
+    /// header "x-order-key".
+    #[prost(string, tag = "7")]
+    pub key: ::prost::alloc::string::String,
 }
 /// Messages for a queue.
 #[derive(Clone, PartialEq, ::prost::Message)]
