@@ -34,7 +34,7 @@ USER 65532:65532
 ENV HIGHWATER_DATA_DIR=/var/lib/highwater
 VOLUME /var/lib/highwater
 # Ports for gRPC, for other nodes, for HTTP, and for Kafka and RabbitMQ clients, if the node serves them.
-EXPOSE 7400 7401 7402 9092 5672
+EXPOSE 7400 7401 7402 9092 5672 15672
 # A node that is recovering a long journal is alive but not ready yet, hence the start period.
 HEALTHCHECK --interval=5s --timeout=6s --start-period=60s --retries=3 CMD ["/highwater", "health"]
 ENTRYPOINT ["/highwater"]

@@ -23,6 +23,8 @@ pub const KAFKA_PORT: u16 = 9092;
 pub const KAFKA_EXTERNAL_PORT: u16 = 9094;
 /// Default port for RabbitMQ clients.
 pub const AMQP_PORT: u16 = 5672;
+/// Port on which RabbitMQ's tools expect the management API.
+pub const MANAGEMENT_PORT: u16 = 15672;
 
 /// Configuration of a node.
 #[derive(Debug, Clone)]
@@ -35,7 +37,9 @@ pub struct NodeConfig {
     pub grpc: SocketAddr,
     /// Listen address for HTTP. With port 0, the system chooses a port.
     pub http: SocketAddr,
-    /// Whether the HTTP listener also serves the API below `/v1`.
+    /// Further address of the HTTP listener, for RabbitMQ's tools. With port 0, the system chooses a port.
+    pub management: Option<SocketAddr>,
+    /// Whether the HTTP listener also serves the APIs below `/v1` and `/api`.
     pub http_api: bool,
     /// Host names by which clients may reach that API on a node without logins, apart from `localhost`.
     pub http_hosts: Vec<String>,
@@ -164,6 +168,7 @@ impl NodeConfig {
             data,
             grpc: SocketAddr::new(loopback, GRPC_PORT),
             http: SocketAddr::new(loopback, HTTP_PORT),
+            management: None,
             http_api: false,
             http_hosts: Vec::new(),
             peer: SocketAddr::new(loopback, PEER_PORT),
@@ -239,7 +244,10 @@ impl NodeConfig {
         self.grpc.set_port(0);
         self.http.set_port(0);
         self.peer.set_port(0);
-        for address in [&mut self.kafka, &mut self.kafka_external, &mut self.amqp].into_iter().flatten() {
+        for address in [&mut self.kafka, &mut self.kafka_external, &mut self.amqp, &mut self.management]
+            .into_iter()
+            .flatten()
+        {
             address.set_port(0);
         }
         self

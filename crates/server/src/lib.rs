@@ -35,8 +35,8 @@ use self::front_ends::FrontEnds;
 use self::memory_plan::MemoryPlan;
 
 pub use self::config::{
-    AMQP_PORT, FirstVoter, GRPC_PORT, HTTP_PORT, KAFKA_EXTERNAL_PORT, KAFKA_PORT, NodeConfig, PEER_PORT,
-    TlsConfig,
+    AMQP_PORT, FirstVoter, GRPC_PORT, HTTP_PORT, KAFKA_EXTERNAL_PORT, KAFKA_PORT, MANAGEMENT_PORT, NodeConfig,
+    PEER_PORT, TlsConfig,
 };
 pub use self::embedded::EmbeddedNode;
 pub use self::error::{NodeFailure, ShutdownError, StartError};

@@ -30,7 +30,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub struct Listener {
     address: SocketAddr,
     incoming: BoxStream<'static, io::Result<Box<dyn ClientStream>>>,
-    /// Listener for clients of the same protocol that are outside the cluster's network.
+    /// Second listener of the same protocol: for Kafka's clients outside the cluster's network, or for RabbitMQ's tools.
     pub(crate) external: Option<Box<Self>>,
 }
 

@@ -140,6 +140,11 @@ impl Node {
         self.addresses.http
     }
 
+    /// Returns the HTTP listener's further address for RabbitMQ's tools, if it has one.
+    pub fn management_address(&self) -> Option<SocketAddr> {
+        self.addresses.management
+    }
+
     /// Returns the listen address for connections from other nodes.
     pub fn peer_address(&self) -> SocketAddr {
         self.addresses.peer

@@ -131,9 +131,10 @@ fn announce(node: &Node, notices: Notices) -> Result<(), CliError> {
     let (grpc, peer, http) = (node.grpc_address(), node.peer_address(), node.http_address());
     let kafka = node.kafka_address().map(|address| address.to_string());
     let amqp = node.amqp_address().map(|address| address.to_string());
+    let management = node.management_address().map(|address| address.to_string());
     let version = env!("CARGO_PKG_VERSION");
     if notices == Notices::Log {
-        tracing::info!(node = id.0, %grpc, %peer, %http, kafka, amqp, %data, version, "the node is running");
+        tracing::info!(node = id.0, %grpc, %peer, %http, kafka, amqp, management, %data, version, "the node is running");
         return Ok(());
     }
     let server = if grpc.port() == GRPC_PORT && grpc.ip().is_loopback() {
@@ -143,9 +144,10 @@ fn announce(node: &Node, notices: Notices) -> Result<(), CliError> {
     };
     let kafka = kafka.map(|address| format!("\n  Kafka {address}")).unwrap_or_default();
     let amqp = amqp.map(|address| format!("\n  AMQP  {address}")).unwrap_or_default();
+    let management = management.map(|address| format!("\n  /api  {address}")).unwrap_or_default();
     print_text(&format!(
         "highwater {version} is running as node {id}\n\
-         \n  gRPC  {grpc}{kafka}{amqp}\
+         \n  gRPC  {grpc}{kafka}{amqp}{management}\
          \n  peer  {peer}\
          \n  HTTP  http://{http}/readyz\
          \n  data  {data}\n\
@@ -181,6 +183,7 @@ fn exposure_warning(config: &NodeConfig) -> Option<String> {
     let listeners = [("gRPC", config.grpc), ("peer", config.peer), ("HTTP", config.http)];
     let listeners = listeners.into_iter().chain(config.kafka.map(|address| ("Kafka", address)));
     let listeners = listeners.chain(config.amqp.map(|address| ("AMQP", address)));
+    let listeners = listeners.chain(config.management.map(|address| ("HTTP", address)));
     let exposed = listeners.filter(|(_, address)| !address.ip().is_loopback());
     let names: Vec<String> = exposed.map(|(name, address)| format!("{name} on {address}")).collect();
     (!names.is_empty()).then(|| {

@@ -116,6 +116,15 @@ pub(crate) const SETTINGS: &[Setting] = &[
         store: |config, value| config.node.amqp = Some(value.listen()),
     },
     Setting {
+        name: "listen.management",
+        kind: Kind::Listen,
+        default: Unset,
+        example: "0.0.0.0:15672",
+        documentation: "Second address for HTTP, for tools that expect RabbitMQ's management API on port 15672. \
+                        Needs http.api.",
+        store: |config, value| config.node.management = Some(value.listen()),
+    },
+    Setting {
         name: "advertise.grpc",
         kind: Kind::Endpoint,
         default: Unset,

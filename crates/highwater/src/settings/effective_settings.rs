@@ -117,6 +117,7 @@ impl EffectiveSettings {
             ("listen.kafka", node.kafka),
             ("listen.kafka_external", node.kafka_external),
             ("listen.amqp", node.amqp),
+            ("listen.management", node.management),
         ]
         .into_iter()
         .filter_map(|(name, address)| Some((find_existing(name), address?)))

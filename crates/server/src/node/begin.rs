@@ -149,8 +149,12 @@ impl StartingNode {
         }
     }
 
-    fn serve_http(&mut self, listener: Listener) -> (Arc<HttpPort>, JoinHandle<()>) {
-        let incoming = self.ports.accept("http", listener);
+    fn serve_http(&mut self, mut listener: Listener) -> (Arc<HttpPort>, JoinHandle<()>) {
+        let management = listener.external.take();
+        let mut incoming = self.ports.accept("http", listener);
+        if let Some(management) = management {
+            incoming = stream::select(incoming, self.ports.accept("http", *management)).boxed();
+        }
         let port = HttpPort::new(&self.config, self.readiness.clone());
         let task = tokio::spawn(Arc::clone(&port).serve(incoming, self.stopping.clone()));
         (port, task)

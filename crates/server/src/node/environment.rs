@@ -131,7 +131,12 @@ impl NodeEnvironment {
             None => None,
         };
         let grpc = bind("gRPC", config.grpc, Application::Grpc, plain).await?;
-        let http = bind("HTTP", config.http, Application::Http, plain_http).await?;
+        let mut http = bind("HTTP", config.http, Application::Http, plain_http).await?;
+        if let Some(address) = config.management {
+            let plain = if config.amqp_allows_plaintext_passwords { PlainClients::Allowed } else { plain_http };
+            http.external =
+                Some(Box::new(bind("the management API", address, Application::Http, plain).await?));
+        }
         let peer = bind("the peers' listener", config.peer, Application::Peer, plain).await?;
         let (dialer, dial): (Arc<dyn Dialer>, Dial) = match &tls {
             Some(tls) => {

@@ -54,6 +54,7 @@ pub(super) struct NodeStart<'a> {
 pub(super) struct Addresses {
     pub(super) grpc: SocketAddr,
     pub(super) http: SocketAddr,
+    pub(super) management: Option<SocketAddr>,
     pub(super) peer: SocketAddr,
     pub(super) kafka: Option<SocketAddr>,
     pub(super) kafka_external: Option<SocketAddr>,
@@ -66,6 +67,7 @@ impl Addresses {
         Self {
             grpc: environment.grpc.address(),
             http: environment.http.address(),
+            management: environment.http.external.as_deref().map(Listener::address),
             peer: environment.peer.address(),
             kafka: kafka.map(Listener::address),
             kafka_external: kafka.and_then(|usual| usual.external.as_deref()).map(Listener::address),

@@ -15,3 +15,4 @@ spec:
     - {name: http, port: 7402}
     - {name: kafka, port: 9092}
     - {name: amqp, port: 5672}
+    - {name: management, port: 15672}

@@ -80,6 +80,7 @@ spec:
             - {name: kafka, containerPort: 9092}
             - {name: kafka-external, containerPort: 9094}
             - {name: amqp, containerPort: 5672}
+            - {name: management, containerPort: 15672}
           lifecycle:
             preStop:
               exec:

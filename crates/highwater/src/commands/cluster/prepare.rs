@@ -22,7 +22,9 @@ use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_cli::examples;
 use highwater_cli::output::print_text;
-use highwater_server::{AMQP_PORT, Authority, GRPC_PORT, Issued, KAFKA_EXTERNAL_PORT, KAFKA_PORT};
+use highwater_server::{
+    AMQP_PORT, Authority, GRPC_PORT, Issued, KAFKA_EXTERNAL_PORT, KAFKA_PORT, MANAGEMENT_PORT,
+};
 use highwater_types::NodeId;
 
 /// Name of the administrator, who has all permissions.
@@ -307,6 +309,10 @@ impl PlannedNode {
         // As with `highwater dev`, use the default ports of Kafka and RabbitMQ unless the user has chosen the node's
         // ports.
         let (kafka, amqp) = if *port == GRPC_PORT { (KAFKA_PORT, AMQP_PORT) } else { (port + 3, port + 4) };
+        let management = match *port {
+            GRPC_PORT => format!("management = \"{listen}:{MANAGEMENT_PORT}\"\n"),
+            _ => String::new(),
+        };
         let (listen_external, advertise_external) =
             self.external.as_ref().map_or_else(Default::default, |outside| {
                 let listening = if *port == GRPC_PORT { KAFKA_EXTERNAL_PORT } else { port + 5 };
@@ -322,7 +328,7 @@ impl PlannedNode {
              [node]\nid = {id}\n\n\
              [data]\ndir = {data:?}\n\n\
              [listen]\ngrpc = \"{listen}:{port}\"\npeer = \"{listen}:{}\"\nhttp = \"{listen}:{}\"\n\
-             kafka = \"{listen}:{kafka}\"\n{listen_external}amqp = \"{listen}:{amqp}\"\n\n\
+             kafka = \"{listen}:{kafka}\"\n{listen_external}amqp = \"{listen}:{amqp}\"\n{management}\n\
              [advertise]\ngrpc = \"{host}:{port}\"\npeer = \"{host}:{}\"\nkafka = \"{host}:{kafka}\"\n{advertise_external}\n\
              [http]\napi = true\n\n\
              [cluster]\n{cluster}\n\n",

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 
 use highwater_cli::error::CliError;
 use highwater_launcher::{NodeAddresses, serve_arguments};
-use highwater_server::{AMQP_PORT, GRPC_PORT, KAFKA_PORT};
+use highwater_server::{AMQP_PORT, GRPC_PORT, KAFKA_PORT, MANAGEMENT_PORT};
 use highwater_storage::directory::DirectoryError;
 use highwater_types::{Random as _, SystemRandom};
 use serde::{Deserialize, Serialize};
@@ -255,6 +255,10 @@ impl Layout {
         arguments.extend(["--topic-auto-create".into(), "--http-api".into()]);
         if let Some(amqp) = amqp {
             arguments.extend(["--listen-amqp".into(), amqp.to_string().into()]);
+            let management = SocketAddr::from((Ipv4Addr::LOCALHOST, MANAGEMENT_PORT + u16::from(node - 1)));
+            if self.file.port == GRPC_PORT && TcpListener::bind(management).is_ok() {
+                arguments.extend(["--listen-management".into(), management.to_string().into()]);
+            }
         }
         if let Some(url) = &self.storage_url {
             arguments.extend(["--storage-url".into(), url.into()]);

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 
 use highwater_cli::error::CliError;
 use highwater_cli::output::print_text;
-use highwater_server::{AMQP_PORT, GRPC_PORT, HTTP_PORT, KAFKA_PORT, Node, NodeConfig, StartError};
+use highwater_server::{
+    AMQP_PORT, GRPC_PORT, HTTP_PORT, KAFKA_PORT, MANAGEMENT_PORT, Node, NodeConfig, StartError,
+};
 
 use super::bucket::DevBucket;
 use super::status_line::StatusLine;
@@ -32,6 +34,8 @@ pub(super) async fn run(
     config.http.set_port(ports.http.unwrap_or(HTTP_PORT));
     config.kafka = Some(SocketAddr::from((Ipv4Addr::LOCALHOST, ports.kafka.unwrap_or(KAFKA_PORT))));
     config.amqp = Some(SocketAddr::from((Ipv4Addr::LOCALHOST, ports.amqp.unwrap_or(AMQP_PORT))));
+    let has_default_ports = [ports.grpc, ports.amqp, ports.http].iter().all(Option::is_none);
+    config.management = has_default_ports.then(|| (Ipv4Addr::LOCALHOST, MANAGEMENT_PORT).into());
     config.auto_create_topics = true;
     config.http_api = true;
     config.storage_url = bucket.map(|bucket| bucket.url);
@@ -54,7 +58,14 @@ pub(super) async fn run(
                     && ports.amqp.is_none()
                     && config.amqp == Some(address) =>
             {
-                config.amqp = None;
+                // Tools would take this node's API for that of the broker on the AMQP port.
+                (config.amqp, config.management) = (None, None);
+            }
+            Err(CliError::NodeStart(error))
+                if let StartError::PortInUse { address, .. } = *error
+                    && config.management == Some(address) =>
+            {
+                config.management = None;
             }
             served => return served,
         }
@@ -86,6 +97,7 @@ fn banner(node: &Node) -> String {
         || format!("not served: port {AMQP_PORT} is in use, choose another with --amqp-port"),
         |address| address.to_string(),
     );
+    let management = node.management_address().unwrap_or(http);
     let kcat = kafka.map(kcat).unwrap_or_default();
     format!(
         "highwater {} is running; Ctrl-C stops it\n\
@@ -94,7 +106,8 @@ fn banner(node: &Node) -> String {
          \n  AMQP  {amqp}\
          \n  HTTP  http://{http}/healthz\
          \n  data  {data}\n\
-         \nOpen the console: http://{http}/\n\
+         \nOpen the console: http://{http}/\
+         \nRabbitMQ's management API: http://{management}/api\n\
          \nTry, in another terminal:\n\
          \n  highwater topic create first --partitions 4{server}\
          \n  echo 'hello, log' | highwater produce first{server}\
