@@ -3028,6 +3028,21 @@ pub struct UpdateLeasesResponse {
     #[prost(message, repeated, tag = "1")]
     pub ended: ::prost::alloc::vec::Vec<RecordLease>,
 }
+/// Asks a node for its consumers of stream queues.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CountStreamConsumersRequest {
+    /// For each stream, the id of its topic, the length of its virtual host's name in bytes, that name, and its own name,
+    /// separated by slashes.
+    #[prost(string, repeated, tag = "1")]
+    pub streams: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The consumers on one node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CountStreamConsumersResponse {
+    /// One number for each stream, in the order of the request.
+    #[prost(uint32, repeated, tag = "1")]
+    pub consumers: ::prost::alloc::vec::Vec<u32>,
+}
 /// Generated client implementations.
 pub mod share_group_service_client {
     #![allow(
@@ -3444,6 +3459,37 @@ pub mod share_group_service_client {
                 );
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
+        /// Counts the consumers of stream queues that are connected to this node. Streams have no coordinator, so every node
+        /// answers. Requires feature level 19.
+        pub async fn count_stream_consumers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CountStreamConsumersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CountStreamConsumersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.internal.v1.ShareGroupService/CountStreamConsumers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "highwater.internal.v1.ShareGroupService",
+                        "CountStreamConsumers",
+                    ),
+                );
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
     }
 }
 /// Generated server implementations.
@@ -3533,6 +3579,15 @@ pub mod share_group_service_server {
             request: tonic::Request<super::UpdateLeasesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::UpdateLeasesResponse>,
+            tonic::Status,
+        >;
+        /// Counts the consumers of stream queues that are connected to this node. Streams have no coordinator, so every node
+        /// answers. Requires feature level 19.
+        async fn count_stream_consumers(
+            &self,
+            request: tonic::Request<super::CountStreamConsumersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CountStreamConsumersResponse>,
             tonic::Status,
         >;
     }
@@ -4139,6 +4194,55 @@ pub mod share_group_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UpdateLeasesSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.internal.v1.ShareGroupService/CountStreamConsumers" => {
+                    #[allow(non_camel_case_types)]
+                    struct CountStreamConsumersSvc<T: ShareGroupService>(pub Arc<T>);
+                    impl<
+                        T: ShareGroupService,
+                    > tonic::server::UnaryService<super::CountStreamConsumersRequest>
+                    for CountStreamConsumersSvc<T> {
+                        type Response = super::CountStreamConsumersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CountStreamConsumersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShareGroupService>::count_stream_consumers(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CountStreamConsumersSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
