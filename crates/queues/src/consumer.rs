@@ -1,6 +1,7 @@
 //! A consumer of a queue: what a client's task uses to receive messages. Its [`Session`] gets them from the queue, and its
 //! settler reports their outcomes.
 
+mod feed;
 mod session;
 
 use std::convert::Infallible;
@@ -16,6 +17,7 @@ use highwater_records::Record;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
+pub(crate) use self::feed::Feed;
 use self::session::Session;
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::places::SharedPlaces;
@@ -24,6 +26,10 @@ use crate::settler::{Held, Outcomes};
 
 /// Maximum number of batches that wait for the client. No more messages are read until the client has received one.
 const BATCHES_WAITING_MAX: usize = 2;
+/// Maximum number of messages that are passed to the client's task together.
+pub(crate) const BATCH_MESSAGES_MAX: usize = 64;
+/// Size at which a batch gets no further message, in bytes. Also limits the memory that waits for a slow client.
+pub(crate) const BATCH_BYTES_MAX: usize = 64 << 10;
 
 /// Options of a consumer.
 #[derive(Debug, Clone)]
@@ -49,14 +55,14 @@ pub struct ConsumerOptions {
 pub struct Message {
     pub(crate) record: Record,
     pub(crate) delivery: ShareDelivery,
-    /// The log from which the record was read.
-    pub(crate) log: Arc<QueueLog>,
+    /// The log from which the record was read. `None` for a stream, whose messages are never needed again.
+    pub(crate) log: Option<Arc<QueueLog>>,
     pub(crate) held: Held,
 }
 
 /// Messages that are passed to the client's task together. Passing each one on its own would cost a switch between tasks
 /// and a write to the client's connection.
-type Batch = Result<Vec<Message>, BrokerError>;
+pub(crate) type Batch = Result<Vec<Message>, BrokerError>;
 
 /// A consumer of a queue. It leaves the share group once it has been dropped and holds no more messages.
 pub struct Consumer {

@@ -34,9 +34,9 @@ use crate::coordinator_calls::CoordinatorCalls;
 use crate::recent_records::RecentRecords;
 
 /// Maximum time that a leader waits for new records before it returns an empty response.
-const FETCH_WAIT: Duration = Duration::from_secs(10);
+pub(crate) const FETCH_WAIT: Duration = Duration::from_secs(10);
 /// Delay before a failed read is retried.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum size of the records in one fetch.
 const FETCH_BYTES: u32 = 256 << 10;
 /// The same while the memory for queues is used up. Each queue with a consumer then keeps one such fetch.
@@ -92,23 +92,23 @@ impl State {
 }
 
 /// Where the records come from.
-struct Source {
-    broker: Arc<Broker>,
-    forwarding: Forwarding,
-    queue: QueueTopic,
-    memory: OutboundBudget,
+pub(crate) struct Source {
+    pub(crate) broker: Arc<Broker>,
+    pub(crate) forwarding: Forwarding,
+    pub(crate) queue: QueueTopic,
+    pub(crate) memory: OutboundBudget,
     /// Whether the leader has to decode the batches; see [`decode`].
     is_decoded_by_leader: AtomicBool,
 }
 
 /// Records, and the part of the log that existed when they were read.
-struct Read {
-    records: Vec<Record>,
+pub(crate) struct Read {
+    pub(crate) records: Vec<Record>,
     log_start: Offset,
     /// Offset after the last record.
-    next: Offset,
+    pub(crate) next: Offset,
     /// Leader epoch of the log then.
-    epoch: Option<LeaderEpoch>,
+    pub(crate) epoch: Option<LeaderEpoch>,
 }
 
 impl Read {
@@ -119,12 +119,12 @@ impl Read {
 }
 
 /// A request for records.
-struct Query {
-    offset: Offset,
+pub(crate) struct Query {
+    pub(crate) offset: Offset,
     /// Maximum time to wait for the first record.
-    wait: Duration,
-    bytes_max: u32,
-    format: v1::RecordFormat,
+    pub(crate) wait: Duration,
+    pub(crate) bytes_max: u32,
+    pub(crate) format: v1::RecordFormat,
 }
 
 impl QueueLog {
@@ -147,7 +147,7 @@ impl QueueLog {
             gap: Range::default(),
         };
         let reader = Arc::new(Reader {
-            source: Source { broker, forwarding, queue, memory, is_decoded_by_leader: AtomicBool::default() },
+            source: Source::new(broker, forwarding, queue, memory),
             calls,
             state: Mutex::new(state),
             turn: tokio::sync::Mutex::default(),
@@ -328,8 +328,17 @@ fn is_deleted(error: &BrokerError) -> bool {
 }
 
 impl Source {
+    pub(crate) fn new(
+        broker: Arc<Broker>,
+        forwarding: Forwarding,
+        queue: QueueTopic,
+        memory: OutboundBudget,
+    ) -> Self {
+        Self { broker, forwarding, queue, memory, is_decoded_by_leader: AtomicBool::default() }
+    }
+
     /// Reads the records from an offset on. Waits up to `wait` while there are none. Cancel-safe.
-    async fn read(&self, offset: Offset, wait: Duration) -> Result<Read, BrokerError> {
+    pub(crate) async fn read(&self, offset: Offset, wait: Duration) -> Result<Read, BrokerError> {
         let bytes_max = if self.memory.has_room() { FETCH_BYTES } else { SCARCE_FETCH_BYTES };
         let mut query = Query { offset, wait, bytes_max, format: v1::RecordFormat::Batches };
         if !self.is_decoded_by_leader.load(Relaxed) {
@@ -345,7 +354,7 @@ impl Source {
         Read::new(records.into_iter().map(stored).collect(), &data)
     }
 
-    async fn fetch(&self, query: &Query) -> Result<v1::RecordData, BrokerError> {
+    pub(crate) async fn fetch(&self, query: &Query) -> Result<v1::RecordData, BrokerError> {
         let Self { broker, forwarding, queue, .. } = self;
         let leader = Forwarding::target(broker, Origin::Client, queue.name.as_str(), queue.partition.0);
         fetch(leader.as_ref(), broker, forwarding, queue, query).await
@@ -465,6 +474,7 @@ pub(crate) async fn append_records(
     records: Vec<v1::Record>,
     timeout: Duration,
 ) -> Result<Offset, BrokerError> {
+    topic.check_writable()?;
     let request = v1::ProduceRequest {
         topic: topic.name.to_string(),
         topic_id: topic.id.to_string(),
@@ -540,19 +550,27 @@ pub(crate) async fn end_of_epoch(
     partition: PartitionId,
     epoch: LeaderEpoch,
 ) -> Result<Offset, BrokerError> {
+    let query = write_epoch(epoch).map(v1::offset_query::Query::EndOfEpoch);
+    // Only a leader that has just been replaced does not know the epoch.
+    let replaced = || BrokerError::new(ErrorCode::LeaderNotAvailable, "the partition has a newer leader");
+    find_offset(broker, forwarding, partition, query).await?.ok_or_else(replaced)
+}
+
+/// Asks the leader of a partition for an offset. Returns `None` if no record matches.
+pub(crate) async fn find_offset(
+    broker: &Broker,
+    forwarding: &Forwarding,
+    partition: PartitionId,
+    query: Option<v1::offset_query::Query>,
+) -> Result<Option<Offset>, BrokerError> {
     let PartitionId { topic, index } = partition;
     let unknown = || BrokerError::new(ErrorCode::UnknownTopicId, format!("there is no topic with id {topic}"));
-    let query = v1::OffsetQuery {
-        partition: index.0,
-        query: write_epoch(epoch).map(v1::offset_query::Query::EndOfEpoch),
-    };
+    let query = v1::OffsetQuery { partition: index.0, query };
     let request = v1::ListOffsetsRequest {
         topic: broker.cluster().topic_name(topic).ok_or_else(unknown)?,
         topic_id: topic.to_string(),
         queries: vec![query],
     };
     let listed = list_offsets(broker, forwarding, Origin::Client, request).await?;
-    // Only a leader that has just been replaced does not know the epoch.
-    let replaced = || BrokerError::new(ErrorCode::LeaderNotAvailable, "the partition has a newer leader");
-    found(listed.results.into_iter().next())?.offset.map(Offset).ok_or_else(replaced)
+    Ok(found(listed.results.into_iter().next())?.offset.map(Offset))
 }

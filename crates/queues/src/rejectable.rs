@@ -43,7 +43,7 @@ impl Rejectable {
         // Clients can hold messages forever, so half of the budget is left for reading ahead.
         let content = match budget.held_bytes() + bytes <= budget.capacity_bytes() / 2 {
             true => Content::InMemory { record: record.clone(), _memory: budget.count(bytes) },
-            false => Content::InLog { log: Arc::clone(log), timestamp: record.timestamp },
+            false => Content::InLog { log: log.clone()?, timestamp: record.timestamp },
         };
         Some(Box::new(Self { queue: Arc::clone(queue), delivery: *delivery, content }))
     }

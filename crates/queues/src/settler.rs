@@ -137,7 +137,7 @@ impl Held {
 
     fn settle(&mut self, outcome: Outcome, confirmation: Option<Confirmation>) {
         if let Some(outcomes) = self.outcomes.take() {
-            // Sending cannot fail, because the receiver exists as long as any message is held.
+            // Sending fails only for a stream. A settler exists as long as any of its messages is held.
             let unreported = Some(self.unreported.as_ref().unwrap_or(&outcomes.unseen).token());
             let Self { offset, number, epoch, .. } = *self;
             let settled = Settled { offset, number, epoch, outcome, unreported, confirmation };

@@ -21,7 +21,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedMutexGuard, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::{Batch, ConsumerOptions, Message};
+use super::{BATCH_BYTES_MAX, BATCH_MESSAGES_MAX, Batch, ConsumerOptions, Message};
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::places::Places;
 use crate::queue_log::QueueLog;
@@ -42,10 +42,6 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
 const CANCEL_DELAY: Duration = Duration::from_millis(50);
 /// Maximum time that a message waits for a place at the client. Then it returns to the queue, for other consumers.
 const PLACE_WAIT_MAX: Duration = Duration::from_millis(100);
-/// Maximum number of messages that are passed to the client's task together.
-const BATCH_MESSAGES_MAX: usize = 64;
-/// Size at which a batch gets no further message, in bytes. Also limits the memory that waits for a slow client.
-const BATCH_BYTES_MAX: usize = 64 << 10;
 /// No message is read behind one of this size until the client takes it, so a frozen client holds only one.
 const LARGE_MESSAGE_BYTES: usize = 512 << 10;
 /// Maximum number of responses to reported outcomes that the consumer has not looked at. With a fast client, it looks at them
@@ -282,7 +278,7 @@ impl Session {
             && let Some((delivery, held)) = self.hold_next(Arc::clone(outcomes))
         {
             bytes += record.value.as_ref().map_or(0, Bytes::len);
-            batch.push(Message { record, delivery, log: Arc::clone(&self.log), held });
+            batch.push(Message { record, delivery, log: Some(Arc::clone(&self.log)), held });
             let has_room = batch.len() < messages_max && bytes < BATCH_BYTES_MAX;
             next = self.waiting.front().filter(|_| has_room).and_then(|(next, _)| self.log.find(next));
         }
