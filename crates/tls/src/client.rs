@@ -16,6 +16,7 @@ use tokio_rustls::rustls::{
 
 use crate::credentials::{Credentials, CredentialsError, certificates, load_roots, private_key, provider};
 use crate::pem_source::PemSource;
+use crate::web_trust::WebTrust;
 
 /// Opens TLS connections to servers whose certificates were issued by trusted authorities. Clones share the
 /// configuration.
@@ -51,6 +52,11 @@ impl ClientTls {
             }
         };
         Ok(Self::of(config, protocol))
+    }
+
+    /// Creates a client for a server outside the cluster, which negotiates no protocol.
+    pub fn trusting(trust: WebTrust) -> Self {
+        Self { config: Arc::new(trust.client_config()) }
     }
 
     /// Creates the client with which a node connects to other nodes.
