@@ -12506,6 +12506,46 @@ pub struct QueueBinding {
         ::prost::alloc::string::String,
     >,
 }
+/// Request for ImportMessages.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImportMessagesRequest {
+    /// Virtual host. Empty means "/".
+    #[prost(string, tag = "1")]
+    pub virtual_host: ::prost::alloc::string::String,
+    /// Name of the queue.
+    #[prost(string, tag = "2")]
+    pub queue: ::prost::alloc::string::String,
+    /// The messages, in order. Without any, the call only checks the queue and the client's rights.
+    #[prost(message, repeated, tag = "3")]
+    pub messages: ::prost::alloc::vec::Vec<ImportedMessage>,
+}
+/// A message as an AMQP broker delivers it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportedMessage {
+    /// Exchange to which it was published.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub exchange: ::prost::bytes::Bytes,
+    /// Routing key with which it was published.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub routing_key: ::prost::bytes::Bytes,
+    /// Encoded as in an AMQP content header: first the flags, then the values.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub properties: ::prost::bytes::Bytes,
+    /// Content of the message.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub body: ::prost::bytes::Bytes,
+}
+/// Response to ImportMessages.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportMessagesResponse {
+    /// Number of messages at the start of the request that are durable. The client sends the others again. 0 means that
+    /// the queue is full.
+    #[prost(uint32, tag = "1")]
+    pub stored: u32,
+    /// Id of the queue's topic. It changes if the queue is deleted and created again.
+    #[prost(string, tag = "2")]
+    pub topic_id: ::prost::alloc::string::String,
+}
 /// What happens when a queue has more messages than allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -12845,6 +12885,33 @@ pub mod queue_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("highwater.v1.QueueService", "PutMessages"));
+            crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
+        }
+        /// Stores messages from another AMQP broker as they were published there. Stores the first ones that fit into a
+        /// batch and into the queue's maximum length, and never makes the queue drop a message. Otherwise like PutMessages.
+        /// Needs an access rule for the queue's topic, because the messages can name any exchange and any user.
+        pub async fn import_messages(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportMessagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportMessagesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::unary::ErasedCodec;
+            let path = http::uri::PathAndQuery::from_static(
+                "/highwater.v1.QueueService/ImportMessages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("highwater.v1.QueueService", "ImportMessages"));
             crate::unary::decode_response(Box::pin(self.inner.unary(req.map(crate::unary::erase), path, codec)).await?)
         }
         /// A consumer of a queue.
@@ -13210,6 +13277,16 @@ pub mod queue_service_server {
             request: tonic::Request<super::PutMessagesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::PutMessagesResponse>,
+            tonic::Status,
+        >;
+        /// Stores messages from another AMQP broker as they were published there. Stores the first ones that fit into a
+        /// batch and into the queue's maximum length, and never makes the queue drop a message. Otherwise like PutMessages.
+        /// Needs an access rule for the queue's topic, because the messages can name any exchange and any user.
+        async fn import_messages(
+            &self,
+            request: tonic::Request<super::ImportMessagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportMessagesResponse>,
             tonic::Status,
         >;
         /// Server streaming response type for the TakeMessages method.
@@ -13679,6 +13756,51 @@ pub mod queue_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PutMessagesSvc(inner);
+                        let codec = crate::unary::ErasedCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(crate::unary::ErasedService::new(method), req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/highwater.v1.QueueService/ImportMessages" => {
+                    #[allow(non_camel_case_types)]
+                    struct ImportMessagesSvc<T: QueueService>(pub Arc<T>);
+                    impl<
+                        T: QueueService,
+                    > tonic::server::UnaryService<super::ImportMessagesRequest>
+                    for ImportMessagesSvc<T> {
+                        type Response = super::ImportMessagesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportMessagesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueueService>::import_messages(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportMessagesSvc(inner);
                         let codec = crate::unary::ErasedCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
