@@ -44,8 +44,8 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns whether a queue is known to have `x-single-active-consumer`.
-    pub async fn has_single_active_consumer(&self, queue: &str) -> bool {
-        let found = self.0.queues().any_queue(queue).await;
+    pub async fn has_single_active_consumer(&self, host: &str, queue: &str) -> bool {
+        let found = self.0.queues().in_host(&host.into()).any_queue(queue).await;
         found.is_ok_and(|found| found.queue.properties.options.has_single_active_consumer)
     }
 

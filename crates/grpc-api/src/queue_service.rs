@@ -13,6 +13,7 @@ use highwater_proto::v1;
 use highwater_proto::v1::queue_service_server::QueueService;
 use highwater_queues::QueueSession;
 use highwater_queues::calls::broker_error;
+use highwater_routing::HostName;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
@@ -34,7 +35,15 @@ impl Api {
 
 /// Moves a session to the virtual host that a request names.
 pub(crate) async fn in_host(queues: QueueSession, host: &str) -> Result<QueueSession, Status> {
-    if host.is_empty() { Ok(queues) } else { queues.in_host(host).await.map_err(broker_error).map_err(status) }
+    let name = HostName::from(host);
+    if name.is_default() {
+        return Ok(queues);
+    }
+    // Check this first. Otherwise, users without rights could find out which hosts exist.
+    if !queues.rights().lists_host(&name) {
+        queues.rights().require_host(&name).map_err(status)?;
+    }
+    queues.in_host(host).await.map_err(broker_error).map_err(status)
 }
 
 #[tonic::async_trait]

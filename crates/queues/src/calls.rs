@@ -29,6 +29,9 @@ pub fn broker_error(error: QueueError) -> BrokerError {
         QueueError::Routing(RoutingError::NotFound(missing)) => {
             BrokerError::new(ErrorCode::UnknownQueue, format!("there is no {missing}"))
         }
+        QueueError::Routing(RoutingError::UnknownHost { name }) => {
+            BrokerError::new(ErrorCode::UnknownQueue, format!("there is no virtual host '{name}'"))
+        }
         QueueError::Routing(RoutingError::Different { existing, property, current, requested }) => {
             let message = format!(
                 "{existing} has {property}={current}, not {requested}; request the same settings, or alter the queue"

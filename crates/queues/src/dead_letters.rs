@@ -12,6 +12,7 @@ use highwater_broker::{Broker, BrokerError};
 use highwater_consumer_groups::share::Outcome;
 use highwater_gateway::access::Rights;
 use highwater_routing::Queue;
+use prost::Message as _;
 
 use crate::carbon_copies::visible_copy_keys;
 use crate::copies::{MessageCopy, copies};
@@ -23,6 +24,8 @@ use crate::{Confirmation, Held, Published, QueueEngine, Reservation};
 
 /// Delay before a message is redelivered if its dead letter could not be stored.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// More than a batch adds to the size of its only record.
+const BATCH_OVERHEAD_BYTES: usize = 256;
 
 /// The message that a dead letter was copied from. It is removed from its queue once all copies are stored. If a copy
 /// cannot be stored, the message is redelivered.
@@ -93,10 +96,16 @@ fn dead_letters(
     if let (None, Some(headers)) = (new_key, &properties.headers) {
         routing_keys.extend(visible_copy_keys(headers));
     }
-    let found = broker.queues().route(exchange, &routing_keys, &|name| header(properties, name));
+    let queues = broker.queues();
+    let Some(host) = queues.hosts().get(&queue.host).map(|host| host.id) else { return Vec::new() };
+    let found = queues.in_host(&queue.host).route(exchange, &routing_keys, &|name| header(properties, name));
+    if !queue.host.is_default() && queues.queue_of_topic(queue.topic).is_none() {
+        // The queue may have been deleted with its host, whose name now belongs to another one.
+        return Vec::new();
+    }
     let mut routes = found.unwrap_or_default();
     routes.queues.retain(|target| !is_cycle(&message, &target.queue.name));
-    let mut letters = copies(broker, routes, exchange, &routing_keys, &message.content);
+    let mut letters = copies(broker, host, routes, exchange, &routing_keys, &message.content);
     letters
         .iter_mut()
         .for_each(|letter| write_unattended_deaths(&mut letter.record, message.unattended_deaths));
@@ -139,12 +148,13 @@ impl DeadLetters {
         confirmation: Option<Confirmation>,
     ) -> BoxFuture<'a, Result<(), BrokerError>> {
         Box::pin(async move {
-            let letters = match &queue.properties.options.dead_letter_exchange {
+            let mut letters = match &queue.properties.options.dead_letter_exchange {
                 Some(exchange) => dead_letters(&self.broker, queue, exchange, message, death),
                 None => Vec::new(),
             };
             let original = Arc::new(Original { held, confirmation, missing: AtomicUsize::new(letters.len()) });
             // If one queue refuses its copy, the original returns, and the others would get one more each time.
+            let mut doubtful = 0;
             if letters.len() > 1 && (original.held.is_some() || original.confirmation.is_some()) {
                 for MessageCopy { topic, record, .. } in &letters {
                     if let Err(error) =
@@ -154,8 +164,10 @@ impl DeadLetters {
                         return Ok(());
                     }
                 }
+                doubtful = self.put_doubtful_first(&mut letters);
             }
-            for MessageCopy { topic, record, needs_upkeep } in letters {
+            let total = letters.len();
+            for (sent, MessageCopy { topic, record, needs_upkeep }) in (1..).zip(letters) {
                 let copy = Outgoing {
                     tag: None,
                     record,
@@ -165,9 +177,26 @@ impl DeadLetters {
                     _reservation: Reservation::default(),
                 };
                 self.publishing.add(topic, copy).await?;
+                if sent <= doubtful {
+                    self.publishing.flush().await?;
+                    if original.missing.load(Ordering::Relaxed) > total - sent {
+                        break;
+                    }
+                }
             }
             Ok(())
         })
+    }
+
+    /// Moves the copies that may be too large for their queues to the front, the tightest limit first, and counts them.
+    /// Only the leader of a queue can tell for sure.
+    fn put_doubtful_first(&self, letters: &mut [MessageCopy]) -> usize {
+        let limit = |letter: &MessageCopy| self.broker.queues().message_bytes_max(letter.topic.id);
+        letters.sort_by_cached_key(limit);
+        letters
+            .iter()
+            .take_while(|letter| letter.record.encoded_len() + BATCH_OVERHEAD_BYTES > limit(letter))
+            .count()
     }
 
     /// Sends dead letters, and waits for the next event; see [`Publishing::next`]. Cancel-safe.

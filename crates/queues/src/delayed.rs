@@ -17,6 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_broker::{Broker, BrokerError, TopicRef};
 use highwater_proto::v1;
+use highwater_routing::HostId;
 use highwater_types::limits::DELAY_LEVELS;
 use highwater_types::topic_name::DELAYED_TOPIC;
 use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
@@ -51,6 +52,9 @@ pub(crate) struct Delay {
     /// queues yet.
     #[prost(uint64, tag = "5")]
     pub(crate) metadata_version: u64,
+    /// Id of the exchange's virtual host. That of `/` is 0, which is not encoded, so version 0.3 writes the same key.
+    #[prost(uint64, tag = "6")]
+    pub(crate) host: u64,
 }
 
 impl Delay {
@@ -58,12 +62,13 @@ impl Delay {
     pub(crate) fn new(
         now: TimestampMs,
         delay: Duration,
+        host: HostId,
         exchange: &str,
         routing_keys: Vec<String>,
         metadata_version: u64,
     ) -> Self {
         let exchange = exchange.to_owned();
-        Self { due_ms: end_of(now, delay), exchange, routing_keys, failures: 0, metadata_version }
+        Self { due_ms: end_of(now, delay), exchange, routing_keys, failures: 0, metadata_version, host: host.0 }
     }
 
     /// Lets the message wait again from `now` on, because it could not reach its queue.
@@ -188,7 +193,7 @@ mod tests {
 
     /// Returns the levels that a message passes through, with the time in milliseconds that it waits in each.
     fn levels(delay_ms: u64) -> Vec<(u32, i64)> {
-        let delay = Delay::new(NOW, Duration::from_millis(delay_ms), "", Vec::new(), 0);
+        let delay = Delay::new(NOW, Duration::from_millis(delay_ms), HostId::default(), "", Vec::new(), 0);
         let (mut levels, mut now) = (Vec::new(), NOW);
         while !delay.is_over(now) {
             let level = delay.level(now);
@@ -203,7 +208,7 @@ mod tests {
     #[test]
     fn messages_leave_their_level_at_once_if_its_clock_was_set_back() {
         const HOUR_MS: i64 = 60 * 60 * 1000;
-        let delay = Delay::new(NOW, Duration::from_secs(10), "", Vec::new(), 0);
+        let delay = Delay::new(NOW, Duration::from_secs(10), HostId::default(), "", Vec::new(), 0);
         let before = TimestampMs(NOW.0 - HOUR_MS);
         for level in [delay.level(NOW), 0] {
             assert_eq!(delay.leaves_at(level, NOW, before), before, "level {level}");

@@ -9,7 +9,8 @@ use highwater_amqp_wire::{Content, Properties, Table, Value, name_of_text, text_
 use highwater_gateway::convert::record_format::structured;
 use highwater_proto::v1;
 use highwater_records::Record;
-use highwater_routing::Argument;
+use highwater_routing::{Argument, Arguments, Field};
+use highwater_types::Gather as _;
 
 const EXCHANGE: &str = "amqp.exchange";
 const ROUTING_KEY: &str = "amqp.routing-key";
@@ -131,9 +132,19 @@ pub(crate) fn properties_of(record: &v1::Record) -> Properties {
     }
 }
 
-/// Returns the value of a message header.
-pub(crate) fn header(properties: &Properties, name: &str) -> Option<Argument> {
-    properties.headers.as_ref()?.get(name).as_ref().map(argument)
+/// Returns a header or a property by which an exchange routes a message.
+pub(crate) fn header(properties: &Properties, field: Field<'_>) -> Option<Argument> {
+    match field {
+        Field::Header(name) => properties.headers.as_ref()?.get(name).as_ref().map(argument),
+        Field::MessageId => properties.message_id.as_ref().map(|id| Argument::Bytes(id.0.to_vec())),
+        Field::CorrelationId => properties.correlation_id.as_ref().map(|id| Argument::Bytes(id.0.to_vec())),
+        Field::Timestamp => properties.timestamp.map(Argument::Timestamp),
+    }
+}
+
+/// Converts the arguments of a declaration or a binding.
+pub fn arguments(table: &Table) -> Arguments {
+    table.fields().map(|(name, value)| (String::from_utf8_lossy(name).into_owned(), argument(&value))).gather()
 }
 
 /// Converts a value to the form in which bindings compare it.

@@ -6,8 +6,7 @@ use std::time::Duration;
 use highwater_amqp_wire::Content;
 use highwater_broker::{BrokerError, QueueError, REPLY_ADDRESS_PREFIX, Routes};
 use highwater_gateway::quotas::Counted;
-use highwater_gateway::to;
-use highwater_routing::{Overflow, Queue, RoutingError};
+use highwater_routing::{HostId, Overflow, Queue, RoutingError};
 
 use crate::blocking::Blocking;
 use crate::copies::{MessageCopy, delayed_copies};
@@ -16,7 +15,6 @@ use crate::death_header::Death;
 use crate::expiry::needs_upkeep;
 use crate::message::{PublishedMessage, header, write_record};
 use crate::publishing::{Outgoing, Publishing};
-use crate::rights::check_routes;
 use crate::{QueueSession, QueueTopic, Reservation};
 
 /// A message, and the routes that its client may use.
@@ -30,6 +28,9 @@ pub struct Publication {
     pub(crate) routes: Routes,
     /// Time for which the exchanges in `routes.delayed` delay the message.
     delay: Duration,
+    host: HostId,
+    /// Whether the message is a direct reply to a client of the same virtual host.
+    is_reply_in_host: bool,
 }
 
 /// What happens to a message whose exchange does not exist.
@@ -74,11 +75,9 @@ impl QueueSession {
         missing: MissingExchange,
         _: Counted,
     ) -> Result<Publication, QueueError> {
-        if !exchange.is_empty() {
-            // Check this first. Otherwise, users without rights could find out which exchanges exist.
-            self.rights().require(to::DescribeTopic, &exchange)?;
-        }
-        let (queues, properties) = (self.broker.queues(), &content.properties);
+        // Check this first. Otherwise, users without rights could find out which exchanges exist.
+        self.check_publish(&exchange)?;
+        let (queues, properties) = (self.queues(), &content.properties);
         let keys = std::iter::once(&routing_key).chain(&copy_keys);
         let route = || match queues.route(&exchange, keys.clone(), &|name| header(properties, name)) {
             Err(RoutingError::NotFound(_)) if missing == MissingExchange::HasNoQueues => Ok(Routes::default()),
@@ -93,14 +92,26 @@ impl QueueSession {
             Ok(routes)
                 if routes.is_empty()
                     && !Publication::is_reply(&exchange, &routing_key)
-                    && queues.catch_up().await? =>
+                    && self.broker.queues().catch_up().await? =>
             {
                 route()?
             }
             routes => routes?,
         };
-        let delay = check_routes(self.rights(), &self.broker, &exchange, keys, properties, &routes)?;
-        Ok(Publication { exchange, routing_key, copy_keys, content, routes, delay })
+        self.check_host_exists()?;
+        let delay = self.check_routes(&exchange, keys, properties, &routes)?;
+        let is_reply_in_host =
+            Publication::is_reply(&exchange, &routing_key) && queues.owns_reply_address(&routing_key);
+        Ok(Publication {
+            host: self.host_id,
+            is_reply_in_host,
+            exchange,
+            routing_key,
+            copy_keys,
+            content,
+            routes,
+            delay,
+        })
     }
 }
 
@@ -117,15 +128,15 @@ impl Publishing {
         let copies = queues.len() + delayed.len();
         let tag = self.confirms.as_mut().map(|confirms| confirms.add(copies));
         let record = write_record(exchange, routing_key, content);
-        let is_delivered = Publication::is_reply(exchange, routing_key)
-            && self.engine.reply(routing_key, Some(record.clone())).await;
+        let is_delivered =
+            message.is_reply_in_host && self.engine.reply(routing_key, Some(record.clone())).await;
         if copies == 0 {
             return Ok((!is_delivered).then(|| message.as_published()));
         }
         if !delayed.is_empty() {
             let keys: Vec<String> = std::iter::once(routing_key).chain(copy_keys).cloned().collect();
             for MessageCopy { topic, record, needs_upkeep } in
-                delayed_copies(&self.engine.0.broker, &delayed, *delay, &keys, &record)
+                delayed_copies(&self.engine.0.broker, message.host, &delayed, *delay, &keys, &record)
             {
                 let _reservation = Reservation::default();
                 self.add(topic, Outgoing { tag, record, original: None, needs_upkeep, _reservation }).await?;

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use highwater_amqp_wire::{Properties, Value};
-use highwater_broker::{Broker, BrokerError};
+use highwater_broker::{Broker, BrokerError, QueueOnTopic};
 use highwater_proto::v1;
-use highwater_routing::{DEFAULT_EXCHANGE, DELAY_HEADER, Queue, message_delay};
+use highwater_routing::{DEFAULT_EXCHANGE, DELAY_HEADER, HostId, Queue, message_delay};
 use highwater_types::limits::{DELAY_LEVELS, DELAYED_AHEAD_BYTES_MAX};
 use highwater_types::topic_name::DELAYED_TOPIC;
 use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs};
@@ -199,8 +199,7 @@ impl Level {
         let properties = &message.content.properties;
         // Read this before the queues, because the metadata can change in between.
         let known_version = self.broker.cluster().version();
-        let header = |name: &str| header(properties, name);
-        let targets = self.broker.queues().route_after_delay(&delay.exchange, &delay.routing_keys, &header);
+        let targets = self.targets(&delay, properties).unwrap_or_default();
         let is_routed = !targets.is_empty();
         for target in targets {
             let queue = Arc::clone(&target.queue);
@@ -213,6 +212,18 @@ impl Level {
             let (level, record) = self.delay_again(record, delay, now);
             batches.entry(level).or_default().records.push(record);
         }
+    }
+
+    /// Returns the queues of a message whose delay is over, or `None` if its virtual host does not exist.
+    fn targets(&self, delay: &Delay, properties: &Properties) -> Option<Vec<QueueOnTopic>> {
+        let queues = self.broker.queues();
+        let host_name = || queues.hosts().by_id(HostId(delay.host)).map(|host| host.name.clone());
+        let targets =
+            queues
+                .in_host(&host_name()?)
+                .route_after_delay(&delay.exchange, &delay.routing_keys, &|name| header(properties, name));
+        // In the meantime, another host may have got the name.
+        host_name().map(|_| targets)
     }
 
     /// Lets a message wait again, because it could not reach its queue. Returns its next level, and its record there.
@@ -365,7 +376,8 @@ mod tests {
     fn messages_leave_by_their_times_and_the_log_starts_with_the_first_that_is_left() {
         let mut waiting = Waiting::default();
         for (offset, leaves_at) in [(5, 30), (6, 10), (7, 20), (8, 10)] {
-            let delay = Delay::new(TimestampMs(leaves_at - 1), Duration::ZERO, "", Vec::new(), 0);
+            let delay =
+                Delay::new(TimestampMs(leaves_at - 1), Duration::ZERO, HostId::default(), "", Vec::new(), 0);
             let record = v1::Record { offset: Some(offset), key: Some(delay.key()), ..v1::Record::default() };
             waiting.add(record, 0, TimestampMs(0));
         }

@@ -5,17 +5,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use highwater_broker::{Broker, BrokerError, QueueError, QueueOnTopic, REPLY_ADDRESS_PREFIX, ReplyMailbox};
+use highwater_broker::{Broker, BrokerError, QueueError, QueueOnTopic, ReplyMailbox};
 use highwater_consumer_groups::share::ShareBacklog;
 use highwater_gateway::access::Rights;
 use highwater_gateway::{Action, Session, to};
-use highwater_routing::{ConnectionId, Queue, RoutingError};
+use highwater_routing::{ConnectionId, HostId, HostName, Queue, RoutingError};
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
 use crate::consumer::{Consumer, ConsumerOptions};
-use crate::rights::topic_of_queue;
-use crate::rights::{check_found_queue, check_queue};
 use crate::{Message, QueueEngine, QueueTopic};
 
 /// Acts on queues with the rights of one client. Clones are cheap.
@@ -26,6 +24,8 @@ pub struct QueueSession {
     pub(crate) session: Session,
     /// The connection that owns the client's exclusive queues. `None` if its protocol has none.
     pub(crate) connection: Option<ConnectionId>,
+    pub(crate) host: HostName,
+    pub(crate) host_id: HostId,
 }
 
 /// A queue on which the client may perform the action `A`.
@@ -52,9 +52,16 @@ impl<A> QueueGrant<A> {
 }
 
 impl QueueEngine {
-    /// Opens the queues to the sender of a session.
+    /// Opens the queues of `/` to the sender of a session.
     pub fn session(&self, session: Session) -> QueueSession {
-        QueueSession { broker: Arc::clone(&self.0.broker), engine: self.clone(), session, connection: None }
+        QueueSession {
+            broker: Arc::clone(&self.0.broker),
+            engine: self.clone(),
+            session,
+            connection: None,
+            host: HostName::default(),
+            host_id: HostId::default(),
+        }
     }
 
     /// Like [`QueueEngine::session`], for a client that can have exclusive queues until [`QueueSession::close`].
@@ -64,11 +71,6 @@ impl QueueEngine {
 }
 
 impl QueueSession {
-    /// Returns whether the client sees this queue in a list. Logs nothing.
-    pub fn lists_queue(&self, name: &str) -> bool {
-        self.rights().lists_topic(&topic_of_queue(&self.broker, name))
-    }
-
     /// Returns the client's rights.
     pub fn rights(&self) -> &Rights {
         self.session.rights()
@@ -124,21 +126,18 @@ impl QueueSession {
         name: &str,
     ) -> Result<QueueOnTopic, QueueError> {
         let found = self.look_up(name).await?;
-        check_found_queue(self.rights(), action, &found)?;
+        self.check_host_exists()?;
+        self.check_found_queue(action, &found)?;
         Ok(found)
     }
 
     fn look_up<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<QueueOnTopic, QueueError>> {
         Box::pin(async move {
             match self.connection {
-                Some(connection) => self.broker.queues().queue(name, connection).await,
-                None => self.broker.queues().any_queue(name).await,
+                Some(connection) => self.queues().queue(name, connection).await,
+                None => self.queues().any_queue(name).await,
             }
         })
-    }
-
-    pub(crate) fn check_queue(&self, action: impl Action, name: &str) -> Result<(), BrokerError> {
-        check_queue(self.rights(), &self.broker, action, name)
     }
 
     /// Returns a channel that is notified when the settings of any queue may have changed.
@@ -217,14 +216,37 @@ impl QueueSession {
         Box::pin(async move { self.broker.queues().delete_queue(queue.queue()).await })
     }
 
+    /// Like [`QueueSession::delete`], but can refuse a queue with consumers or messages. Returns how many were waiting.
+    pub fn delete_unless<'a>(
+        &'a self,
+        queue: &'a QueueGrant<to::DeleteTopic>,
+        if_unused: bool,
+        if_empty: bool,
+    ) -> BoxFuture<'a, Result<u64, QueueError>> {
+        Box::pin(async move {
+            let backlog = match if_unused || if_empty {
+                true => self.count_with_all_consumers(queue).await?,
+                false => self.count(queue).await?,
+            };
+            let has_messages = backlog.waiting > 0 || backlog.blocked > 0;
+            let obstacle = match (if_unused && backlog.consumers > 0, if_empty && has_messages) {
+                (true, _) => "in use",
+                (_, true) => "not empty",
+                _ => return self.delete(queue).await.map(|()| backlog.waiting),
+            };
+            let reason = format!("queue '{}' in vhost '{}' {obstacle}", queue.queue().name, self.host);
+            Err(BrokerError::invalid_request(reason).into())
+        })
+    }
+
     /// Opens an address for direct replies. Replies need no right, because only those who got the request know the address.
     pub fn open_mailbox(&self, channel: u16) -> ReplyMailbox {
-        self.broker.queues().open_mailbox(self.connection_or_new(), channel)
+        self.queues().open_mailbox(self.connection_or_new(), channel)
     }
 
     /// Returns whether a client waits for direct replies at this address.
     pub async fn has_mailbox(&self, address: &str) -> bool {
-        address.starts_with(REPLY_ADDRESS_PREFIX) && self.engine.reply(address, None).await
+        self.queues().owns_reply_address(address) && self.engine.reply(address, None).await
     }
 
     /// Returns the client's connection, or a new one that owns nothing.

@@ -29,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
 
+use super::in_host;
 use super::large_messages::{LargeMessages, Measured};
 use super::leased_requests::LeasedRequests;
 use crate::response_stream::{ResponseSender, StreamEnd};
@@ -159,7 +160,7 @@ where
             Some(Err(broken)) => return Err(StreamEnd::Failed(broken)),
             None => return Ok(None),
         };
-        self.queues = self.queues.in_host(&start.virtual_host).await.map_err(broker_error)?;
+        self.queues = in_host(self.queues.clone(), &start.virtual_host).await.map_err(StreamEnd::Failed)?;
         self.deliverer = self.queues.deliverer();
         let queues = self.queues.named(&start.client_id, self.client);
         let queue_changes = queues.watch();

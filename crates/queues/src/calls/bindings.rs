@@ -15,8 +15,8 @@ impl QueueSession {
     /// Returns the bindings of a queue to the exchanges that the client may see.
     pub async fn bindings(&self, queue: &str) -> Result<v1::ListBindingsResponse, BrokerError> {
         self.find_any(to::DescribeTopic, queue).await.map_err(broker_error)?;
-        let mut all = self.broker.queues().bindings_of(queue);
-        all.retain(|binding| self.rights().lists_topic(&binding.exchange));
+        let mut all = self.queues().bindings_of(queue);
+        all.retain(|binding| self.lists_exchange(&binding.exchange));
         let bindings = all.iter().take(LISTED_MAX).map(|binding| v1::QueueBinding {
             exchange: binding.exchange.to_string(),
             routing_key: binding.routing_key.to_string(),

@@ -61,7 +61,8 @@ impl QueueSession {
         }
         let prepared = match self.find_existing(to::Produce, dead_letter_queue).await {
             Err(QueueError::Routing(RoutingError::NotFound(_))) => {
-                self.declare_queue(dead_letter_queue, durable(QueueOptions::default()), None).await.map(drop)
+                self.check_queue(to::CreateTopic, dead_letter_queue)?;
+                self.declare_checked(dead_letter_queue, durable(QueueOptions::default())).await.map(drop)
             }
             found => found.map(drop),
         };

@@ -11,6 +11,7 @@ use highwater_gateway::convert::broker_error::detail;
 use highwater_gateway::convert::bytes_or;
 use highwater_gateway::to;
 use highwater_proto::v1;
+use highwater_routing::HostName;
 use highwater_types::limits::QUEUES_PER_PAGE_MAX;
 use highwater_types::{ErrorCode, NamePart, Offset};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -31,29 +32,59 @@ const READS_MAX: usize = 8;
 
 impl QueueSession {
     /// Returns a page of the queues that the client may see.
-    pub fn list(&self, request: v1::ListQueuesRequest) -> BoxFuture<'_, v1::ListQueuesResponse> {
+    pub fn list(
+        &self,
+        request: v1::ListQueuesRequest,
+    ) -> BoxFuture<'_, Result<v1::ListQueuesResponse, BrokerError>> {
         Box::pin(async move {
             let limit = bytes_or(request.page_size, QUEUES_PER_PAGE_MAX).min(QUEUES_PER_PAGE_MAX);
             let part = NamePart::new(&request.name_contains);
-            let is_listed = |found: &QueueOnTopic| {
-                let name = &*found.queue.name;
-                name.starts_with(&request.name_prefix)
-                    && part.is_in(name)
-                    && name > request.page_token.as_str()
-                    && self.rights().lists_topic(found.topic_name.as_str())
-            };
-            let queues = self.broker.queues().queues().into_iter().filter(is_listed);
-            let mut queues: Vec<QueueOnTopic> = queues.take(limit + 1).collect();
-            let has_more = queues.len() > limit;
-            queues.truncate(limit);
-            let last = queues.last().filter(|_| has_more);
-            let next_page_token = last.map(|last| last.queue.name.to_string()).unwrap_or_default();
-            let queues = join_all(queues.iter().map(|queue| self.summarize(queue))).await;
-            v1::ListQueuesResponse {
-                queues: queues.into_iter().map(|(queue, _)| queue).collect(),
-                next_page_token,
+            let (last_host, last_name) = self.page_start(&request)?;
+            let hosts = self.in_listed_hosts(request.all_virtual_hosts);
+            let mut page: Vec<(&Self, QueueOnTopic)> = Vec::new();
+            for host in hosts.iter().filter(|host| last_host.as_ref() <= Some(host.host())) {
+                let is_listed = |found: &QueueOnTopic| {
+                    let name = &*found.queue.name;
+                    name.starts_with(&request.name_prefix)
+                        && part.is_in(name)
+                        && (Some(host.host()), name) > (last_host.as_ref(), last_name)
+                        && host.may_queue(to::DescribeTopic, found)
+                };
+                let listed = host.queues().queues().into_iter().filter(is_listed).take(limit + 1 - page.len());
+                page.extend(listed.map(|found| (host, found)));
             }
+            let has_more = page.len() > limit;
+            page.truncate(limit);
+            let next_page_token = match page.last().filter(|_| has_more).map(|(_, last)| &last.queue) {
+                Some(last) if request.all_virtual_hosts => {
+                    format!("{}:{}{}", last.host.as_str().len(), last.host, last.name)
+                }
+                Some(last) => last.name.to_string(),
+                None => String::new(),
+            };
+            let queues = join_all(page.iter().map(|(host, queue)| host.summarize(queue))).await;
+            let queues = queues.into_iter().map(|(queue, _)| queue).collect();
+            Ok(v1::ListQueuesResponse { queues, next_page_token, virtual_host: request.virtual_host })
         })
+    }
+
+    /// Returns the host and the name of the last queue on the previous page. Across hosts, a token is `4:shopjobs`.
+    fn page_start<'a>(
+        &self,
+        request: &'a v1::ListQueuesRequest,
+    ) -> Result<(Option<HostName>, &'a str), BrokerError> {
+        match (request.all_virtual_hosts, request.page_token.as_str()) {
+            (false, name) => Ok((Some(self.host().clone()), name)),
+            _ if !request.virtual_host.is_empty() => {
+                Err(BrokerError::invalid_request("set either 'virtual_host' or 'all_virtual_hosts'"))
+            }
+            (true, "") => Ok((None, "")),
+            (true, token) => token
+                .split_once(':')
+                .and_then(|(length, names)| names.split_at_checked(length.parse().ok()?))
+                .map(|(host, name)| (Some(host.into()), name))
+                .ok_or_else(|| BrokerError::invalid_request("'page_token' must come from the previous page")),
+        }
     }
 
     /// Describes a queue and, on request, its consumers and failed messages.
@@ -101,9 +132,10 @@ impl QueueSession {
         let properties = &found.queue.properties;
         let options = &properties.options;
         // A hidden exchange loses only its name, because an absent one means that dead letters are deleted.
-        let shown = |name: &str| if self.rights().lists_topic(name) { name.to_owned() } else { String::new() };
+        let shown = |name: &str| if self.lists_exchange(name) { name.to_owned() } else { String::new() };
         let mut queue = v1::Queue {
             name: found.queue.name.to_string(),
+            virtual_host: self.host_in_response(),
             topic: found.topic_name.to_string(),
             dead_letter_queues: self
                 .dead_letter_queues(found)
@@ -115,7 +147,7 @@ impl QueueSession {
             ..v1::Queue::default()
         };
         settings::describe(options, &mut queue);
-        queue.policy = properties.policy.as_ref().map(|policy| policy.name.to_string()).unwrap_or_default();
+        queue.policy = found.queue.policy().map(|policy| policy.name.to_string()).unwrap_or_default();
         match inspected {
             Ok(inspected) => {
                 let backlog = inspected.backlog;
@@ -153,10 +185,9 @@ impl QueueSession {
     fn dead_letter_queues(&self, found: &QueueOnTopic) -> Vec<QueueOnTopic> {
         let options = &found.queue.properties.options;
         let routing_key = options.dead_letter_routing_key.as_ref().unwrap_or(&found.queue.name);
-        let route =
-            |exchange| Some(self.broker.queues().route(exchange, [routing_key], &|_| None).ok()?.queues);
+        let route = |exchange| Some(self.queues().route(exchange, [routing_key], &|_| None).ok()?.queues);
         let targets = options.dead_letter_exchange.as_deref().and_then(route).into_iter().flatten();
-        targets.filter(|target| self.rights().lists_topic(target.topic_name.as_str())).collect()
+        targets.filter(|target| self.may_queue(to::DescribeTopic, target)).collect()
     }
 
     /// Returns the newest dead letters of a queue: those in its dead-letter queues, and those in the queue itself.
@@ -168,7 +199,7 @@ impl QueueSession {
     ) -> Result<Vec<v1::DeadLetter>, BrokerError> {
         let mut letters = self.dead_letters_in(found, &described.newest).await?;
         // A client that may read the messages finds their origin in their headers anyway.
-        if !self.rights().may(to::Consume, found.topic_name.as_str()) {
+        if !self.may_queue(to::Consume, found) {
             letters.retain(|letter| self.lists_queue(&letter.from_queue));
         }
         for target in self.dead_letter_queues(found) {

@@ -17,6 +17,10 @@ impl QueueSession {
             self.rights().require(to::AlterCluster, &format!("set policy {name}"))?;
             let missing = || BrokerError::invalid_request("the request contains no policy");
             let policy = request.policy.ok_or_else(missing)?;
+            if policy.is_rabbitmq_policy {
+                let message = "this call would drop a part of the policy; use `highwater rabbitmq policy set`";
+                return Err(BrokerError::invalid_request(message));
+            }
             let settings = PolicySettings {
                 message_ttl_ms: policy.message_ttl_ms,
                 messages_max: policy.max_messages,
@@ -35,8 +39,8 @@ impl QueueSession {
             }
             self.prepare_dead_letter_queue("", &policy.dead_letter_queue).await?;
             let (name, queues) = (policy.name.into(), policy.queues.into());
-            let policy = Policy { name, queues, priority: policy.priority, settings };
-            self.broker.queues().set_policy(policy).await.map_err(broker_error)
+            let policy = Policy { name, queues, priority: policy.priority, settings, rule: None };
+            self.queues().set_policy(policy).await.map_err(broker_error)
         })
     }
 
@@ -46,24 +50,32 @@ impl QueueSession {
             self.rights().require(to::AlterCluster, &format!("delete policy {name}"))?;
             // This node may not know the latest policies yet.
             self.broker.cluster().refresh().await?;
-            let exists = self.broker.queues().policies().iter().any(|policy| *policy.name == *name);
-            self.broker.queues().delete_policy(name).await.map_err(broker_error)?;
+            let exists = self.queues().policies().iter().any(|policy| *policy.name == *name);
+            self.queues().delete_policy(name).await.map_err(broker_error)?;
             Ok(exists)
         })
     }
 
     /// Returns all policies.
-    pub fn policies(&self) -> Result<Vec<v1::QueuePolicy>, BrokerError> {
+    pub fn policies(&self, request: v1::ListPoliciesRequest) -> Result<Vec<v1::QueuePolicy>, BrokerError> {
         self.rights().require(to::DescribeCluster, "ListPolicies")?;
-        Ok(self.broker.queues().policies().iter().map(|policy| describe(policy)).collect())
+        let mut policies = Vec::new();
+        for host in self.in_listed_hosts(request.all_virtual_hosts) {
+            policies.extend(
+                host.queues().policies().iter().map(|policy| describe(policy, host.host_in_response())),
+            );
+        }
+        Ok(policies)
     }
 }
 
-fn describe(policy: &Policy) -> v1::QueuePolicy {
+fn describe(policy: &Policy, virtual_host: String) -> v1::QueuePolicy {
     let settings = &policy.settings;
     let to_queue = settings.dead_letter_exchange.as_deref() == Some(DEFAULT_EXCHANGE);
     let target = settings.dead_letter_routing_key.as_deref().filter(|_| to_queue);
     v1::QueuePolicy {
+        virtual_host,
+        is_rabbitmq_policy: policy.rule.is_some(),
         name: policy.name.to_string(),
         queues: policy.queues.to_string(),
         priority: policy.priority,

@@ -32,9 +32,9 @@ impl QueueSession {
     /// Publishes messages to an exchange. Returns the number of queues that got any of them.
     pub fn publish(&self, request: v1::PublishMessagesRequest) -> BoxFuture<'_, Result<u32, BrokerError>> {
         Box::pin(async move {
-            self.rights().require(to::DescribeTopic, &request.exchange)?;
+            self.check_publish(&request.exchange)?;
             let counted = self.session.count_or_reject(prost::Message::encoded_len(&request))?;
-            let v1::PublishMessagesRequest { exchange, routing_key, messages } = request;
+            let v1::PublishMessagesRequest { exchange, routing_key, messages, .. } = request;
             if exchange == DEFAULT_EXCHANGE {
                 return Err(BrokerError::invalid_request(
                     "the request names no exchange; to reach a queue, use PutMessages",
@@ -76,7 +76,7 @@ impl QueueSession {
             let place = place.ok_or_else(|| full_queue(&target.queue.name))?;
             batches.entry(topic).or_default().places.push(place);
         }
-        for copy in copies(&self.broker, routes, &exchange, &[routing_key], &content) {
+        for copy in copies(&self.broker, self.host_id, routes, &exchange, &[routing_key], &content) {
             let MessageCopy { topic, record, needs_upkeep } = copy;
             let batch = batches.entry(topic).or_default();
             batch.records.push(record);
@@ -105,9 +105,9 @@ impl QueueSession {
     /// Subscribes a queue to messages of an exchange. Creates the exchange if it does not exist.
     pub fn subscribe(&self, request: v1::SubscribeQueueRequest) -> BoxFuture<'_, Result<(), BrokerError>> {
         Box::pin(async move {
-            let v1::SubscribeQueueRequest { queue, exchange, routing_keys } = request;
-            let queues = self.broker.queues();
-            self.rights().require(to::Consume, &exchange)?;
+            let v1::SubscribeQueueRequest { queue, exchange, routing_keys, .. } = request;
+            let queues = self.queues();
+            self.check_exchange(to::Consume, &exchange)?;
             let found = self.find(to::Produce, &queue).await.map_err(broker_error)?;
             match queues.exchange(&exchange).await.map_err(broker_error) {
                 Err(missing) if missing.code == ErrorCode::UnknownQueue => {

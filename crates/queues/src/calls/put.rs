@@ -75,7 +75,7 @@ impl QueueSession {
         self.broker.queues().ensure_delayed_topic().await?;
         let (now, delay) = (self.broker.clock().now(), Duration::from_millis(request.delay_ms));
         let (routing_keys, version) = (vec![queue.queue.name.to_string()], self.broker.cluster().version());
-        let delay = Delay::new(now, delay, DEFAULT_EXCHANGE, routing_keys, version);
+        let delay = Delay::new(now, delay, self.host_id, DEFAULT_EXCHANGE, routing_keys, version);
         let (level, key) = (QueueTopic::of_level(&self.broker, delay.level(now)), delay.key());
         let record = |message| {
             let record = new_record(&request.queue, message)?;
@@ -95,7 +95,9 @@ impl QueueSession {
         }
         for message in request.messages {
             let record = new_record(&request.queue, message)?;
-            if !self.engine.reply(&request.queue, Some(record)).await {
+            if !self.queues().owns_reply_address(&request.queue)
+                || !self.engine.reply(&request.queue, Some(record)).await
+            {
                 let message = "the client that waited for this reply is gone, or does not receive its replies";
                 return Err(BrokerError::new(ErrorCode::UnknownQueue, message));
             }
