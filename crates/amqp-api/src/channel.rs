@@ -203,6 +203,7 @@ impl Channel {
     async fn handle(&mut self, command: Command, counted: Option<Counted>) -> Result<bool, Exception> {
         // The login may have ended, for example because the user has a new password.
         self.context.queues.rights().check_login()?;
+        self.context.queues.check_host_exists()?;
         match command.method {
             Method::BasicPublish(publish) => {
                 let (content, counted) =

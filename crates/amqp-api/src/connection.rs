@@ -34,6 +34,7 @@ use crate::channel::{Channel, ChannelContext};
 use crate::exception::Exception;
 use crate::frame_reader::{FrameReader, ReceiveError};
 use crate::handshake::{Agreement, HandshakeError, shake_hands, update_secret};
+use crate::occupancy::Seat;
 use crate::outbox::Outbox;
 use crate::{Services, out_of_touch};
 
@@ -140,7 +141,7 @@ async fn open_and_run<R: AsyncRead + Unpin>(
     }
     let (exceptions, thrown) = mpsc::channel(1);
     let client = services.gateway.session(agreement.rights.clone(), Origin::Client);
-    let (meter, queues) = (client.meter(Transfer::Produce), services.engine.connect(client));
+    let (meter, queues) = (client.meter(Transfer::Produce), agreement.queues.clone());
     let mut session = Session {
         frames,
         outbox: outbox.clone(),
@@ -181,6 +182,7 @@ struct OpenChannel {
     /// Closed once the channel's task has closed the channel. Further commands are then ignored until the client
     /// confirms the close.
     commands: mpsc::Sender<ReceivedCommand>,
+    _seat: Seat,
 }
 
 impl<R: AsyncRead + Unpin> Session<R> {
@@ -193,9 +195,11 @@ impl<R: AsyncRead + Unpin> Session<R> {
         stopping: CancellationToken,
     ) -> Result<(), ConnectionError> {
         let (mut out_of_touch, mut is_sent_away) = (self.services.out_of_touch.clone(), false);
+        let queues = self.queues.clone();
         let mut ended = tokio::select! {
             ended = self.receive() => ended,
             Some(exception) = thrown.recv() => Err(exception.into()),
+            () = queues.host_deleted() => Err(Exception::host_deleted(queues.host()).into()),
             Ok(Err(error)) = written => Err(ConnectionError::Write(error)),
             () = stopping.cancelled() => {
                 Err(Exception::new(ReplyCode::ConnectionForced, "the node is shutting down").into())
@@ -207,6 +211,7 @@ impl<R: AsyncRead + Unpin> Session<R> {
         };
         // End the channels' tasks. They still publish the messages already received.
         self.channels.clear();
+        self.agreement.seats.clear();
         self.tasks.close();
         if is_sent_away && let Err(ConnectionError::Exception(exception)) = &ended {
             // The steps below wait for the cluster, and the client must not.
@@ -347,6 +352,8 @@ impl<R: AsyncRead + Unpin> Session<R> {
             let reason = format!("channel {} is not open", number.0);
             return Err(Exception::new(ReplyCode::ChannelError, reason).caused_by(method.id()).into());
         }
+        let admitted = self.services.occupancy.admit_channel(self.queues.rights());
+        let _seat = admitted.map_err(|exception| exception.caused_by(method.id()))?;
         let (commands, received) = mpsc::channel(COMMANDS_WAITING_MAX);
         let context = ChannelContext {
             services: Arc::clone(&self.services),
@@ -361,7 +368,7 @@ impl<R: AsyncRead + Unpin> Session<R> {
         self.tasks.spawn(Channel::new(context).run(received));
         self.outbox.method(number, ChannelOpenOk::default());
         let assembler = CommandAssembler::new(AMQP_MESSAGE_BYTES_MAX);
-        self.channels.insert(number, OpenChannel { assembler, commands });
+        self.channels.insert(number, OpenChannel { assembler, commands, _seat });
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use highwater_amqp_wire::{DecodeError, MethodId, ReplyCode};
 use highwater_gateway::{BrokerError, QueueError};
-use highwater_routing::{RoutingError, RoutingErrorKind};
+use highwater_routing::{HostName, RoutingError, RoutingErrorKind};
 use highwater_types::ErrorCode;
 
 /// Why a channel or a connection is closed.
@@ -25,6 +25,10 @@ impl Exception {
         Self::new(ReplyCode::NotImplemented, format!("{feature} is not supported"))
     }
 
+    pub(crate) fn host_deleted(host: &HostName) -> Self {
+        Self::new(ReplyCode::ConnectionForced, format!("vhost '{host}' is deleted"))
+    }
+
     /// Sets the method that caused the error, unless it is already set.
     pub(crate) fn caused_by(self, method: MethodId) -> Self {
         Self { method: self.method.or(Some(method)), ..self }
@@ -44,6 +48,9 @@ impl From<DecodeError> for Exception {
 
 impl From<RoutingError> for Exception {
     fn from(error: RoutingError) -> Self {
+        if let RoutingError::UnknownHost { name } = &error {
+            return Self::host_deleted(name);
+        }
         let code = match error.kind() {
             RoutingErrorKind::NotFound => ReplyCode::NotFound,
             RoutingErrorKind::ResourceLocked => ReplyCode::ResourceLocked,

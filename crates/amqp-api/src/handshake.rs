@@ -17,15 +17,18 @@ use highwater_amqp_wire::methods::{
 use highwater_amqp_wire::{
     ChannelNumber, CommandAssembler, FrameKind, FrameLimits, Method, ReplyCode, Table, Value,
 };
-use highwater_gateway::BrokerError;
 use highwater_gateway::access::{Access, Login, Principal, Rights};
+use highwater_gateway::forward::Origin;
+use highwater_gateway::{BrokerError, QueueError};
 use highwater_listener::connection::ConnectionInfo;
+use highwater_queues::QueueSession;
 use highwater_types::ErrorCode;
 use tokio::io::AsyncRead;
 
 use crate::Services;
 use crate::exception::Exception;
 use crate::frame_reader::{FrameReader, ReceiveError};
+use crate::occupancy::Seat;
 use crate::outbox::Outbox;
 
 /// Product and version reported to clients. Some clients depend on them: kombu sets the prefetch limit of a
@@ -48,8 +51,6 @@ const PLAIN: &str = "PLAIN";
 const AMQPLAIN: &str = "AMQPLAIN";
 const EXTERNAL: &str = "EXTERNAL";
 const ANONYMOUS: &str = "ANONYMOUS";
-/// The only virtual host.
-const VIRTUAL_HOST: &str = "/";
 const CHANNEL_MAX: u16 = 2047;
 const FRAME_BYTES_MAX: u32 = 128 << 10;
 /// Smallest frame size limit that a client can negotiate, in bytes.
@@ -68,6 +69,9 @@ pub(crate) enum HandshakeError {
 /// Result of a handshake.
 pub(crate) struct Agreement {
     pub(crate) rights: Rights,
+    /// The client's session in its virtual host.
+    pub(crate) queues: QueueSession,
+    pub(crate) seats: Vec<Seat>,
     /// Name of a user who has logged in with a password or token.
     pub(crate) password_user: Option<Arc<str>>,
     /// Heartbeat interval. `None` if the client has disabled heartbeats.
@@ -102,7 +106,8 @@ pub(crate) async fn shake_hands<R: AsyncRead + Unpin>(
     outbox.set_frame_bytes_max(limits.frame_bytes_max);
     frames.set_limits(limits);
     let Method::ConnectionOpen(open) = next_method(frames).await? else { return Err(out_of_order()) };
-    check_virtual_host(&open)?;
+    let queues = open_host(&open, services, &rights).await?;
+    let seats = services.occupancy.admit_connection(&queues)?;
     info.logins.set_known();
     info.logins.set_user(rights.user());
     if let Some(Value::LongString(name)) =
@@ -118,7 +123,7 @@ pub(crate) async fn shake_hands<R: AsyncRead + Unpin>(
         }
         _ => false,
     };
-    Ok(Agreement { rights, password_user, heartbeat, knows_blocking })
+    Ok(Agreement { rights, queues, seats, password_user, heartbeat, knows_blocking })
 }
 
 async fn next_method<R: AsyncRead + Unpin>(frames: &mut FrameReader<R>) -> Result<Method, HandshakeError> {
@@ -269,12 +274,25 @@ fn agree(tuned: &ConnectionTuneOk) -> Result<FrameLimits, Exception> {
     Ok(FrameLimits { frame_bytes_max, channel_max })
 }
 
-fn check_virtual_host(open: &ConnectionOpen) -> Result<(), Exception> {
-    match open.virtual_host.as_str() {
-        VIRTUAL_HOST => Ok(()),
-        other => {
-            let reason = format!("vhost {other} not found: the only virtual host is '{VIRTUAL_HOST}'");
-            Err(Exception::new(ReplyCode::NotAllowed, reason))
-        }
+async fn open_host(
+    open: &ConnectionOpen,
+    services: &Services,
+    rights: &Rights,
+) -> Result<QueueSession, Exception> {
+    let name = open.virtual_host.as_str();
+    let missing = || Exception::new(ReplyCode::NotAllowed, format!("vhost {name} not found"));
+    // Unlike in the gRPC API, an empty name does not mean `/`.
+    if name.is_empty() {
+        return Err(missing());
     }
+    // Check this first. Otherwise, users without rights could find out which hosts exist.
+    rights
+        .require_host(&name.into())
+        .map_err(|error| Exception::new(ReplyCode::NotAllowed, error.to_string()))?;
+    let queues = services.engine.connect(services.gateway.session(rights.clone(), Origin::Client));
+    queues.in_host(name).await.map_err(|error| match error {
+        QueueError::Routing(_) => missing(),
+        // The node cannot tell whether the host exists. After this code, clients try again.
+        QueueError::Broker(error) => Exception::new(ReplyCode::ConnectionForced, error.to_string()),
+    })
 }

@@ -13,6 +13,7 @@ mod connection;
 mod exception;
 mod frame_reader;
 mod handshake;
+mod occupancy;
 mod out_of_touch;
 mod outbox;
 
@@ -26,6 +27,8 @@ use highwater_queues::QueueEngine;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::occupancy::Occupancy;
+
 /// Resources shared by all connections.
 pub(crate) struct Services {
     pub(crate) gateway: Gateway,
@@ -34,6 +37,7 @@ pub(crate) struct Services {
     pub(crate) inbound: InboundBudget,
     /// Memory budget for messages in open transactions.
     pub(crate) transactions: ByteBudget,
+    pub(crate) occupancy: Occupancy,
     /// Whether clients should go to another node.
     pub(crate) out_of_touch: watch::Receiver<bool>,
 }
@@ -49,7 +53,14 @@ pub fn serve(
 ) -> BoxFuture<'static, ()> {
     let transactions = ByteBudget::new(transactions_bytes_max);
     let out_of_touch = out_of_touch::watch(gateway.clone(), stopping.clone());
-    let services = Arc::new(Services { gateway, engine, inbound, transactions, out_of_touch });
+    let services = Arc::new(Services {
+        gateway,
+        engine,
+        inbound,
+        transactions,
+        occupancy: Occupancy::default(),
+        out_of_touch,
+    });
     Box::pin(serve_each(incoming, stopping.clone(), move |connection| {
         connection::serve(connection, Arc::clone(&services), stopping.clone())
     }))

@@ -7,12 +7,10 @@ use highwater_amqp_wire::methods::{
 use highwater_amqp_wire::{Method, ReplyCode, Table};
 use highwater_consumer_groups::share::ShareBacklog;
 use highwater_gateway::to;
-use highwater_routing::{Binding, Destination, Queue, QueueProperties};
+use highwater_queues::{QueueDeclaration, message};
+use highwater_routing::{Binding, Destination, ExchangeProperties, Queue};
 
 use super::Channel;
-use crate::arguments::{
-    QUORUM_DELIVERY_LIMIT, binding_arguments, exchange_properties, expects_delivery_limit, queue_options,
-};
 use crate::exception::Exception;
 
 impl Channel {
@@ -116,16 +114,13 @@ impl Channel {
             "" => format!("{}{:016x}{:016x}", Queue::GENERATED_PREFIX, random.next_u64(), random.next_u64()),
             name => name.to_owned(),
         };
-        let properties = QueueProperties {
+        let declaration = QueueDeclaration {
             is_durable: declare.durable,
             is_auto_delete: declare.auto_delete,
-            exclusive_to: queues.connection().filter(|_| declare.exclusive),
-            options: queue_options(&name, &declare.arguments)?,
-            declared: None,
-            policy: None,
+            is_exclusive: declare.exclusive,
+            arguments: message::arguments(&declare.arguments),
         };
-        let limit = expects_delivery_limit(&declare.arguments).then_some(QUORUM_DELIVERY_LIMIT);
-        let (declared, is_new) = queues.declare_queue(&name, properties, limit).await?;
+        let (declared, is_new) = queues.declare_queue(&name, declaration).await?;
         let queue = declared.queue();
         // The client may be about to consume an auto-delete queue that has just lost its consumers.
         if !is_new && (queue.properties.is_auto_delete || queue.properties.options.expires_ms.is_some()) {
@@ -149,22 +144,8 @@ impl Channel {
             }
             Err(exception) => return Err(exception),
         };
-        let backlog = match delete.if_unused || delete.if_empty {
-            true => queues.count_with_all_consumers(&queue).await?,
-            false => queues.count(&queue).await?,
-        };
-        let has_messages = backlog.waiting > 0 || backlog.blocked > 0;
-        let obstacle = match (delete.if_unused && backlog.consumers > 0, delete.if_empty && has_messages) {
-            (true, _) => Some("in use"),
-            (_, true) => Some("not empty"),
-            _ => None,
-        };
-        if let Some(obstacle) = obstacle {
-            let reason = format!("queue '{name}' in vhost '/' {obstacle}");
-            return Err(Exception::new(ReplyCode::PreconditionFailed, reason));
-        }
-        queues.delete(&queue).await?;
-        self.reply_unless(delete.nowait, QueueDeleteOk { message_count: clamp(backlog.waiting) });
+        let waiting = queues.delete_unless(&queue, delete.if_unused, delete.if_empty).await?;
+        self.reply_unless(delete.nowait, QueueDeleteOk { message_count: clamp(waiting) });
         Ok(())
     }
 }
@@ -189,11 +170,20 @@ fn without_line_breaks(mut method: Method) -> Method {
     method
 }
 
+fn exchange_properties(declare: &ExchangeDeclare) -> Result<ExchangeProperties, Exception> {
+    Ok(ExchangeProperties {
+        is_durable: declare.durable,
+        is_auto_delete: declare.auto_delete,
+        is_internal: declare.internal,
+        ..ExchangeProperties::parse(&declare.r#type, message::arguments(&declare.arguments))?
+    })
+}
+
 fn clamp(count: u64) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }
 
 fn binding(destination: Destination, exchange: &str, routing_key: &str, arguments: &Table) -> Binding {
-    let arguments = binding_arguments(arguments);
+    let arguments = message::arguments(arguments);
     Binding { destination, exchange: exchange.into(), routing_key: routing_key.into(), arguments }
 }
