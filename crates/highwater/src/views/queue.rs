@@ -301,7 +301,7 @@ impl QueueView {
 pub(crate) fn queue_table(queues: &[QueueSummaryView]) -> Table {
     let has_hosts = queues.iter().any(|queue| queue.vhost != DEFAULT_HOST);
     let headings = ["QUEUE", "VHOST", "WAITING", "HELD", "CONSUMERS", "OLDEST", "DEAD LETTERS"];
-    let mut table = Table::new(&headings).optional(&["VHOST", "DEAD LETTERS", "CONSUMERS"]);
+    let mut table = Table::new(&headings).optional(&["DEAD LETTERS", "CONSUMERS", "VHOST"]);
     for queue in queues {
         let number = |number: Option<u64>| number.map_or_else(|| "?".to_owned(), |number| number.to_string());
         let oldest = match (queue.waiting, queue.held) {
