@@ -1,6 +1,7 @@
 //! `highwater rabbitmq`: brings a RabbitMQ installation over, and manages its objects.
 
 mod files;
+mod move_messages;
 mod objects;
 
 use clap::Subcommand;
@@ -14,6 +15,8 @@ pub(crate) enum RabbitmqCommand {
     Import(files::ImportArgs),
     /// Print a definitions file that RabbitMQ accepts. It contains the hashes of passwords
     Export(files::ExportArgs),
+    /// Move the messages that wait in RabbitMQ into the queues of the same names, and copy its streams
+    Move(move_messages::MoveArgs),
     /// List, create, change and delete virtual hosts
     #[command(subcommand)]
     Vhost(objects::HostCommand),
@@ -36,6 +39,7 @@ pub(crate) async fn run(
     match command {
         RabbitmqCommand::Import(args) => files::import(args, client, format).await,
         RabbitmqCommand::Export(args) => files::export(args, client).await,
+        RabbitmqCommand::Move(args) => move_messages::run(args, client, format).await,
         RabbitmqCommand::Vhost(command) => command.run(client, format).await,
         RabbitmqCommand::User(command) => command.run(client, format).await,
         RabbitmqCommand::Permission(command) => command.run(client, format).await,
