@@ -13,6 +13,22 @@ pub struct AccessList {
     rules: BTreeMap<RuleUser, BTreeSet<AccessRule>>,
 }
 
+/// The user whose rights are checked.
+#[derive(Debug, Clone, Copy)]
+pub struct Requester<'a> {
+    /// Name of the user.
+    pub name: &'a str,
+    /// Whether it has logged in with the password of an [`Account`](crate::Account). Rules for everyone can then only
+    /// deny, because an import must not open any topic.
+    pub is_account: bool,
+}
+
+impl<'a> From<&'a str> for Requester<'a> {
+    fn from(name: &'a str) -> Self {
+        Self { name, is_account: false }
+    }
+}
+
 impl AccessList {
     /// Adds a rule. Returns false if it already exists.
     pub fn add(&mut self, rule: AccessRule) -> bool {
@@ -35,14 +51,15 @@ impl AccessList {
     }
 
     /// Returns whether a user is allowed to perform an operation. `host` is the client's address.
-    pub fn allows(
+    pub fn allows<'a>(
         &self,
-        user: &str,
+        user: impl Into<Requester<'a>>,
         host: Option<IpAddr>,
         operation: Operation,
         resource: Resource<'_>,
     ) -> bool {
-        if user == ADMIN {
+        let user = user.into();
+        if user.name == ADMIN {
             return true;
         }
         let mut is_allowed = false;
@@ -62,20 +79,70 @@ impl AccessList {
 
     /// Returns whether an allow rule lets the user perform the operation on at least one resource of the same
     /// kind as `of`. Ignores deny rules.
-    pub fn allows_any(&self, user: &str, host: Option<IpAddr>, operation: Operation, of: Resource<'_>) -> bool {
-        user == ADMIN
+    pub fn allows_any<'a>(
+        &self,
+        user: impl Into<Requester<'a>>,
+        host: Option<IpAddr>,
+        operation: Operation,
+        of: Resource<'_>,
+    ) -> bool {
+        let user = user.into();
+        user.name == ADMIN
             || self.rules_about(user, host, operation, of).any(|rule| rule.permission == Permission::Allow)
     }
 
     /// Returns whether a user is allowed to perform an operation on all resources of the same kind as `of`: a rule
     /// allows it for all names, and none denies it for some.
-    pub fn allows_all(&self, user: &str, host: Option<IpAddr>, operation: Operation, of: Resource<'_>) -> bool {
+    pub fn allows_all<'a>(
+        &self,
+        user: impl Into<Requester<'a>>,
+        host: Option<IpAddr>,
+        operation: Operation,
+        of: Resource<'_>,
+    ) -> bool {
+        let user = user.into();
         let has = |permission, is_about: fn(&Pattern) -> bool| {
             let mut rules = self.rules_about(user, host, operation, of);
             rules.any(|rule| rule.permission == permission && is_about(&rule.pattern))
         };
-        user == ADMIN
+        user.name == ADMIN
             || (has(Permission::Allow, |pattern| *pattern == Pattern::Any) && !has(Permission::Deny, |_| true))
+    }
+
+    /// Returns the rules that name a user.
+    pub fn naming(&self, user: &str) -> impl Iterator<Item = &AccessRule> {
+        // Every message of an account comes here, and a cluster of accounts often has no rules to allocate a key for.
+        let key = (!self.rules.is_empty()).then(|| RuleUser::Named(user.to_owned()));
+        key.and_then(|key| self.rules.get(&key)).into_iter().flatten()
+    }
+
+    /// Returns whether a rule denies a user an operation. If its address is unknown, the rules for all addresses count.
+    pub fn denies(
+        &self,
+        user: &str,
+        host: Option<IpAddr>,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        self.rules_anywhere(user.into()).any(|rule| {
+            rule.permission == Permission::Deny
+                && rule.host.zip(host).is_none_or(|(denied, own)| denied == own)
+                && rule.names(operation)
+                && rule.covers(resource)
+        })
+    }
+
+    /// Returns a user's rules that apply to at least one topic name with a prefix.
+    pub fn below(
+        &self,
+        user: Requester<'_>,
+        host: Option<IpAddr>,
+        prefix: &str,
+    ) -> impl Iterator<Item = &AccessRule> {
+        self.rules_for(user, host).filter(move |rule| {
+            let is_longer = matches!(&rule.pattern, Pattern::Literal(name) | Pattern::Prefix(name) if name.starts_with(prefix));
+            rule.kind == ResourceKind::Topic && (is_longer || rule.pattern.matches(prefix))
+        })
     }
 
     /// Returns whether a client of a node without logins is allowed to perform an operation. `claimed` is the user that
@@ -119,14 +186,14 @@ impl AccessList {
     ) -> impl Iterator<Item = &AccessRule> {
         let users = claimed.filter(|user| *user != ADMIN).into_iter().chain([ANONYMOUS]);
         users
-            .flat_map(move |user| self.rules_for(user, host))
+            .flat_map(move |user| self.rules_for(user.into(), host))
             .filter(|rule| rule.permission == Permission::Deny && rule.kind != ResourceKind::Cluster)
     }
 
     /// Returns the rules for an operation on any resource of the same kind as `of`.
     fn rules_about(
         &self,
-        user: &str,
+        user: Requester<'_>,
         host: Option<IpAddr>,
         operation: Operation,
         of: Resource<'_>,
@@ -135,10 +202,14 @@ impl AccessList {
     }
 
     /// Returns the rules for a user who connects from `host`.
-    fn rules_for(&self, user: &str, host: Option<IpAddr>) -> impl Iterator<Item = &AccessRule> {
-        let own = self.rules.get(&RuleUser::Named(user.to_owned()));
-        let rules = own.into_iter().chain(self.rules.get(&RuleUser::Everyone)).flatten();
-        rules.filter(move |rule| rule.host.is_none_or(|address| Some(address) == host))
+    fn rules_for(&self, user: Requester<'_>, host: Option<IpAddr>) -> impl Iterator<Item = &AccessRule> {
+        self.rules_anywhere(user).filter(move |rule| rule.host.is_none_or(|address| Some(address) == host))
+    }
+
+    fn rules_anywhere(&self, user: Requester<'_>) -> impl Iterator<Item = &AccessRule> {
+        let shared = self.rules.get(&RuleUser::Everyone).into_iter().flatten();
+        self.naming(user.name)
+            .chain(shared.filter(move |rule| !user.is_account || rule.permission == Permission::Deny))
     }
 }
 

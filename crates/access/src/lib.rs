@@ -1,5 +1,5 @@
 //! Access control: passwords, login tokens, access rules and quotas. Rules and quotas follow Kafka's model, so
-//! Kafka's tools can manage them.
+//! Kafka's tools can manage them. Accounts and their permissions follow RabbitMQ's.
 //!
 //! This crate performs no I/O. Callers supply the random salts and nonces, so that simulations are
 //! reproducible.
@@ -7,18 +7,26 @@
 //! Invariants:
 //! - Passwords are stored only as salted hashes.
 //! - Debug output contains neither passwords nor values derived from them.
-//! - An operation is denied unless a rule allows it. There are two exceptions: no rule applies to the user
-//!   [`ADMIN`], and only deny rules apply to the clients of a node without logins.
+//! - An operation is denied unless a rule or a permission allows it. There are two exceptions: no rule applies to
+//!   the user [`ADMIN`], and only deny rules apply to the clients of a node without logins.
 
 mod access_list;
+mod account;
+mod account_change;
 mod bound_secret;
+mod password_hash;
+mod permissions;
 mod quota;
 mod rule;
 mod scram;
 mod token;
 
-pub use access_list::AccessList;
+pub use access_list::{AccessList, Requester};
+pub use account::{Account, AccountLimits, AccountPassword, Role};
+pub use account_change::{AccountChange, AccountEdit, AccountError, Authority, PasswordChange};
 pub use bound_secret::bind_to_user;
+pub use password_hash::{HashAlgorithm, PasswordHash};
+pub use permissions::{HostRight, Permissions, TopicPermissions};
 pub use quota::{Quota, QuotaEntity, QuotaKind, Transfer};
 pub use rule::{AccessRule, Operation, Pattern, Permission, Resource, ResourceKind, RuleUser};
 pub use scram::{ITERATIONS_ACCEPTED, Mechanism, ScramCredential, ScramError, ScramExchange};
@@ -26,6 +34,12 @@ pub use token::{TokenError, TokenKeys, TokenRules, TokenUser, is_token};
 
 /// User with full access. No rule can restrict this user, so administrators cannot lock themselves out.
 pub const ADMIN: &str = "admin";
+
+/// The name that RabbitMQ's user `admin` gets in an import, because [`ADMIN`] has full access.
+pub const IMPORTED_ADMIN: &str = "rabbitmq-admin";
+
+/// RabbitMQ's default account.
+pub const GUEST: &str = "guest";
 
 /// User name for all clients of a node without logins, as in Kafka.
 pub const ANONYMOUS: &str = "ANONYMOUS";
