@@ -144,14 +144,14 @@ impl AccountChange {
     /// Returns an error if the change is invalid, or needs an account or a host that does not exist.
     pub fn applied_to(
         &self,
-        before: Option<&Account>,
+        before: Option<Account>,
         has_host: &dyn Fn(&HostName) -> bool,
     ) -> Result<Option<Account>, AccountError> {
         check_text("a user name", &self.user)?;
         if [ADMIN, ANONYMOUS, "*"].contains(&self.user.as_str()) {
             return Err(AccountError::ReservedName { user: self.user.clone() });
         }
-        let mut account = before.cloned().unwrap_or_default();
+        let (is_new, mut account) = (before.is_none(), before.unwrap_or_default());
         match self.edit.clone() {
             AccountEdit::Delete => return Ok(None),
             AccountEdit::Put { password, tags } => {
@@ -161,7 +161,7 @@ impl AccountChange {
                 tags.iter().try_for_each(|tag| check_text("a tag", tag))?;
                 (account.password, account.tags) = (password.applied_to(account.password), tags);
             }
-            _ if before.is_none() => return Err(AccountError::UnknownUser { user: self.user.clone() }),
+            _ if is_new => return Err(AccountError::UnknownUser { user: self.user.clone() }),
             AccountEdit::SetLimits(limits) => account.limits = limits,
             AccountEdit::SetPermissions { host, .. } | AccountEdit::SetTopicPermissions { host, .. }
                 if !has_host(&host) =>

@@ -1,8 +1,11 @@
 //! Metadata that controls access to the cluster.
 
-use std::collections::BTreeMap;
+mod accounts;
 
-use highwater_access::{AccessList, Quota, QuotaEntity, ScramCredential};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use highwater_access::{AccessList, Account, Quota, QuotaEntity, ScramCredential};
 use highwater_types::{NodeId, TimestampMs};
 
 /// Users, access rules, quotas and revoked certificates of the cluster.
@@ -10,6 +13,8 @@ use highwater_types::{NodeId, TimestampMs};
 pub struct AccessRecords {
     /// Each user's credentials, keyed by user name and sorted by mechanism.
     pub users: BTreeMap<String, Vec<ScramCredential>>,
+    /// RabbitMQ's users, by name. A name that is also in `users` logs in only with the password there.
+    pub accounts: BTreeMap<String, Arc<Account>>,
     /// Access rules.
     pub rules: AccessList,
     /// Quotas, each with at least one limit.

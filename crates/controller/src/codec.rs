@@ -6,6 +6,7 @@
 //! receives. The encoding of existing levels never changes.
 
 mod access;
+mod accounts;
 mod backup;
 mod command;
 mod move_reason;

@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use highwater_access::{AccessRule, Quota, QuotaEntity, ResourceKind, ScramCredential};
+use highwater_access::{
+    AccessRule, AccountChange, Authority, Quota, QuotaEntity, ResourceKind, ScramCredential,
+};
 use highwater_routing::RoutingChange;
 use highwater_types::{
     ClusterId, ConfigOverrides, Incarnation, NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId,
@@ -193,6 +195,13 @@ pub enum MetadataCommand {
         /// Number of ids to allocate, from 1 to [`highwater_types::limits::PRODUCER_ID_BLOCK`].
         count: i64,
     },
+    /// Changes RabbitMQ's accounts in order, either all of them or none.
+    ChangeAccounts {
+        /// The changes.
+        changes: Vec<AccountChange>,
+        /// The right of the client that asks for them.
+        by: Authority,
+    },
     /// Creates a user or replaces the user's credentials. If `credentials` is empty, deletes the user.
     SetUser {
         /// Name of the user.
@@ -322,6 +331,7 @@ impl MetadataCommand {
             {
                 FeatureLevel::SCHEMAS
             }
+            Self::ChangeAccounts { .. } => FeatureLevel::VIRTUAL_HOSTS,
             Self::SetUser { .. }
             | Self::ChangeAccessRules { .. }
             | Self::ChangeQuota { .. }

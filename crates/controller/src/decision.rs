@@ -160,6 +160,7 @@ pub(crate) fn decide(image: &MetadataImage, command: &MetadataCommand) -> Result
         MetadataCommand::DeleteTopic { topic, at } => delete_topic::delete(image, *topic, *at),
         MetadataCommand::ForgetTopic { topic, node, at } => delete_topic::forget(image, *topic, *node, *at),
         MetadataCommand::AllocateProducerIds { count } => allocate_producer_ids(image, *count),
+        MetadataCommand::ChangeAccounts { changes, by } => access::change_accounts(image, changes, *by),
         MetadataCommand::SetUser { name, credentials } => access::set_user(image, name, credentials),
         MetadataCommand::ChangeAccessRules { add, remove } => access::change_rules(image, add, remove),
         MetadataCommand::ChangeQuota { entity, change } => access::change_quota(image, entity, *change),

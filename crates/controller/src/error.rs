@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
+use highwater_access::AccountError;
 use highwater_routing::RoutingError;
 use highwater_types::limits::PARTITIONS_PER_TOPIC_MAX;
 use highwater_types::{
@@ -446,6 +447,9 @@ pub enum MetadataError {
         /// Maximum length, in bytes.
         max: usize,
     },
+    /// An account cannot be changed.
+    #[error(transparent)]
+    Account(#[from] AccountError),
     /// A user's credentials are invalid.
     #[error("{reason}; nothing was changed")]
     InvalidAccess {
@@ -477,6 +481,7 @@ impl MetadataError {
     /// Returns the error code reported to clients.
     pub fn code(&self) -> ErrorCode {
         match self {
+            Self::Account(AccountError::Protected { .. }) => ErrorCode::AccessDenied,
             // `NodeDraining` is retryable, because the next attempt picks other nodes.
             Self::NotBorn | Self::NodeDraining { .. } | Self::StillCreating => ErrorCode::Unavailable,
             Self::IncarnationRetired { .. } => ErrorCode::NodeRemoved,
@@ -509,6 +514,7 @@ impl MetadataError {
             | Self::AlreadyRestored { .. }
             | Self::InvalidAccessName { .. }
             | Self::InvalidAccess { .. }
+            | Self::Account(_)
             | Self::TooManyAccessRecords { .. }
             | Self::Routing(_)
             | Self::TopicNotDeleted { .. }

@@ -115,6 +115,7 @@ fn merged_settings(current: &MetadataImage, saved: &MetadataImage) -> SettingsRe
 
 fn merged_access(current: &AccessRecords, saved: &AccessRecords) -> AccessRecords {
     let mut access = saved.clone();
+    access.accounts = current.accounts_merged_with(saved);
     access.users.extend(current.users.clone());
     access.quotas.extend(current.quotas.clone());
     access.revocations.extend(current.revocations.clone());

@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
-use highwater_access::{AccessRule, Quota, QuotaEntity, ScramCredential};
+use highwater_access::{AccessRule, AccountChange, Authority, Quota, QuotaEntity, ScramCredential};
 use highwater_controller::{AccessRecords, MetadataCommand};
 use highwater_types::{ErrorCode, NodeId, TimestampMs};
 
 use super::Cluster;
 use crate::error::BrokerError;
+
+/// Keeps a command small, even if all its patterns have the greatest length.
+const ACCOUNT_CHANGES_PER_COMMAND_MAX: usize = 64;
 
 impl Cluster {
     /// Returns the users, access rules and quotas in this node's metadata.
@@ -113,6 +116,18 @@ impl Cluster {
     pub async fn set_user(&self, name: &str, credentials: Vec<ScramCredential>) -> Result<u64, BrokerError> {
         let command = MetadataCommand::SetUser { name: name.to_owned(), credentials };
         Ok(self.propose(&command).await?.version.0)
+    }
+
+    /// Changes RabbitMQ's accounts in order. On return, all reachable nodes know the changes.
+    ///
+    /// # Errors
+    /// Returns an error if a change is refused, or if the metadata cannot be changed. Earlier changes may remain.
+    pub async fn change_accounts(&self, changes: &[AccountChange], by: Authority) -> Result<(), BrokerError> {
+        for changes in changes.chunks(ACCOUNT_CHANGES_PER_COMMAND_MAX) {
+            self.propose(&MetadataCommand::ChangeAccounts { changes: changes.to_vec(), by }).await?;
+        }
+        self.wait_for_other_nodes().await;
+        Ok(())
     }
 
     /// Removes access rules and adds others. Returns the metadata version that includes the change.

@@ -16,7 +16,7 @@ use super::nodes::{read_member, write_member};
 use super::routing::{read_change, write_change};
 use super::settings::{read_scope, write_scope};
 use super::wire::{self, CommandKind};
-use super::{FORMAT_VERSION_NEWEST, Reader, read_ids, write_ids};
+use super::{FORMAT_VERSION_NEWEST, Reader, accounts, read_ids, write_ids};
 use crate::command::MetadataCommand;
 use crate::error::MetadataError;
 
@@ -93,6 +93,9 @@ fn write_kind(command: &MetadataCommand) -> CommandKind {
         MetadataCommand::AllocateProducerIds { count } => {
             CommandKind::AllocateProducerIds(wire::AllocateProducerIds { count: *count })
         }
+        MetadataCommand::ChangeAccounts { changes, by } => {
+            CommandKind::ChangeAccounts(accounts::write_command(changes, *by))
+        }
         MetadataCommand::SetUser { name, credentials } => CommandKind::SetUser(write_user(name, credentials)),
         MetadataCommand::ChangeAccessRules { add, remove } => {
             let rules = |rules: &[AccessRule]| rules.iter().map(write_rule).collect();
@@ -146,6 +149,7 @@ fn read_kind(kind: CommandKind) -> Result<MetadataCommand, MetadataError> {
         CommandKind::AllocateProducerIds(allocate) => {
             Ok(MetadataCommand::AllocateProducerIds { count: allocate.count })
         }
+        CommandKind::ChangeAccounts(command) => accounts::read_command(READER, command),
         CommandKind::SetUser(user) => {
             let (name, credentials) = read_user(READER, user)?;
             Ok(MetadataCommand::SetUser { name, credentials })

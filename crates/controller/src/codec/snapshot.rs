@@ -24,6 +24,7 @@ use prost::Message;
 
 use self::partition::{read_partition, write_partition};
 use super::access::{read_quota, read_rule, read_user, write_quota, write_rule, write_user};
+use super::accounts::{read_accounts, write_accounts};
 use super::backup;
 use super::nodes::{read_cluster, read_member, read_node, write_cluster, write_member, write_node};
 use super::routing::{read_routing, write_binding, write_exchanges, write_policy, write_queue};
@@ -56,6 +57,7 @@ pub fn encode_snapshot(image: &MetadataImage) -> Bytes {
         next_producer_id: image.next_producer_id().0,
         retired: image.retired().iter().map(write_retired).collect(),
         users: image.access().users.iter().map(|(name, credentials)| write_user(name, credentials)).collect(),
+        accounts: write_accounts(&image.access().accounts),
         access_rules: image.access().rules.iter().map(write_rule).collect(),
         quotas: image.access().quotas.iter().map(|(entity, quota)| write_quota(entity, *quota)).collect(),
         exchanges: write_exchanges(image.routing()),
@@ -111,11 +113,12 @@ pub fn decode_snapshot(bytes: &[u8]) -> Result<MetadataImage, MetadataError> {
         put_deleted_topic(&mut image, deleted_topic)?;
     }
     let access = read_access(snapshot.users, snapshot.access_rules, snapshot.quotas, snapshot.revocations)?;
-    image.put(Effect::Access(Arc::new(access)));
     let routing =
         read_routing(READER, snapshot.exchanges, snapshot.policies, snapshot.queues, snapshot.bindings)?;
     check_topics_of_queues(&image, &routing)?;
     image.put(Effect::Routing(Arc::new(routing)));
+    let accounts = read_accounts(READER, snapshot.accounts, &|host| image.hosts().get(host).is_some())?;
+    image.put(Effect::Access(Arc::new(AccessRecords { accounts, ..access })));
     let settings = read_all_settings(&image, snapshot.settings)?;
     image.put(Effect::Settings(Arc::new(settings)));
     image.put(Effect::Backup(Arc::new(backup::read_records(READER, snapshot.backup.unwrap_or_default())?)));

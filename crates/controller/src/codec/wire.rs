@@ -2,6 +2,7 @@
 //! never reused. Decoding fails if a message has an unknown version.
 
 mod access;
+mod accounts;
 mod backup;
 mod command;
 mod response;
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 use prost::{Enumeration, Message};
 
 pub(super) use self::access::*;
+pub(super) use self::accounts::*;
 pub(super) use self::backup::{
     Backup, BackupKind, ChangeBackup, Claim, Expire, Pin, RecordPoint, RestoreTopic, RestoredFrom, Stamp,
 };

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use highwater_access::{
-    AccessRule, Pattern, Quota, QuotaEntity, QuotaKind, ResourceKind, RuleUser, ScramCredential,
+    AccessRule, AccountChange, Authority, Pattern, Quota, QuotaEntity, QuotaKind, ResourceKind, RuleUser,
+    ScramCredential,
 };
 use highwater_types::TimestampMs;
 use highwater_types::limits::{
@@ -19,7 +20,7 @@ use crate::error::MetadataError;
 use crate::image::MetadataImage;
 use crate::response::Outcome;
 
-/// Sets the credentials of a user, or deletes the user if there are none.
+/// Sets the credentials of a user, or deletes the user and its account if there are none.
 pub(super) fn set_user(
     image: &MetadataImage,
     name: &str,
@@ -33,11 +34,27 @@ pub(super) fn set_user(
     }
     let mut access = AccessRecords::clone(image.access());
     match credentials.is_empty() {
-        true => drop(access.users.remove(name)),
+        true => {
+            access.users.remove(name);
+            access.accounts.remove(name);
+        }
         false => drop(access.users.insert(name.to_owned(), credentials)),
     }
     if access.users.len() > USERS_MAX {
         return Err(MetadataError::TooManyAccessRecords { what: "users", max: USERS_MAX });
+    }
+    Ok(decision(image, access))
+}
+
+/// Changes accounts in order, either all of them or none.
+pub(super) fn change_accounts(
+    image: &MetadataImage,
+    changes: &[AccountChange],
+    by: Authority,
+) -> Result<Decision, MetadataError> {
+    let mut access = AccessRecords::clone(image.access());
+    for change in changes {
+        access.change_account(change, by, &|host| image.hosts().get(host).is_some())?;
     }
     Ok(decision(image, access))
 }

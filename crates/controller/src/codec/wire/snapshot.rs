@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use prost::{Enumeration, Message};
 
 use super::{
-    AccessRule, Backup, Binding, Cluster, Exchange, Member, MoveReason, Node, Policy, Queue, Quota,
-    RestoredFrom, RevokeCertificates, Settings, User,
+    AccessRule, AccountChange, Backup, Binding, Cluster, Exchange, Member, MoveReason, Node, Policy, Queue,
+    Quota, RestoredFrom, RevokeCertificates, Settings, User,
 };
 
 /// Body of a snapshot.
@@ -58,6 +58,9 @@ pub(in crate::codec) struct Snapshot {
     /// Added in feature level 18.
     #[prost(message, optional, tag = "17")]
     pub(in crate::codec) backup: Option<Backup>,
+    /// Added in feature level 19. Ordered by user.
+    #[prost(message, repeated, tag = "21")]
+    pub(in crate::codec) accounts: Vec<AccountChange>,
 }
 
 #[derive(Clone, PartialEq, Message)]
