@@ -212,6 +212,10 @@ pub enum CliError {
     MoveNotBegun { reason: String },
     #[error("the move is not complete; the remaining messages are still in RabbitMQ:{}", lines(.problems))]
     MoveIncomplete { problems: Vec<String> },
+    #[error("the file was refused, and nothing was changed:{}", lines(.problems))]
+    DefinitionsRefused { problems: Vec<String> },
+    #[error("there is no {object}")]
+    NoSuchDefinition { object: String },
     #[error("cannot start: {0}")]
     Start(io::Error),
 }

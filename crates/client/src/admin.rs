@@ -12,6 +12,7 @@ mod access;
 mod backups;
 mod call_leaders;
 mod compaction;
+mod definitions;
 mod groups;
 mod last_records;
 mod new_topic;

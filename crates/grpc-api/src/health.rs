@@ -23,12 +23,13 @@ const DATA_SERVICES: [&str; 7] = [
     v1::work_service_server::SERVICE_NAME,
 ];
 /// The whole node, and the services that an operator must still reach during an outage.
-const OTHER_SERVICES: [&str; 5] = [
+const OTHER_SERVICES: [&str; 6] = [
     "",
     v1::access_service_server::SERVICE_NAME,
     v1::admin_service_server::SERVICE_NAME,
     v1::backup_service_server::SERVICE_NAME,
     v1::monitor_service_server::SERVICE_NAME,
+    v1::rabbit_mq_service_server::SERVICE_NAME,
 ];
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);

@@ -16,6 +16,7 @@ mod log_service;
 mod login_layer;
 mod monitor_service;
 mod queue_service;
+mod rabbitmq_service;
 mod record_service;
 mod response_stream;
 mod schema_service;
@@ -36,6 +37,7 @@ use highwater_gateway::forward::Origin;
 use highwater_gateway::{Gateway, OutboundBudget, Session};
 use highwater_listener::silent_clients::{FROZEN_AFTER, PING_AFTER};
 use highwater_listener::{Budgets, ClientConnection};
+use highwater_management::Management;
 use highwater_monitor::Monitor;
 use highwater_proto::DESCRIPTORS;
 use highwater_proto::v1::access_service_server::AccessServiceServer;
@@ -45,6 +47,7 @@ use highwater_proto::v1::group_service_server::GroupServiceServer;
 use highwater_proto::v1::log_service_server::LogServiceServer;
 use highwater_proto::v1::monitor_service_server::MonitorServiceServer;
 use highwater_proto::v1::queue_service_server::QueueServiceServer;
+use highwater_proto::v1::rabbit_mq_service_server::RabbitMqServiceServer;
 use highwater_proto::v1::record_service_server::RecordServiceServer;
 use highwater_proto::v1::schema_service_server::SchemaServiceServer;
 use highwater_proto::v1::transaction_service_server::TransactionServiceServer;
@@ -103,6 +106,8 @@ pub struct Backends {
     pub gateway: Gateway,
     /// For queues.
     pub engine: QueueEngine,
+    /// For virtual hosts and definitions.
+    pub management: Management,
     /// For schemas.
     pub registry: Registry,
     /// For recent metrics and connections.
@@ -116,6 +121,7 @@ pub struct Backends {
 struct Api {
     gateway: Gateway,
     engine: QueueEngine,
+    management: Management,
     registry: Registry,
     monitor: Arc<Monitor>,
     console_url: Option<Arc<str>>,
@@ -143,6 +149,10 @@ impl Api {
             .add_service(records)
             .add_service(groups)
             .add_service(queues)
+            .add_service(
+                RabbitMqServiceServer::new(self.clone())
+                    .max_decoding_message_size(limits::GRPC_REQUEST_BYTES_MAX),
+            )
             .add_service(WorkServiceServer::new(self.clone()))
             .add_service(MonitorServiceServer::new(self.clone()))
             .add_service(TransactionServiceServer::new(self.clone()))
@@ -163,7 +173,7 @@ impl Api {
 impl Grpc {
     /// Adds the public services to `for_nodes`. Cancelling `stopping` ends their streams.
     pub fn build(
-        Backends { gateway, engine, registry, monitor, console_url }: Backends,
+        Backends { gateway, engine, management, registry, monitor, console_url }: Backends,
         for_nodes: Routes,
         budgets: Budgets,
         calls: Arc<CallStats>,
@@ -183,8 +193,16 @@ impl Grpc {
             let stopped = health::start(reporter, gateway.clone(), stopping.clone()).await;
 
             let (outbound, access) = (budgets.outbound.clone(), gateway.access().clone());
-            let api =
-                Api { gateway, engine, registry, monitor, console_url, outbound, stopping: stopping.clone() };
+            let api = Api {
+                gateway,
+                engine,
+                management,
+                registry,
+                monitor,
+                console_url,
+                outbound,
+                stopping: stopping.clone(),
+            };
             let calls = CallLayer::new(calls, budgets, stopped);
             let in_process = calls.layer(api.add_services(Routes::default()).prepare());
             let router = Server::builder()

@@ -9,6 +9,7 @@ use highwater_proto::v1::backup_service_client::BackupServiceClient;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
 use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
+use highwater_proto::v1::rabbit_mq_service_client::RabbitMqServiceClient;
 use highwater_proto::v1::schema_service_client::SchemaServiceClient;
 use highwater_proto::v1::transaction_service_client::TransactionServiceClient;
 use highwater_proto::v1::{CommitOffsetsRequest, CommitOffsetsResponse};
@@ -89,6 +90,10 @@ impl Server {
 
     pub(crate) fn backups(&self) -> BackupServiceClient<LoginChannel> {
         BackupServiceClient::new(self.channel.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn rabbitmq(&self) -> RabbitMqServiceClient<LoginChannel> {
+        RabbitMqServiceClient::new(self.channel.clone()).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn schemas(&self) -> SchemaServiceClient<LoginChannel> {
