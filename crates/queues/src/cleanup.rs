@@ -65,7 +65,8 @@ pub(crate) async fn run(broker: Arc<Broker>, calls: CoordinatorCalls) {
         }
         if is_outdated {
             let found = led.iter().filter_map(|partition| broker.queues().queue_of_topic(partition.topic));
-            let with_seen = found.map(|queue| {
+            // A Kafka share group with the name of a stream's topic must not delete what it has finished.
+            let with_seen = found.filter(|found| !found.queue.is_stream()).map(|queue| {
                 let seen = queues.remove(&queue.queue.topic).and_then(|before| before.seen);
                 (queue.queue.topic, LedQueue { queue, seen })
             });

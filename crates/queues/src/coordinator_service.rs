@@ -21,16 +21,18 @@ use self::share_groups::{
 };
 use crate::QueueEngine;
 use crate::coordinator_calls::CoordinatorCalls;
+use crate::stream::ConsumerCounts;
 
 /// Adds the service to those that a node offers to the other nodes.
 pub fn add_coordinator_service(routes: Routes, engine: &QueueEngine) -> Routes {
     // A consumer lists all records that it holds when it joins a new coordinator.
-    let service = ShareGroupServiceServer::new(ShareGroups(engine.0.calls.clone()));
+    let service =
+        ShareGroupServiceServer::new(ShareGroups(engine.0.calls.clone(), engine.0.stream_consumers.clone()));
     routes.add_service(service.max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX))
 }
 
 /// Implements the `ShareGroupService`.
-struct ShareGroups(CoordinatorCalls);
+struct ShareGroups(CoordinatorCalls, ConsumerCounts);
 
 #[tonic::async_trait]
 impl ShareGroupService for ShareGroups {
@@ -84,6 +86,13 @@ impl ShareGroupService for ShareGroups {
             had_consumers: counted.had_consumers,
             awaits_consumers: counted.awaits_consumers,
         }))
+    }
+
+    async fn count_stream_consumers(
+        &self,
+        request: Request<v1::CountStreamConsumersRequest>,
+    ) -> Result<Response<v1::CountStreamConsumersResponse>, Status> {
+        Ok(Response::new(v1::CountStreamConsumersResponse { consumers: self.1.answer(request.get_ref()) }))
     }
 
     async fn purge(&self, request: Request<v1::PurgeRequest>) -> Result<Response<v1::PurgeResponse>, Status> {

@@ -132,7 +132,7 @@ impl QueueTopic {
         // its sender would get an error.
         let id = broker.queues().delayed_topic().unwrap_or(TopicId(uuid::Uuid::nil()));
         let name = TopicName::new(DELAYED_TOPIC).expect("a valid name");
-        Self { id, name, partition: PartitionIndex(level) }
+        Self { id, name, partition: PartitionIndex(level), stream: None }
     }
 }
 

@@ -11,10 +11,10 @@ use highwater_records::Record;
 
 use crate::dead_letters::{DeadLetters, NoCopy, Original};
 use crate::death_header::Death;
-use crate::message::{PublishedMessage, content_bytes, read_stored};
+use crate::message::{PublishedMessage, content_bytes, read_stored, set_number};
 use crate::settler::Held;
 use crate::when_to_dead_letter::{Attempt, death_before_delivery};
-use crate::{Confirmation, Message, QueueGrant, QueueSession, Rejectable};
+use crate::{Confirmation, Message, QueueGrant, QueueSession, Rejectable, STREAM_OFFSET};
 
 /// Opens the messages for the consumers of one client.
 pub struct Deliverer {
@@ -65,7 +65,10 @@ impl Deliverer {
         self.queues.rights().require(to::Consume, topic_name.as_str())?;
         let rejectable = Rejectable::new(queue, &message, &self.queues.engine.0.memory);
         let Message { record, delivery: ShareDelivery { returns, is_redelivered, .. }, held, .. } = message;
-        let message = read_stored(&record, &queue.name);
+        let mut message = read_stored(&record, &queue.name);
+        if queue.is_stream() {
+            set_number(&mut message.content.properties, STREAM_OFFSET, record.offset.0);
+        }
         let attempt = Attempt { returns, has_waited, now: self.queues.broker.clock().now() };
         if let Some(death) = death_before_delivery(queue, &record, &message.content.properties, attempt) {
             return self.dead_letters.add(queue, message, Some(held), death).await.map(|()| None);

@@ -33,6 +33,7 @@ use crate::release_delayed::deliver_delayed;
 use crate::retry::retry;
 use crate::share_consumer::ReportedLogs;
 use crate::stragglers;
+use crate::stream::ConsumerCounts;
 use crate::upkeep::maintain_queues;
 use crate::withdrawal::Withdrawal;
 use crate::{QueueTopic, cleanup};
@@ -72,6 +73,7 @@ pub(crate) struct Shared {
     growth: GrowthReports,
     oldest: OldestMessages,
     pub(crate) reported: ReportedLogs,
+    pub(crate) stream_consumers: ConsumerCounts,
     pub(crate) stopping: CancellationToken,
 }
 
@@ -93,6 +95,7 @@ impl QueueEngine {
             broker,
             gateway,
             reported: ReportedLogs::default(),
+            stream_consumers: ConsumerCounts::default(),
             forwarding,
             calls,
             memory,
@@ -315,6 +318,7 @@ impl QueueEngine {
     /// Returns the same errors as [`QueueEngine::count`].
     pub(crate) fn purge<'a>(&'a self, queue: &'a QueueTopic) -> BoxFuture<'a, Result<u64, BrokerError>> {
         Box::pin(async move {
+            queue.check_removable()?;
             let shared = &*self.0;
             let purge = move || async move {
                 let log = queue_log::find_ends(&shared.broker, &shared.forwarding, queue).await?;
@@ -350,7 +354,9 @@ impl QueueEngine {
 
     /// Tells the upkeep of a queue about a new message that can leave the queue without a consumer.
     pub(crate) fn note_growth(&self, queue: &QueueTopic) {
-        self.0.growth.add(queue);
+        if queue.stream.is_none() {
+            self.0.growth.add(queue);
+        }
     }
 
     /// Withdraws messages from a queue that this node coordinates: those below the offset `expired`, and the oldest
@@ -434,7 +440,7 @@ impl QueueEngine {
         bytes_max: u32,
     ) -> Result<Vec<v1::Record>, BrokerError> {
         match read_records(&self.0.broker, &self.0.forwarding, queue, offset, bytes_max).await {
-            Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
+            Err(error) if error.code == ErrorCode::OffsetOutOfRange && queue.stream.is_none() => {
                 queue.read_straggler(&self.0.calls, offset).await?.map(|message| vec![message]).ok_or(error)
             }
             read => read,
@@ -448,10 +454,20 @@ impl QueueEngine {
         queue: &QueueTopic,
         asker: Option<MemberId>,
     ) -> Result<(PartitionLog, ShareBacklog), BrokerError> {
-        let (shared, asker) = (&*self.0, &asker);
         // A client's connection must survive a change of coordinator.
-        let measure = move || shared.calls.measure(queue, asker.clone());
-        retry(LEADER_TIMEOUT, measure).await
+        retry(LEADER_TIMEOUT, move || self.measure_once(queue, asker.clone())).await
+    }
+
+    /// Like [`QueueEngine::measure`], without waiting for a leader or a coordinator.
+    pub(crate) async fn measure_once(
+        &self,
+        queue: &QueueTopic,
+        asker: Option<MemberId>,
+    ) -> Result<(PartitionLog, ShareBacklog), BrokerError> {
+        match queue.stream {
+            Some(_) => Box::pin(self.measure_stream(queue)).await,
+            None => self.0.calls.measure(queue, asker).await,
+        }
     }
 
     /// Returns the current start and end of a queue's log. Waits while the queue has no leader.
@@ -466,6 +482,7 @@ impl QueueEngine {
 
     /// Returns the log of a queue. All consumers on this node share it.
     pub(crate) async fn log(&self, queue: &QueueTopic) -> Result<Arc<QueueLog>, BrokerError> {
+        queue.check_removable()?;
         let open = self.0.logs.lock().get(&queue.id).and_then(Weak::upgrade);
         if let Some(open) = open {
             return Ok(open);

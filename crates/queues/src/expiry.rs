@@ -4,10 +4,11 @@ use highwater_amqp_wire::Properties;
 use highwater_routing::{Overflow, Queue};
 use highwater_types::TimestampMs;
 
-/// Returns the time to live of a message in a queue: the lower of the queue's and its own.
+/// Returns the time to live of a message in a queue: the lower of the queue's and its own. As in RabbitMQ, messages
+/// in a stream have none.
 pub(crate) fn time_to_live_ms(queue: &Queue, properties: &Properties) -> Option<u64> {
     let own = properties.expiration.as_ref().and_then(|ttl| ttl.as_str()?.parse::<u64>().ok());
-    [own, queue.properties.options.message_ttl_ms].into_iter().flatten().min()
+    [own, queue.properties.options.message_ttl_ms].into_iter().flatten().min().filter(|_| !queue.is_stream())
 }
 
 /// Returns the time at which a message expires.

@@ -21,7 +21,7 @@ impl QueueEngine {
     /// # Errors
     /// Returns an error if the queue was deleted or has no leader at the moment.
     pub(crate) async fn inspect(&self, queue: &QueueTopic) -> Result<Inspected, BrokerError> {
-        let (log, backlog) = self.0.calls.measure(queue, None).await?;
+        let (log, backlog) = self.measure_once(queue, None).await?;
         let oldest = match backlog.waiting + backlog.held {
             0 => None,
             _ => {
@@ -46,6 +46,11 @@ impl QueueEngine {
         queue: &QueueTopic,
         inspected: &Inspected,
     ) -> Result<ShareDescription, BrokerError> {
+        if queue.stream.is_some() {
+            // No consumer of a stream keeps a message from another one.
+            let newest = std::iter::once(inspected.log.start..inspected.log.end).collect();
+            return Ok(ShareDescription { newest, ..ShareDescription::default() });
+        }
         self.0.calls.describe(&queue.name, inspected.log).await
     }
 }

@@ -96,14 +96,16 @@ pub fn content_bytes(content: &Content) -> usize {
 
 /// Sets the header that contains the number of times a message was returned to its queue.
 pub fn set_delivery_count(properties: &mut Properties, returns: u32) {
-    const DELIVERY_COUNT: &str = "x-delivery-count";
-    if returns == 0 {
-        return;
+    if returns > 0 {
+        set_number(properties, "x-delivery-count", returns.into());
     }
+}
+
+/// Adds a header, or replaces it.
+pub(crate) fn set_number(properties: &mut Properties, header: &str, number: i64) {
     let headers = properties.headers.take().unwrap_or_default();
-    let rest = headers.fields().filter(|(name, _)| *name != DELIVERY_COUNT.as_bytes());
-    let count = (DELIVERY_COUNT.as_bytes(), Value::I64(returns.into()));
-    properties.headers = Some(rest.chain([count]).collect());
+    let rest = headers.fields().filter(|(name, _)| *name != header.as_bytes());
+    properties.headers = Some(rest.chain([(header.as_bytes(), Value::I64(number))]).collect());
 }
 
 /// Returns the routing key of a message that was published to an exchange, or an empty text if it was put into its queue

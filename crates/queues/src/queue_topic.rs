@@ -1,31 +1,92 @@
 //! Where the messages of a queue are stored.
 
-use highwater_broker::{BrokerError, QueueOnTopic};
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_broker::{Broker, BrokerError, QueueOnTopic};
 use highwater_consumer_groups::GroupName;
+use highwater_gateway::forward::{Forwarding, Origin};
 use highwater_proto::v1;
-use highwater_types::{Offset, PartitionId, PartitionIndex, TopicId, TopicName};
+use highwater_routing::{HostName, RoutingError};
+use highwater_types::{ErrorCode, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
+use tokio::time::sleep;
 
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::stragglers::read_straggler;
+
+/// Short compared with an election.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The topic that stores a queue's messages.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct QueueTopic {
     pub(crate) id: TopicId,
     pub(crate) name: TopicName,
-    /// The partition with the messages: the only one of a queue's topic, or a level of the delayed messages.
+    /// The partition with the messages: the only one of a queue's topic, the one that a stream reads, or a level
+    /// of the delayed messages.
     pub(crate) partition: PartitionIndex,
+    /// `Some` if the queue is a stream, which has no share group.
+    pub(crate) stream: Option<Arc<StreamName>>,
+}
+
+/// Tells apart the streams that read the same topic.
+#[derive(Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct StreamName {
+    pub(crate) host: HostName,
+    pub(crate) name: Arc<str>,
+    is_read_only: bool,
 }
 
 impl From<QueueOnTopic> for QueueTopic {
     fn from(found: QueueOnTopic) -> Self {
-        Self { id: found.queue.topic, name: found.topic_name, partition: PartitionIndex(0) }
+        let QueueOnTopic { queue, topic_name } = found;
+        let stream = queue.is_stream().then(|| {
+            let (host, name) = (queue.host.clone(), Arc::clone(&queue.name));
+            Arc::new(StreamName { host, name, is_read_only: queue.is_read_only() })
+        });
+        Self { id: queue.topic, name: topic_name, partition: queue.partition().index, stream }
     }
 }
 
 impl QueueTopic {
     pub(crate) fn partition_id(&self) -> PartitionId {
         PartitionId { topic: self.id, index: self.partition }
+    }
+
+    /// Refuses a stream, for a request that would remove messages from a queue.
+    pub(crate) fn check_removable(&self) -> Result<(), BrokerError> {
+        let Some(stream) = &self.stream else { return Ok(()) };
+        Err(BrokerError::invalid_request(format!(
+            "queue '{}' is a stream, so its messages cannot be taken or removed; browse it, consume it with AMQP, \
+             or read the topic '{}'",
+            stream.name, self.name
+        )))
+    }
+
+    /// Refuses a stream that only reads a topic.
+    pub(crate) fn check_writable(&self) -> Result<(), BrokerError> {
+        let Some(stream) = self.stream.as_ref().filter(|stream| stream.is_read_only) else { return Ok(()) };
+        Err(BrokerError::invalid_request(RoutingError::ReadOnly { name: Arc::clone(&stream.name) }.to_string()))
+    }
+
+    /// Gives up a request as soon as the queue has another leader, because a paused one never answers.
+    pub(crate) async fn ask_leader<T>(
+        &self,
+        broker: &Broker,
+        request: impl Future<Output = Result<T, BrokerError>>,
+    ) -> Result<T, BrokerError> {
+        let leader = || Forwarding::target(broker, Origin::Client, self.name.as_str(), self.partition.0);
+        let asked = leader();
+        let replaced = async {
+            while leader() == asked {
+                sleep(LEADER_CHECK_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = request => answer,
+            () = replaced => Err(BrokerError::new(ErrorCode::LeaderNotAvailable, "the queue has a new leader; try again")),
+        }
     }
 
     /// Reads a message that the log no longer contains; see [`read_straggler`].

@@ -39,7 +39,8 @@ impl QueueEngine {
     /// Returns `None` if a share group that reads this partition is not that of a queue. Another group can read a
     /// queue's topic too, but it removes nothing from the queue.
     pub(crate) fn rules_by_offset(&self, group: &GroupName, partition: PartitionId) -> Option<RulesByOffset> {
-        let found = self.0.broker.queues().queue_of_topic(partition.topic)?;
+        let found =
+            self.0.broker.queues().queue_of_topic(partition.topic).filter(|found| !found.queue.is_stream())?;
         let (queue, topic) = (Arc::clone(&found.queue), QueueTopic::from(found));
         let is_of_queue = topic.name.as_str() == group.as_str() && topic.partition_id() == partition;
         is_of_queue.then(|| RulesByOffset { engine: self.clone(), queue, topic, error: String::new() })

@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_broker::{BrokerError, QueueError, QueueOnTopic};
+use highwater_broker::{BrokerError, QueueOnTopic};
 use highwater_consumer_groups::share::{PartitionLog, QueueLength, ShareBacklog};
 use highwater_gateway::forward::{Forwarding, Origin};
 use highwater_gateway::to;
 use highwater_routing::Queue;
 use highwater_types::ErrorCode;
 use tokio::sync::mpsc;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 pub(crate) use self::consumer_counts::ConsumerCounts;
 pub use self::filter::StreamFilter;
@@ -31,8 +31,6 @@ use crate::{Consumer, ConsumerOptions, QueueEngine, QueueGrant, QueueSession, Qu
 
 /// The header with the offset of a delivered message, and the argument with which a consumer chooses its first one.
 pub const STREAM_OFFSET: &str = "x-stream-offset";
-/// Minimum time between two checks whether a consumer's stream still exists. An import changes the queues all the time.
-const EXISTENCE_CHECK_PAUSE: Duration = Duration::from_millis(200);
 /// A leader normally knows the ends of its log at once. One without a quorum must not hold up the metrics.
 const OWN_LOG_TIMEOUT: Duration = Duration::from_millis(200);
 
@@ -80,17 +78,9 @@ impl QueueSession {
     /// Waits until a stream is deleted. Its topic may stay, so reading does not tell.
     async fn deletion_of(&self, stream: &QueueGrant<to::Consume>) -> BrokerError {
         let (mut changes, name) = (self.watch(), &stream.queue().name);
-        loop {
-            match self.look_up(name).await.map(QueueTopic::from) {
-                // Ignore the error, which means that the node is stopping.
-                Ok(found) if found == stream.topic() => drop(changes.changed().await),
-                Err(QueueError::Broker(_)) => {}
-                Ok(_) | Err(QueueError::Routing(_)) => {
-                    return BrokerError::new(ErrorCode::UnknownQueue, format!("stream '{name}' was deleted"));
-                }
-            }
-            sleep(EXISTENCE_CHECK_PAUSE).await;
-        }
+        let exists = || self.queues().known_queue(name).map(QueueTopic::from) == Some(stream.topic());
+        while exists() && changes.changed().await.is_ok() {}
+        BrokerError::new(ErrorCode::UnknownQueue, format!("stream '{name}' was deleted"))
     }
 }
 

@@ -63,7 +63,8 @@ pub(crate) async fn maintain_queues(broker: Arc<Broker>, engine: QueueEngine) {
         let has_ended = || tasks.values().any(|(_, task)| task.is_finished());
         if shards.as_ref() != Some(&now_shards) || has_ended() {
             changes.borrow_and_update();
-            let queues = broker.queues().queues();
+            let mut queues = broker.queues().queues();
+            queues.retain(|found| !found.queue.is_stream());
             let ensured = if queues.is_empty() { Ok(()) } else { broker.groups().ensure_shards().await };
             let has_shards =
                 ensured.inspect_err(|error| tracing::debug!(%error, "queues have no coordinator yet")).is_ok();

@@ -10,11 +10,9 @@ use std::time::Duration;
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::GroupName;
 use highwater_consumer_groups::share::{LeaseAction, LeaseId, LeaseUpdate, PartitionLog};
-use highwater_gateway::forward::{Forwarding, Origin};
 use highwater_gateway::to;
 use highwater_types::limits::SHARE_LEASE_MS_MAX;
 use highwater_types::{ErrorCode, Offset};
-use tokio::time::sleep;
 
 use crate::calls::broker_error;
 use crate::coordinator_calls::CoordinatorCalls;
@@ -27,8 +25,6 @@ pub use self::receipt::is_receipt;
 const MESSAGES_MAX: u32 = 1000;
 /// As long as Kafka's consumers may work between two polls.
 const LEASE_MS_DEFAULT: u32 = 300_000;
-/// Short compared with an election.
-const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A queue on which a client may work.
 struct WorkQueue {
@@ -50,6 +46,7 @@ impl WorkQueue {
             return Err(BrokerError::new(ErrorCode::Unsupported, message));
         }
         let topic = grant.topic();
+        topic.check_removable()?;
         Ok(Self { group: GroupName::new(topic.name.as_str())?, queues, grant, topic })
     }
 
@@ -74,24 +71,11 @@ impl WorkQueue {
         self.ask_leader(find_ends(&self.queues.broker, &self.calls().forwarding, &self.topic)).await
     }
 
-    /// Gives up a request as soon as the queue has another leader, because a paused one never answers.
     async fn ask_leader<T>(
         &self,
         request: impl Future<Output = Result<T, BrokerError>>,
     ) -> Result<T, BrokerError> {
-        let (broker, topic) = (&self.queues.broker, &self.topic);
-        let leader = || Forwarding::target(broker, Origin::Client, topic.name.as_str(), topic.partition.0);
-        let asked = leader();
-        let replaced = async {
-            while leader() == asked {
-                sleep(LEADER_CHECK_INTERVAL).await;
-            }
-        };
-        tokio::select! {
-            biased;
-            answer = request => answer,
-            () = replaced => Err(BrokerError::new(ErrorCode::LeaderNotAvailable, "the queue has a new leader; try again")),
-        }
+        self.topic.ask_leader(&self.queues.broker, request).await
     }
 }
 

@@ -43,6 +43,7 @@ impl QueueSession {
             let limit = MessageLimit::of(request.max_message_bytes);
             let group = GroupName::new(queue.name.as_str())?;
             let open = match next < end {
+                true if queue.stream.is_some() => std::iter::once(next..end).collect(),
                 true => self.engine.0.calls.unfinished(&group, queue.partition_id(), next..end).await?.ranges,
                 false => Vec::new(),
             };
@@ -56,6 +57,10 @@ impl QueueSession {
                     Err(error) if error.code == ErrorCode::OffsetOutOfRange => continue,
                     records => records?,
                 };
+                if records.is_empty() && queue.stream.is_some() {
+                    // Only markers and aborted records are left.
+                    next = end;
+                }
                 for record in records {
                     let offset = Offset(record.offset());
                     if offset < first || first_open(offset) != Some(offset) {

@@ -30,6 +30,8 @@ impl QueueSession {
                 return self.reply(request).await;
             }
             let queue = self.find_existing(to::Produce, &request.queue).await.map_err(broker_error)?;
+            let topic = QueueTopic::from(queue.clone());
+            topic.check_writable()?;
             if request.messages.is_empty() {
                 return Err(BrokerError::invalid_request(
                     "the request has no messages; it must have at least one",
@@ -38,7 +40,7 @@ impl QueueSession {
             if request.delay_ms > 0 {
                 return self.put_delayed(&queue, request).await;
             }
-            let (topic, options) = (QueueTopic::from(queue.clone()), &queue.queue.properties.options);
+            let options = &queue.queue.properties.options;
             // The places stay reserved until the queue contains the messages.
             let mut places = Vec::with_capacity(request.messages.len());
             for message in &request.messages {

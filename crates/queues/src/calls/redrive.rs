@@ -40,6 +40,7 @@ impl QueueSession {
     ) -> BoxFuture<'a, Result<v1::RedriveQueueResponse, BrokerError>> {
         Box::pin(async move {
             let queue = self.find(to::Consume, name).await.map_err(broker_error)?.topic();
+            queue.check_removable()?;
             let mut left = self.engine.count(&queue).await?.waiting;
             let mut answer = v1::RedriveQueueResponse { moved: 0, kept: 0, is_done: true };
             if left == 0 {
@@ -103,6 +104,7 @@ impl QueueSession {
         let record = structured(record);
         let Some(removal) = last_removal(&record) else { return Ok((held, false)) };
         let origin = match self.find_existing(to::Produce, &removal.queue).await.map_err(broker_error) {
+            Ok(origin) if origin.queue.is_read_only() => return Ok((held, false)),
             Ok(origin) => origin,
             Err(error) if error.code == ErrorCode::UnknownQueue => return Ok((held, false)),
             Err(error) => return Err(error),

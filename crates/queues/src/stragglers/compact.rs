@@ -92,7 +92,8 @@ async fn keep_needed(calls: &CoordinatorCalls, copies: Vec<v1::Record>) -> Resul
     }
     for (id, copies) in by_queue {
         if let Some(name) = calls.broker.cluster().topic_name(id) {
-            let queue = QueueTopic { id, name: TopicName::new(&name)?, partition: PartitionIndex(0) };
+            let queue =
+                QueueTopic { id, name: TopicName::new(&name)?, partition: PartitionIndex(0), stream: None };
             staying.extend(keep_needed_by(calls, &queue, copies).await?);
         }
     }

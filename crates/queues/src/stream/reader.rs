@@ -21,6 +21,10 @@ use crate::queue_log::{FETCH_WAIT, RETRY_INTERVAL, Read, Source, end_of_epoch, f
 use crate::recent_records::size;
 use crate::{Held, Message};
 
+/// Number of lasting errors in a row that end a consumer. They take long enough for a leader with a damaged log to be
+/// replaced, and for a node that has just started to learn of the topic.
+const FAILURES_MAX: u32 = 200;
+
 /// Where a consumer is in its stream.
 pub(super) struct Position {
     /// Offset of the next fetch.
@@ -45,16 +49,18 @@ impl Reader {
 
     /// Runs until `batches` is closed, or until the log cannot be read any more. Waits as long as it has no leader.
     pub(super) async fn run(&mut self, batches: &mpsc::Sender<Batch>) -> Result<(), BrokerError> {
-        let mut wait = FETCH_WAIT;
+        let (mut wait, mut failures) = (FETCH_WAIT, 0);
         while self.feed.wait_for_room(batches).await.is_some() {
             // A consumer without a message must not keep a shared place from the others.
             self.feed.places.leave_line();
-            match self.read(std::mem::replace(&mut wait, FETCH_WAIT)).await {
+            let read = self.read(std::mem::replace(&mut wait, FETCH_WAIT)).await;
+            failures =
+                if read.as_ref().is_err_and(|error| !error.code.is_retriable()) { failures + 1 } else { 0 };
+            match read {
                 // A filter can drop everything for a long time, and reading a local log never waits.
                 Ok(records) if records.is_empty() => yield_now().await,
                 Ok(records) => self.pass_on(records.into(), batches).await,
-                // Only damage lasts. Another node may not know the topic yet, and the caller watches for its deletion.
-                Err(error) if error.code != ErrorCode::CorruptMessage => {
+                Err(error) if error.code.is_retriable() || failures < FAILURES_MAX => {
                     sleep(RETRY_INTERVAL).await;
                     // Learn of a new leader without waiting for new messages.
                     wait = Duration::ZERO;
