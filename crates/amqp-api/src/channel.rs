@@ -6,6 +6,8 @@ mod consume;
 mod declare;
 mod publish;
 mod reply;
+mod stream;
+mod timeout;
 mod transaction;
 
 use std::net::SocketAddr;
@@ -27,6 +29,7 @@ use tokio_util::task::TaskTracker;
 use self::acknowledge::{Settlement, Unacknowledged};
 use self::consume::ChannelConsumers;
 use self::reply::DirectReplies;
+use self::timeout::DeadlineTimer;
 use self::transaction::Transaction;
 use crate::Services;
 use crate::connection::{ReceivedCommand, close_channel};
@@ -46,6 +49,8 @@ pub(crate) struct ChannelContext {
     pub(crate) user: Option<Arc<str>>,
     pub(crate) outbox: Outbox,
     pub(crate) blocking: Arc<Blocking>,
+    /// Whether the client understands a `basic.cancel` from the node.
+    pub(crate) knows_cancelling: bool,
     /// Address of the client.
     pub(crate) peer: Option<SocketAddr>,
     pub(crate) number: ChannelNumber,
@@ -61,6 +66,7 @@ pub(crate) struct Channel {
     consumers: ChannelConsumers,
     replies: DirectReplies,
     unacknowledged: Unacknowledged,
+    deadlines: DeadlineTimer,
     /// `None` if the channel is not transactional.
     transaction: Option<Transaction>,
     /// Acknowledgements that have not reached the queues yet.
@@ -84,6 +90,7 @@ impl Channel {
             consumers: ChannelConsumers::default(),
             replies: DirectReplies::default(),
             unacknowledged: Unacknowledged::default(),
+            deadlines: DeadlineTimer::default(),
             transaction: None,
             settling: TaskTracker::new(),
             members: TaskTracker::new(),
@@ -168,6 +175,7 @@ impl Channel {
                     self.on_reply(reply);
                 }
                 () = self.deliverer.meter.ready(), if is_paused => {}
+                () = self.deadlines.due() => self.enforce_deadlines()?,
             }
         }
     }

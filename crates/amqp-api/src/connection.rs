@@ -361,6 +361,7 @@ impl<R: AsyncRead + Unpin> Session<R> {
             user: self.agreement.user(),
             outbox: self.outbox.clone(),
             blocking: Arc::clone(&self.blocking),
+            knows_cancelling: self.agreement.knows_cancelling,
             peer: self.peer,
             number,
             exceptions: self.exceptions.clone(),

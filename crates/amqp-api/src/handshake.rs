@@ -78,6 +78,8 @@ pub(crate) struct Agreement {
     pub(crate) heartbeat: Option<Duration>,
     /// Whether the client understands `connection.blocked`.
     pub(crate) knows_blocking: bool,
+    /// Whether it understands a `basic.cancel` from the node.
+    pub(crate) knows_cancelling: bool,
 }
 
 impl Agreement {
@@ -117,13 +119,14 @@ pub(crate) async fn shake_hands<R: AsyncRead + Unpin>(
     }
     outbox.method(ChannelNumber::CONNECTION, ConnectionOpenOk::default());
     let heartbeat = (tuned.heartbeat > 0).then(|| Duration::from_secs(tuned.heartbeat.into()));
-    let knows_blocking = match login.client_properties.get("capabilities") {
+    let knows = |capability: &str| match login.client_properties.get("capabilities") {
         Some(Value::Table(capabilities)) => {
-            matches!(capabilities.get("connection.blocked"), Some(Value::Bool(true)))
+            matches!(capabilities.get(capability), Some(Value::Bool(true)))
         }
         _ => false,
     };
-    Ok(Agreement { rights, queues, seats, password_user, heartbeat, knows_blocking })
+    let (knows_blocking, knows_cancelling) = (knows("connection.blocked"), knows("consumer_cancel_notify"));
+    Ok(Agreement { rights, queues, seats, password_user, heartbeat, knows_blocking, knows_cancelling })
 }
 
 async fn next_method<R: AsyncRead + Unpin>(frames: &mut FrameReader<R>) -> Result<Method, HandshakeError> {

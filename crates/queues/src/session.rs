@@ -203,9 +203,12 @@ impl QueueSession {
 
     /// Removes all messages that no consumer holds, and returns their number.
     pub fn purge<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<u64, QueueError>> {
-        Box::pin(
-            async move { Ok(self.engine.purge(&self.find(to::DeleteRecords, name).await?.topic()).await?) },
-        )
+        Box::pin(async move { Ok(self.purge_found(&self.find(to::DeleteRecords, name).await?).await?) })
+    }
+
+    /// Like [`QueueSession::purge`], for a queue that the caller has found.
+    pub async fn purge_found(&self, queue: &QueueGrant<to::DeleteRecords>) -> Result<u64, BrokerError> {
+        self.engine.purge(&queue.topic()).await
     }
 
     /// Deletes a queue with its messages.

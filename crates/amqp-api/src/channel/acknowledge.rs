@@ -6,14 +6,18 @@ use std::time::Duration;
 use highwater_amqp_wire::ReplyCode;
 use highwater_queues::message::{PublishedMessage, set_delivery_count};
 use highwater_queues::{Held, Rejectable};
+use tokio::time::Instant;
 
 use super::Channel;
+use super::timeout::Deadline;
 use crate::exception::Exception;
 
 /// Unacknowledged messages by delivery tag.
 #[derive(Default)]
 pub(super) struct Unacknowledged {
     last_tag: u64,
+    /// Highest tag of a message that has timed out. Up to it, an unknown tag counts as a late acknowledgement.
+    last_overdue_tag: u64,
     delivered: BTreeMap<u64, Delivered>,
 }
 
@@ -22,6 +26,8 @@ pub(super) struct Delivered {
     pub(super) held: Held,
     /// `None` if the queue drops rejected messages.
     pub(super) rejectable: Option<Box<Rejectable>>,
+    /// `None` without a consumer timeout.
+    pub(super) deadline: Option<Box<Deadline>>,
 }
 
 /// What a client does with a message that it has received.
@@ -54,6 +60,22 @@ impl Unacknowledged {
         self.delivered.insert(tag, delivered);
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Delivered> {
+        self.delivered.values()
+    }
+
+    /// Returns the messages whose deadlines have passed to their queues.
+    pub(super) fn return_overdue(&mut self, now: Instant) {
+        for (tag, delivered) in std::mem::take(&mut self.delivered) {
+            if delivered.deadline.as_ref().is_some_and(|deadline| deadline.at <= now) {
+                self.last_overdue_tag = self.last_overdue_tag.max(tag);
+                delivered.held.give_back(Duration::ZERO);
+            } else {
+                self.add(tag, delivered);
+            }
+        }
+    }
+
     /// Removes the message with the given tag, and returns it with its tag. If `multiple` is set, removes all messages up
     /// to and including that tag, or all messages if the tag is 0.
     fn take(&mut self, tag: u64, multiple: bool) -> Result<Vec<(u64, Delivered)>, Exception> {
@@ -66,7 +88,8 @@ impl Unacknowledged {
             (tag, false) => self.delivered.remove_entry(&tag).into_iter().collect(),
             _ => Vec::new(),
         };
-        match taken.is_empty() && !(tag == 0 && multiple) {
+        let may_be_unknown = if tag == 0 { multiple } else { tag <= self.last_overdue_tag };
+        match taken.is_empty() && !may_be_unknown {
             true => Err(Exception::new(ReplyCode::PreconditionFailed, format!("unknown delivery tag {tag}"))),
             false => Ok(taken),
         }
@@ -99,7 +122,7 @@ impl Channel {
         delivered: Delivered,
         settlement: Settlement,
     ) -> Result<(), Exception> {
-        let Delivered { held, rejectable } = delivered;
+        let Delivered { held, rejectable, .. } = delivered;
         match (settlement, rejectable) {
             (Settlement::Requeue, _) => held.give_back(Duration::ZERO),
             (Settlement::Reject, Some(rejected)) => {

@@ -1,6 +1,6 @@
 //! Delivers messages to the consumers of a channel.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -21,6 +21,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Channel;
 use super::acknowledge::{Delivered, Unacknowledged};
 use super::reply::REPLY_TO;
+use super::stream::{refuse_stream, selection};
+use super::timeout::{Deadline, own_timeout_ms};
 use crate::arguments::consumer_priority;
 use crate::exception::Exception;
 use crate::outbox::Outbox;
@@ -44,6 +46,8 @@ pub(super) struct ChannelConsumers {
     /// Tag of the consumer that received the last message. The consumers after it are polled first, so that all
     /// consumers take turns.
     last: String,
+    /// Number of the newest consumer.
+    last_number: u64,
     /// Maximum number of unacknowledged messages of each new consumer. 0 means no limit.
     prefetch: u16,
     /// Limits the unacknowledged messages of all the channel's consumers together.
@@ -57,6 +61,9 @@ struct ChannelConsumer {
     is_acknowledging: bool,
     is_exclusive: bool,
     prefetch: u16,
+    number: u64,
+    /// Replaces the queue's consumer timeout.
+    timeout_ms: Option<u64>,
 }
 
 impl ChannelConsumer {
@@ -148,10 +155,26 @@ impl Channel {
             keeps_queue: false,
             reads_ahead: grant.queue().properties.options.priority_max.is_none(),
         };
-        let consumer = self.join_queue(&queues, &grant, options).await?;
+        let timeout_ms = own_timeout_ms(&consume.arguments)?;
+        let consumer = if grant.queue().is_stream() {
+            let (start, filter) = selection(grant.queue(), &consume, prefetch)?;
+            // What the client has published before does not count as new.
+            self.finish_publishing().await?;
+            queues.consume_stream(&grant, options, start, filter).await?
+        } else {
+            self.join_queue(&queues, &grant, options).await?
+        };
+        self.consumers.last_number += 1;
         self.reply_unless(consume.nowait, BasicConsumeOk { consumer_tag: tag.clone() });
-        let consumer =
-            ChannelConsumer { consumer, grant, is_acknowledging, is_exclusive: consume.exclusive, prefetch };
+        let consumer = ChannelConsumer {
+            consumer,
+            grant,
+            is_acknowledging,
+            is_exclusive: consume.exclusive,
+            prefetch,
+            number: self.consumers.last_number,
+            timeout_ms,
+        };
         self.consumers.by_tag.insert(tag, consumer);
         Ok(())
     }
@@ -189,6 +212,20 @@ impl Channel {
             self.leave_queue(consumer).await;
         }
         self.reply_unless(cancel.nowait, BasicCancelOk { consumer_tag: cancel.consumer_tag.clone() });
+    }
+
+    /// Ends the consumers with these numbers, and tells the client.
+    pub(super) fn cancel_by_number(&mut self, numbers: &BTreeSet<u64>) {
+        let found = self.consumers.by_tag.iter().filter(|(_, consumer)| numbers.contains(&consumer.number));
+        let tags: Vec<String> = found.map(|(tag, _)| tag.clone()).collect();
+        for tag in tags {
+            self.cancel_unasked(tag);
+        }
+    }
+
+    fn cancel_unasked(&mut self, tag: String) {
+        self.consumers.by_tag.remove(&tag);
+        self.reply(BasicCancel { consumer_tag: tag, nowait: true });
     }
 
     /// Ends all consumers, and returns the unacknowledged messages to their queues. `is_cancelled` states whether the
@@ -262,13 +299,12 @@ impl Channel {
             Ok(None) => return Ok(()),
             Err(error) => {
                 tracing::debug!(consumer = tag, %error, "cancelled a consumer of an AMQP client");
-                self.consumers.by_tag.remove(&tag);
-                let cancel = BasicCancel { consumer_tag: tag, nowait: true };
-                self.context.outbox.method(self.context.number, cancel);
+                self.cancel_unasked(tag);
                 return Ok(());
             }
         };
         set_delivery_count(&mut message.content.properties, returns);
+        let deadline = Deadline::new(consumer.grant.queue(), consumer.timeout_ms, Some(consumer.number));
         let delivery_tag = self.unacknowledged.next_tag();
         let deliver = BasicDeliver {
             consumer_tag: tag,
@@ -278,13 +314,16 @@ impl Channel {
             routing_key: message.routing_key.clone(),
         };
         self.context.outbox.message(self.context.number, deliver, &message.content);
-        self.delivered(Delivered { held, rejectable }, delivery_tag, is_acknowledging);
+        self.delivered(Delivered { held, rejectable, deadline }, delivery_tag, is_acknowledging);
         Ok(())
     }
 
     /// Records that a message was delivered to the client.
     fn delivered(&mut self, mut delivered: Delivered, tag: u64, is_acknowledging: bool) {
         delivered.held.note_delivery(&self.settling);
+        if is_acknowledging && let Some(deadline) = &delivered.deadline {
+            self.deadlines.add(deadline.at);
+        }
         match is_acknowledging {
             true => self.unacknowledged.add(tag, delivered),
             false => delivered.held.finish(),
@@ -296,6 +335,7 @@ impl Channel {
         let name = self.queue_name(&get.queue)?.to_owned();
         let queues = self.context.queues.named("basic.get", self.context.peer).tracked_by(&self.members);
         let grant = queues.find(to::Consume, &name).await?;
+        refuse_stream(grant.queue(), "basic.get")?;
         self.deliverer.meter.ready().await;
         let Delivery { mut message, returns, is_redelivered, held, rejectable, .. } = loop {
             let Some(message) = queues.take_one(&grant).await? else {
@@ -317,7 +357,8 @@ impl Channel {
             message_count: u32::try_from(waiting).unwrap_or(u32::MAX),
         };
         self.context.outbox.message(self.context.number, found, &message.content);
-        self.delivered(Delivered { held, rejectable }, delivery_tag, !get.no_ack);
+        let deadline = Deadline::new(grant.queue(), None, None);
+        self.delivered(Delivered { held, rejectable, deadline }, delivery_tag, !get.no_ack);
         Ok(())
     }
 }

@@ -11,6 +11,7 @@ use highwater_queues::{QueueDeclaration, message};
 use highwater_routing::{Binding, Destination, ExchangeProperties, Queue};
 
 use super::Channel;
+use super::stream::refuse_stream;
 use crate::exception::Exception;
 
 impl Channel {
@@ -49,7 +50,9 @@ impl Channel {
                 self.reply(QueueUnbindOk {});
             }
             Method::QueuePurge(purge) => {
-                let purged = self.context.queues.purge(self.queue_name(&purge.queue)?).await?;
+                let queue = self.context.queues.find(to::DeleteRecords, self.queue_name(&purge.queue)?).await?;
+                refuse_stream(queue.queue(), "queue.purge")?;
+                let purged = self.context.queues.purge_found(&queue).await?;
                 self.reply_unless(purge.nowait, QueuePurgeOk { message_count: clamp(purged) });
             }
             Method::QueueDelete(delete) => self.delete_queue(&delete).await?,

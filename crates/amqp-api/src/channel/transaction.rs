@@ -44,6 +44,11 @@ impl Transaction {
         Ok(())
     }
 
+    /// Returns the messages that stay with the client until it commits.
+    pub(super) fn settled(&self) -> impl Iterator<Item = &Delivered> {
+        self.settled.iter().map(|(_, delivered, _)| delivered)
+    }
+
     /// Adds acknowledged or rejected messages.
     pub(super) fn settle(&mut self, delivered: Vec<(u64, Delivered)>, settlement: Settlement) {
         self.settled.extend(delivered.into_iter().map(|(tag, delivered)| (tag, delivered, settlement)));

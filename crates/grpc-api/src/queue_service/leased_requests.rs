@@ -27,6 +27,8 @@ pub(super) struct LeasedRequests<S> {
     /// Zero if the client wants none.
     lease: Duration,
     expires_at: Option<Instant>,
+    /// When the oldest held message reaches the queue's consumer timeout. No request moves this.
+    overdue_at: Option<Instant>,
 }
 
 impl<S> LeasedRequests<S>
@@ -35,7 +37,14 @@ where
 {
     pub(super) fn new(stream: S) -> Self {
         let (stream, read_ahead) = (Some(stream), VecDeque::new());
-        Self { stream, read_ahead, read_ahead_bytes: 0, lease: Duration::ZERO, expires_at: None }
+        Self {
+            stream,
+            read_ahead,
+            read_ahead_bytes: 0,
+            lease: Duration::ZERO,
+            expires_at: None,
+            overdue_at: None,
+        }
     }
 
     pub(super) fn set_lease(&mut self, lease: Duration) {
@@ -43,7 +52,8 @@ where
     }
 
     /// Starts the lease with the first message that the client holds, and ends it with the last.
-    pub(super) fn note_held(&mut self, messages: usize) {
+    pub(super) fn note_held(&mut self, messages: usize, overdue_at: Option<Instant>) {
+        self.overdue_at = overdue_at;
         let runs = messages > 0 && !self.lease.is_zero();
         self.expires_at = runs.then(|| self.expires_at.unwrap_or_else(|| Instant::now() + self.lease));
     }
@@ -67,16 +77,16 @@ where
                 None => break,
             }
         }
-        expiry(self.expires_at, self.lease).await
+        expiry(self.expires_at, self.lease, self.overdue_at).await
     }
 
     async fn receive(&mut self) -> Option<Result<v1::TakeMessagesRequest, Status>> {
-        let (expires_at, lease) = (self.expires_at, self.lease);
+        let (expires_at, lease, overdue_at) = (self.expires_at, self.lease, self.overdue_at);
         let stream = self.stream.as_mut()?;
         let request = tokio::select! {
             biased;
             request = stream.next() => request,
-            expired = expiry(expires_at, lease) => return Some(Err(expired)),
+            expired = expiry(expires_at, lease, overdue_at) => return Some(Err(expired)),
         };
         self.expires_at = expires_at.map(|_| Instant::now() + lease);
         if request.is_none() {
@@ -91,7 +101,13 @@ fn memory_bytes(request: &v1::TakeMessagesRequest) -> usize {
     size_of_val(request) + 8 * request.encoded_len()
 }
 
-async fn expiry(at: Option<Instant>, lease: Duration) -> Status {
+async fn expiry(at: Option<Instant>, lease: Duration, overdue_at: Option<Instant>) -> Status {
+    if let Some(overdue_at) = overdue_at.filter(|overdue_at| at.is_none_or(|at| *overdue_at < at)) {
+        sleep_until(overdue_at).await;
+        let message = "a message got no outcome within the queue's consumer timeout, so the client's messages have \
+                       returned to the queue; open a new stream, and finish sooner or raise the timeout";
+        return status(BrokerError::new(ErrorCode::Timeout, message));
+    }
     let Some(at) = at else { return pending().await };
     sleep_until(at).await;
     let message = format!(

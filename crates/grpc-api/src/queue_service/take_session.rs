@@ -20,7 +20,7 @@ use highwater_queues::calls::broker_error;
 use highwater_queues::message::{PublishedMessage, routing_key_of};
 use highwater_queues::{
     Confirmation, Consumer, ConsumerOptions, Deliverer, Delivery, Held, Message, QueueGrant, QueueSession,
-    Rejectable, return_delay,
+    Rejectable, consumer_timeout, return_delay,
 };
 use highwater_routing::Queue;
 use tokio::sync::{mpsc, watch};
@@ -77,6 +77,8 @@ struct Delivered {
     held: Held,
     /// `None` if the queue drops rejected messages.
     rejectable: Option<Box<Rejectable>>,
+    /// `None` until the message is sent, and if the queue has no consumer timeout.
+    overdue_at: Option<Instant>,
 }
 
 impl<S> TakeSession<S>
@@ -102,7 +104,7 @@ where
         while !is_ended || deliveries.unconfirmed > 0 {
             let is_paused = !self.deliverer.meter.is_ready();
             let (blocked_until, is_idle) = (deliveries.large.blocked_until(), deliveries.is_idle());
-            self.requests.note_held(deliveries.held.len());
+            self.requests.note_held(deliveries.held.len(), deliveries.overdue_at());
             tokio::select! {
                 biased;
                 () = self.stopping.cancelled() => return Err(shutting_down().into()),
@@ -238,7 +240,7 @@ where
             held.give_back(measured.backoff());
             return self.send(ResponseMessage::TooLarge(detail(error)), 0).await;
         }
-        let unsent = Unsent { taken, delivered: Delivered { held, rejectable } };
+        let unsent = Unsent { taken, delivered: Delivered { held, rejectable, overdue_at: None } };
         if deliveries.large.is_large(measured) && !deliveries.is_idle() {
             deliveries.large.hold_back(unsent, measured);
             return Ok(());
@@ -255,9 +257,11 @@ where
     ) -> Result<(), StreamEnd> {
         let Unsent { taken, mut delivered } = unsent;
         delivered.held.note_delivery(&deliveries.delivered);
+        delivered.overdue_at =
+            consumer_timeout(deliveries.grant.queue(), None).map(|timeout| Instant::now() + timeout);
         deliveries.held.insert(taken.delivery_id, delivered);
         deliveries.large.note_sent(taken.delivery_id, measured);
-        self.requests.note_held(deliveries.held.len());
+        self.requests.note_held(deliveries.held.len(), deliveries.overdue_at());
         self.send(ResponseMessage::Taken(taken), measured.bytes).await
     }
 
@@ -303,7 +307,7 @@ where
             }
             Some(RequestMessage::Reject(v1::RejectMessages { delivery_ids, error })) => {
                 for id in delivery_ids {
-                    let (Delivered { held, rejectable }, confirmation) = deliveries.take(id)?;
+                    let (Delivered { held, rejectable, .. }, confirmation) = deliveries.take(id)?;
                     let Some(rejected) = rejectable else {
                         held.settle_confirmed(Outcome::Finished, confirmation);
                         continue;
@@ -349,6 +353,10 @@ impl Deliveries {
         self.unconfirmed += 1;
         self.large.note_outcome(id);
         Ok((delivered, Confirmation { id, results: self.results.clone() }))
+    }
+
+    fn overdue_at(&self) -> Option<Instant> {
+        self.held.first_key_value()?.1.overdue_at
     }
 
     /// Returns whether the client would lose nothing if the stream broke now.
