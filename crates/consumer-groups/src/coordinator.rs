@@ -46,7 +46,7 @@ use crate::record::GroupRecord;
 use crate::request::{CommitRequest, HeartbeatRequest, JoinRequest, LeaveRequest, OffsetCommit};
 use crate::share::{
     CheckedOffsets, Dispatcher, PartitionLog, ShareBacklog, ShareCopies, ShareDelivery, ShareJoin, ShareRank,
-    ShareSettle, ShareTake, ShareWithdraw, Unfinished, Withdrawn, upkeep_member,
+    ShareSettle, ShareTake, ShareWithdraw, Unfinished, Withdrawn, key_reader_member, upkeep_member,
 };
 use crate::state::GroupsState;
 use crate::time::{Now, Uptime};
@@ -94,7 +94,8 @@ impl Coordinator {
         let mut shares = BTreeMap::new();
         let claim_period = if mutant!(ClaimsIgnored) { Duration::ZERO } else { share::CLAIM_PERIOD };
         for (name, group) in state.share_groups() {
-            shares.insert(name.clone(), Dispatcher::take_over(group));
+            let dispatcher = share::take_over(name, group, &mut deadlines, now.plus(config.session_timeout));
+            shares.insert(name.clone(), dispatcher);
             deadlines.set(Due::ShareClaims(name.clone()), now.plus(claim_period));
         }
         Self { state, config, deadlines, assigned_at: BTreeMap::new(), rebalances, shares }
@@ -398,7 +399,7 @@ impl Coordinator {
         builder.finish(answer)
     }
 
-    /// Sets the priorities of new records in a queue. Returns the offset of the next record whose priority is needed.
+    /// Sets the priorities or keys of new records in a queue. Returns the offset of the next record to read.
     pub fn rank(
         &mut self,
         now: Now,
@@ -407,7 +408,9 @@ impl Coordinator {
     ) -> Decision<Option<Offset>> {
         let mut builder = DecisionBuilder::new(self, now, topics);
         let answer = builder.rank(request);
-        builder.finish_for_member(&request.group, &upkeep_member(), answer)
+        let is_ordered = builder.is_ordered(&request.group, request.log.partition);
+        let asker = if is_ordered { key_reader_member() } else { upkeep_member() };
+        builder.finish_for_member(&request.group, &asker, answer)
     }
 
     /// Returns the unfinished records of a share group within a range, and where their copies are. This is a decision, so

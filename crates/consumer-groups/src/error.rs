@@ -221,8 +221,8 @@ pub enum GroupsError {
         /// Latest leader epoch that the coordinator knows.
         known: LeaderEpoch,
     },
-    /// One of the newest records may have the highest priority.
-    #[error("queue '{group}' has not read the priorities of its newest messages yet; try again")]
+    /// One of the newest records may have the highest priority, or a free key.
+    #[error("queue '{group}' has not read the priorities or keys of its newest messages yet; try again")]
     PrioritiesPending {
         /// Group name.
         group: GroupName,

@@ -34,6 +34,7 @@ impl GroupRecord {
             GroupChange::Ledger { change: LedgerChange::Finished(ranges), .. } => 16 * ranges.len(),
             GroupChange::Ledger { change: LedgerChange::Returned(records), .. } => 16 * records.len(),
             GroupChange::Ledger { change: LedgerChange::Leased(leases), .. } => USUAL * leases.len(),
+            GroupChange::Ledger { change: LedgerChange::Assigned { records, .. }, .. } => 16 * records.len(),
             GroupChange::Ledger { change: LedgerChange::Unleased(offsets), .. } => 8 * offsets.len(),
             _ => 0,
         };

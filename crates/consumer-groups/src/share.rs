@@ -12,7 +12,8 @@
 //! which record. A new coordinator therefore waits for the consumers to report the records that they hold
 //! before it redelivers any record below `reach`.
 //!
-//! A worker holds records without a session, under a [`Lease`] in the ledger.
+//! A worker holds records without a session, under a [`Lease`] in the ledger. The ledger of a queue that is
+//! ordered by key also names all other holders ([`Assignment`]).
 //!
 //! With `durability=memory`, a log can lose its end, and other records get the same offsets. The ledger therefore
 //! contains the log's leader epochs ([`EpochStart`]).
@@ -27,6 +28,7 @@
 
 mod dispatcher;
 mod free_consumers;
+mod key_order;
 mod lease;
 mod ledger;
 mod offset_ranges;
@@ -39,8 +41,9 @@ use highwater_types::{LeaderEpoch, Offset, PartitionId};
 
 pub(crate) use dispatcher::Dispatcher;
 pub use dispatcher::{HeldRecord, QueueLength, ReturnedRecord, ShareConsumer, ShareDescription};
+pub use key_order::{CrowdingKey, KeyHash};
 pub use lease::{Lease, LeaseAction, LeaseGrant, LeaseId, LeaseUpdate};
-pub use ledger::{EpochStart, Ledger, LedgerChange, RecordCopy, Returned, ShareGroup};
+pub use ledger::{Assignment, EpochStart, Ledger, LedgerChange, RecordCopy, Returned, ShareGroup};
 pub use offset_ranges::OffsetRanges;
 
 use crate::ids::{GroupName, MemberId};
@@ -118,6 +121,13 @@ pub struct ShareJoin {
     pub held: Vec<DeliveredRecords>,
 }
 
+impl ShareJoin {
+    /// Returns whether the client takes an answer without records to mean that the queue has none for it.
+    pub(crate) fn asks_once(&self) -> bool {
+        self.is_worker || (self.takes_one && self.capacity > 0)
+    }
+}
+
 /// Request for the next records. Also extends the consumer's session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareTake {
@@ -139,7 +149,7 @@ pub struct ShareTake {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShareDelivery {
     /// Sequence number of this delivery among all deliveries to the consumer. Starts at 1 when the consumer
-    /// joins.
+    /// joins. In an ordered queue, it is [`Assignment::number`], which a further join does not reset.
     pub number: u64,
     /// Partition of the record.
     pub partition: PartitionId,
@@ -177,6 +187,9 @@ pub struct ShareSettle {
     pub consumer: MemberId,
     /// Outcomes by record.
     pub outcomes: Vec<(DeliveredRecords, Outcome)>,
+    /// In an ordered queue, the numbers of the deliveries that these outcomes end, in ascending order. A repeated request
+    /// then cannot end a later delivery. Empty if no client has got the records.
+    pub deliveries: Vec<u64>,
 }
 
 /// How a queue treats its records, in addition to what every share group does.
@@ -192,6 +205,8 @@ pub struct QueueRules {
     pub has_single_consumer: bool,
     /// Whether records with a higher priority are delivered first. The queue's upkeep reads the priorities.
     pub has_priorities: bool,
+    /// Whether only the oldest unfinished record of each key is delivered. Excludes priorities.
+    pub is_ordered: bool,
 }
 
 /// Request of a queue's upkeep to withdraw records: expired ones, and the oldest ones above a limit.
@@ -208,7 +223,7 @@ pub struct ShareWithdraw {
     pub waiting_max: Option<(u64, Offset)>,
 }
 
-/// Request of a queue's upkeep that sets the priorities of new records, so that they can be delivered.
+/// Request of a queue's upkeep that sets the priorities or keys of new records, so that they can be delivered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareRank {
     /// Group name.
@@ -219,6 +234,8 @@ pub struct ShareRank {
     pub first: Offset,
     /// Priorities of consecutive records.
     pub priorities: Vec<u8>,
+    /// Their keys instead, if the queue is ordered.
+    pub keys: Vec<Option<KeyHash>>,
 }
 
 /// Request to store where the copies of unfinished records are.
@@ -271,6 +288,11 @@ pub struct Withdrawn {
 /// one.
 pub fn upkeep_member() -> MemberId {
     MemberId::new("upkeep").expect("a valid id")
+}
+
+/// Returns the id that is woken when the keys of an ordered queue's new records are needed.
+pub fn key_reader_member() -> MemberId {
+    MemberId::new("keys").expect("a valid id")
 }
 
 /// Unfinished records and consumers of a share group.

@@ -103,7 +103,8 @@ fn the_pending_request_of_a_consumer_is_woken_if_the_response_to_its_report_is_f
     let mut finish = |offset: i64, capacity: usize| {
         let offsets = Offset(offset)..Offset(offset + 1);
         let outcomes = vec![(DeliveredRecords { partition, offsets, epoch: None }, Outcome::Finished)];
-        let settle = ShareSettle { group: group.clone(), consumer: consumer.clone(), outcomes };
+        let settle =
+            ShareSettle { group: group.clone(), consumer: consumer.clone(), outcomes, deliveries: Vec::new() };
         let take = ShareTake {
             group: group.clone(),
             consumer: consumer.clone(),

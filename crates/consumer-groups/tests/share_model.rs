@@ -212,7 +212,8 @@ impl World {
 
     fn report_outcome(&mut self, consumer: usize, records: DeliveredRecords, outcome: Outcome) {
         let (group, consumer) = (self.group.clone(), Self::id(consumer));
-        let request = ShareSettle { group, consumer, outcomes: vec![(records, outcome)] };
+        let request =
+            ShareSettle { group, consumer, outcomes: vec![(records, outcome)], deliveries: Vec::new() };
         let settled = self.cluster.coordinator.settle(self.cluster.now(), &self.topics, &request);
         self.cluster.replicate(&settled);
     }
@@ -256,7 +257,7 @@ impl World {
         self.report_log();
         let (log, mut first, mut priorities) = (self.log()[0], Offset(0), Vec::new());
         loop {
-            let request = ShareRank { group: self.group.clone(), log, first, priorities };
+            let request = ShareRank { group: self.group.clone(), log, first, priorities, keys: Vec::new() };
             let ranked = self.cluster.coordinator.rank(self.cluster.now(), &self.topics, &request);
             self.cluster.replicate(&ranked);
             let Some(next) = ranked.answer.unwrap() else { return };
@@ -283,6 +284,7 @@ impl World {
             let request = ShareSettle {
                 group: self.group.clone(),
                 consumer: upkeep_member(),
+                deliveries: Vec::new(),
                 outcomes: vec![(DeliveredRecords { partition, offsets: records, epoch }, Outcome::Finished)],
             };
             let settled = self.cluster.coordinator.settle(self.cluster.now(), &self.topics, &request);

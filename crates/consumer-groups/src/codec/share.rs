@@ -1,5 +1,6 @@
 //! Encodes and decodes the ledgers of share groups.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use highwater_types::{LeaderEpoch, Offset, PartitionId, TimestampMs};
 use super::{Reader, wire, write_partition};
 use crate::error::GroupsError;
 use crate::record::GroupChange;
-use crate::share::{EpochStart, Lease, LeaseId, LedgerChange, RecordCopy, Returned};
+use crate::share::{Assignment, EpochStart, Lease, LeaseId, LedgerChange, RecordCopy, Returned};
 
 pub(super) fn write_ledger(partition: PartitionId, change: &LedgerChange) -> wire::Ledger {
     let mut epoch = None;
@@ -33,6 +34,9 @@ pub(super) fn write_ledger(partition: PartitionId, change: &LedgerChange) -> wir
         LedgerChange::Unleased(offsets) => wire::LedgerChange::Unleased(wire::Offsets {
             offset: offsets.iter().map(|offset| offset.0).collect(),
         }),
+        LedgerChange::Assigned { records, last } => {
+            wire::LedgerChange::Assigned(write_assignments(records, *last))
+        }
         LedgerChange::Epoch(start) => {
             epoch = Some(wire::EpochStart { epoch: start.epoch.0, first: start.first.0 });
             // Earlier versions do not know the field `epoch`. For them, this record changes nothing.
@@ -71,12 +75,35 @@ pub(super) fn read_ledger(reader: Reader, ledger: wire::Ledger) -> Result<GroupC
             let copies = original.into_iter().map(Offset).zip(copy.into_iter().map(Offset));
             LedgerChange::Copied(copies.map(|(original, copy)| RecordCopy { original, copy }).collect())
         }
+        wire::LedgerChange::Assigned(assigned) => read_assignments(reader, assigned)?,
         wire::LedgerChange::Leased(leases) => LedgerChange::Leased(read_leases(reader, leases)?),
         wire::LedgerChange::Unleased(wire::Offsets { offset }) => {
             LedgerChange::Unleased(offset.into_iter().map(Offset).collect())
         }
     };
     Ok(GroupChange::Ledger { partition, change })
+}
+
+fn write_assignments(records: &[(Offset, Assignment)], last: u64) -> wire::Assignments {
+    let mut consumers = BTreeMap::new();
+    for (offset, Assignment { consumer, number }) in records {
+        let new = || wire::AssignedRecords { consumer: consumer.as_str().to_owned(), ..Default::default() };
+        let own = consumers.entry(consumer).or_insert_with(new);
+        own.offset.push(offset.0);
+        own.number.push(*number);
+    }
+    wire::Assignments { consumers: consumers.into_values().collect(), last }
+}
+
+fn read_assignments(reader: Reader, assigned: wire::Assignments) -> Result<LedgerChange, GroupsError> {
+    let mut records = Vec::new();
+    for wire::AssignedRecords { consumer, offset, number } in assigned.consumers {
+        check_lengths(reader, offset.len(), &[number.len()])?;
+        let consumer = reader.member(&consumer)?;
+        let own = number.into_iter().map(|number| Assignment { consumer: consumer.clone(), number });
+        records.extend(offset.into_iter().map(Offset).zip(own));
+    }
+    Ok(LedgerChange::assigned(records, assigned.last))
 }
 
 fn write_leases(leases: &[(Offset, Lease)]) -> wire::Leases {

@@ -69,7 +69,7 @@ pub(super) enum Change {
 pub(super) struct Ledger {
     #[prost(message, optional, tag = "1")]
     pub(super) partition: Option<Partition>,
-    #[prost(oneof = "LedgerChange", tags = "2, 3, 4, 5, 7, 8, 9")]
+    #[prost(oneof = "LedgerChange", tags = "2, 3, 4, 5, 7, 8, 9, 10")]
     pub(super) change: Option<LedgerChange>,
     /// If set, `change` is empty.
     #[prost(message, optional, tag = "6")]
@@ -106,6 +106,28 @@ pub(super) enum LedgerChange {
     /// Written only from feature level 19 on.
     #[prost(message, tag = "9")]
     Unleased(Offsets),
+    /// Written only from feature level 19 on.
+    #[prost(message, tag = "10")]
+    Assigned(Assignments),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Assignments {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) consumers: Vec<AssignedRecords>,
+    #[prost(uint64, tag = "2")]
+    pub(super) last: u64,
+}
+
+/// Deliveries to one consumer, as parallel lists.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct AssignedRecords {
+    #[prost(string, tag = "1")]
+    pub(super) consumer: String,
+    #[prost(int64, repeated, tag = "2")]
+    pub(super) offset: Vec<i64>,
+    #[prost(uint64, repeated, tag = "3")]
+    pub(super) number: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -4,6 +4,8 @@ mod copies;
 mod gaps;
 mod leases;
 mod lost_records;
+mod ordered;
+mod outcomes;
 mod reset;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +18,7 @@ use highwater_types::limits::{
 };
 use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, TopicName};
 
+pub(super) use self::ordered::take_over;
 use super::Coordinator;
 use super::decision_builder::DecisionBuilder;
 use crate::deadlines::Due;
@@ -23,9 +26,9 @@ use crate::error::GroupsError;
 use crate::ids::{GroupName, MemberId};
 use crate::record::GroupChange;
 use crate::share::{
-    DeliveredRecords, Dispatcher, EpochStart, Ledger, LedgerChange, Outcome, PartitionLog, QueueRules,
-    Returned, ShareBacklog, ShareDelivery, ShareJoin, ShareRank, ShareSettle, ShareTake, ShareWithdraw,
-    Withdrawn, upkeep_member,
+    Dispatcher, EpochStart, Ledger, LedgerChange, PartitionLog, QueueRules, Returned, ShareBacklog,
+    ShareDelivery, ShareJoin, ShareRank, ShareSettle, ShareTake, ShareWithdraw, Withdrawn, key_reader_member,
+    upkeep_member,
 };
 
 /// How long a new coordinator waits for consumers to report the records that they hold. Until then, it delivers
@@ -37,26 +40,21 @@ impl DecisionBuilder<'_> {
     pub(super) fn join_share(&mut self, request: &ShareJoin) -> Result<Vec<ShareDelivery>, GroupsError> {
         let (group, consumer) = (&request.group, &request.consumer);
         self.check_share_join(request)?;
+        self.check_keys(request)?;
         self.update_logs(group, &request.logs);
         if self.queue(group).is_some_and(|(_, rules)| rules.waiting_max.is_some()) {
             // The new consumer must not receive records that had to leave the queue before it joined.
             self.hand_out(group);
             self.limit_length(group);
         }
-        let Coordinator { state, shares, .. } = &mut *self.coordinator;
-        if let (Some(found), Some(dispatcher)) = (state.share_group(group), shares.get_mut(group)) {
-            // The consumer may be joining again because it missed a response. Give its records back to the
-            // group, except for those listed in this request.
-            let mut given = dispatcher.remove(consumer, None);
-            dispatcher.join(found, request, self.now);
-            dispatcher.note_use(consumer, self.now.uptime);
-            given.retain(|(partition, offset)| !dispatcher.holds(consumer, *partition, *offset));
-            self.give_back(group, given, Duration::ZERO);
+        match request.logs.iter().find(|log| !request.is_worker && self.is_ordered(group, log.partition)) {
+            Some(log) => self.join_ordered(log.partition, request),
+            None => self.join_with_claims(request),
         }
         self.renew_share_session(group, consumer);
         let ranked = self.queue(group).filter(|(_, rules)| rules.has_priorities);
-        let unranked = ranked.and_then(|(queue, _)| {
-            let first = self.coordinator.shares.get(group)?.first_unranked(queue)?;
+        let unranked = ranked.and_then(|(queue, rules)| {
+            let first = self.coordinator.shares.get(group)?.first_unranked(queue, rules)?;
             // Do not wait for records that the consumer does not know. While others publish, there are always some.
             request.logs.iter().any(|log| log.partition == queue && first < log.end).then_some(first)
         });
@@ -73,6 +71,21 @@ impl DecisionBuilder<'_> {
             }
         }
         Ok(deliveries)
+    }
+
+    fn join_with_claims(&mut self, request: &ShareJoin) {
+        let (group, consumer) = (&request.group, &request.consumer);
+        self.end_assignments_of(group, consumer);
+        let Coordinator { state, shares, .. } = &mut *self.coordinator;
+        if let (Some(found), Some(dispatcher)) = (state.share_group(group), shares.get_mut(group)) {
+            // The consumer may be joining again because it missed a response. Give its records back to the
+            // group, except for those listed in this request.
+            let mut given = dispatcher.remove(consumer, None);
+            dispatcher.join(found, request, self.now);
+            dispatcher.note_use(consumer, self.now.uptime);
+            given.retain(|(partition, offset)| !dispatcher.holds(consumer, *partition, *offset));
+            self.give_back(group, given, Duration::ZERO);
+        }
     }
 
     fn set_capacity(&mut self, group: &GroupName, consumer: &MemberId, capacity: u32) {
@@ -113,8 +126,7 @@ impl DecisionBuilder<'_> {
         let has_records = |log: &PartitionLog| {
             self.ledger(group, log.partition).is_some_and(|ledger| ledger.floor() < log.end)
         };
-        let asks_once = request.is_worker || (request.takes_one && request.capacity > 0);
-        if asks_once && dispatcher.is_claiming() && request.logs.iter().any(has_records) {
+        if request.asks_once() && dispatcher.is_claiming() && request.logs.iter().any(has_records) {
             return Err(GroupsError::ClaimsPending { group: group.clone() });
         }
         if let Some(other) = dispatcher.obstacle(&request.consumer, request.is_exclusive) {
@@ -171,35 +183,6 @@ impl DecisionBuilder<'_> {
         self.take(take)
     }
 
-    /// Only the consumer that holds a record can return it. Any consumer can finish a record, because it may have
-    /// processed the record before losing it to another consumer.
-    fn store_outcomes(&mut self, request: &ShareSettle) {
-        let group = &request.group;
-        for (records, outcome) in &request.outcomes {
-            let DeliveredRecords { partition, offsets: Range { start, end }, epoch } = records.clone();
-            let Some(ledger) = self.ledger(group, partition) else { continue };
-            // The log may have lost some of these records. Their offsets now belong to others.
-            let end = end.min(ledger.kept_since(epoch));
-            if start >= end {
-                continue;
-            }
-            match outcome {
-                Outcome::Finished => self.finish_records(group, partition, start, end),
-                Outcome::Unseen => {
-                    let Some(dispatcher) = self.coordinator.shares.get_mut(group) else { continue };
-                    let released = dispatcher.release(partition, start..end, Some(&request.consumer));
-                    released.into_iter().for_each(|offset| dispatcher.put_back(partition, offset));
-                }
-                Outcome::Returned { delay } => {
-                    let Some(dispatcher) = self.coordinator.shares.get_mut(group) else { continue };
-                    let released = dispatcher.release(partition, start..end, Some(&request.consumer));
-                    let released = released.into_iter().map(|offset| (partition, offset)).collect();
-                    self.give_back(group, released, *delay);
-                }
-            }
-        }
-    }
-
     /// Marks all records that no consumer holds as finished. Returns their number.
     pub(super) fn purge(&mut self, group: &GroupName, logs: &[PartitionLog]) -> Result<u64, GroupsError> {
         if !self.topics.is_share_known() {
@@ -227,6 +210,8 @@ impl DecisionBuilder<'_> {
         if let Some(dispatcher) = self.coordinator.shares.get_mut(group) {
             dispatcher.note_oldest(None);
         }
+        // In an ordered queue, newer records may have waited behind the purged ones.
+        self.hand_out_ordered(group);
         Ok(purged)
     }
 
@@ -290,6 +275,7 @@ impl DecisionBuilder<'_> {
             && let Some(max) = rules.waiting_max
         {
             self.withdraw_above(group, queue, rules, max);
+            self.hand_out_ordered(group);
         }
     }
 
@@ -302,8 +288,8 @@ impl DecisionBuilder<'_> {
         if possible_excess == 0 {
             return;
         }
-        // A new record counts only once its priority is known, because a consumer may receive it then.
-        let unranked = dispatcher.first_unranked(queue).filter(|_| rules.has_priorities);
+        // A new record counts only once its priority or key is known, because a consumer may receive it then.
+        let unranked = dispatcher.first_unranked(queue, rules);
         // An offset that may have no message must not push one out.
         let unchecked = dispatcher.first_unchecked(queue, ledger);
         let first_uncounted = unranked.into_iter().chain(unchecked).min();
@@ -353,9 +339,10 @@ impl DecisionBuilder<'_> {
     /// Sets the priorities of new records, and delivers them. Those that are still waiting then count towards the queue's
     /// maximum length. Returns the first record whose priority is needed next.
     pub(super) fn rank(&mut self, request: &ShareRank) -> Result<Option<Offset>, GroupsError> {
-        let ShareRank { group, log, first, priorities } = request;
+        let ShareRank { group, log, first, priorities, keys } = request;
         let logs = [*log];
-        if !self.topics.queue_rules(log.partition.topic).is_some_and(|rules| rules.has_priorities) {
+        let rules = self.topics.queue_rules(log.partition.topic).unwrap_or_default();
+        if !rules.has_priorities && !rules.is_ordered {
             return Ok(None);
         }
         self.check_current(group, &logs)?;
@@ -364,12 +351,15 @@ impl DecisionBuilder<'_> {
         if let (Some(found), Some(dispatcher)) = (state.share_group(group), shares.get_mut(group))
             && let Some(ledger) = found.ledger(log.partition)
         {
-            dispatcher.rank(log.partition, ledger, *first, priorities);
+            match rules.is_ordered {
+                true => dispatcher.add_keys(log.partition, ledger, *first, keys),
+                false => dispatcher.rank(log.partition, ledger, *first, priorities),
+            }
         }
         self.hand_out(group);
         self.limit_length(group);
         let dispatcher = self.coordinator.shares.get(group);
-        Ok(dispatcher.and_then(|dispatcher| dispatcher.first_unranked(log.partition)))
+        Ok(dispatcher.and_then(|dispatcher| dispatcher.first_unranked(log.partition, rules)))
     }
 
     /// Withdraws expired records, and the oldest ones above a limit. Does nothing if there is no queue, or while
@@ -392,6 +382,7 @@ impl DecisionBuilder<'_> {
             let newer = newer.map(|range| range.end.0.abs_diff(range.start.0)).sum();
             self.withdraw_above(group, queue, rules, max.saturating_add(newer));
         }
+        self.hand_out_ordered(group);
         let first = |log: &PartitionLog| {
             let first = self.waiting_in(group, log.partition, Offset(0)..log.end).next();
             first.map(|range| (log.partition, range.start))
@@ -417,6 +408,7 @@ impl DecisionBuilder<'_> {
 
     /// Removes a consumer. `last` is the number of the last delivery that it has received, if it has said so.
     pub(super) fn remove_share_consumer(&mut self, group: &GroupName, consumer: &MemberId, last: Option<u64>) {
+        self.end_assignments_of(group, consumer);
         let Some(dispatcher) = self.coordinator.shares.get_mut(group) else { return };
         dispatcher.note_use(consumer, self.now.uptime);
         let received = dispatcher.remove(consumer, last);
@@ -450,11 +442,20 @@ impl DecisionBuilder<'_> {
         for (partition, reach) in handed_out.reached {
             self.log_share(group, partition, LedgerChange::Reached(reach));
         }
+        if let Some((partition, _)) = queue
+            && let Some(last) = handed_out.assigned.last().map(|(_, last)| last.number)
+        {
+            self.log_share(group, partition, LedgerChange::assigned(handed_out.assigned, last));
+        }
+        let needs_keys = handed_out.has_unranked && queue.is_some_and(|(_, rules)| rules.is_ordered);
+        if needs_keys {
+            self.wake(group, key_reader_member());
+        }
         for consumer in handed_out.consumers {
             self.wake(group, consumer);
         }
         // The upkeep waits until the oldest record expires, so it must know when there is one. It also reads priorities.
-        let is_awaited = handed_out.is_backlog_new || handed_out.has_unranked;
+        let is_awaited = handed_out.is_backlog_new || (handed_out.has_unranked && !needs_keys);
         if queue.is_some_and(|(_, rules)| is_awaited || rules.is_limited_by_upkeep) {
             self.wake(group, upkeep_member());
         }
@@ -483,9 +484,12 @@ impl DecisionBuilder<'_> {
         }
         // If the topic was recreated with the same name, the group still exists and has ledgers for the new
         // topic. The consumers of the new topic were also removed, so they have to rejoin as well.
-        let Coordinator { state, shares, deadlines, .. } = &mut *self.coordinator;
+        let Coordinator { state, shares, deadlines, config, .. } = &mut *self.coordinator;
         if let Some(found) = state.share_group(group) {
-            shares.insert(group.clone(), Dispatcher::take_over(found));
+            shares.insert(
+                group.clone(),
+                take_over(group, found, deadlines, self.now.uptime.plus(config.session_timeout)),
+            );
             deadlines.set(Due::ShareClaims(group.clone()), self.now.uptime.plus(CLAIM_PERIOD));
         }
     }
@@ -516,12 +520,14 @@ impl DecisionBuilder<'_> {
                 // The ledger is new, or an earlier version has written it.
                 self.begin_epoch(group, partition, EpochStart { epoch, first: log.end });
             }
+            let is_ordered = self.is_ordered(group, partition);
             let Coordinator { state, shares, .. } = &mut *self.coordinator;
             if let Some(found) = state.share_group(group)
                 && let Some(ledger) = found.ledger(log.partition)
             {
                 let dispatcher = shares.entry(group.clone()).or_insert_with(|| Dispatcher::new(found));
-                let deleted = dispatcher.log_shrank(log, ledger);
+                let start = if is_ordered { dispatcher.deletable_end(log, ledger) } else { log.start };
+                let deleted = dispatcher.log_shrank(&PartitionLog { start, ..*log }, ledger);
                 dispatcher.log_grew(log, ledger);
                 self.finish_deleted(group, partition, deleted);
             }

@@ -5,6 +5,7 @@ mod deliveries;
 mod description;
 mod holdings;
 mod leases;
+mod ordered;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -19,7 +20,7 @@ use self::holdings::Holder;
 use self::leases::LEASE_HOLDER;
 use super::free_consumers::{FreeConsumers, Turn};
 use super::ledger::{Ledger, ShareGroup};
-use super::{DeliveredRecords, Gaps, PartitionLog, QueueRules, ShareDelivery, ShareJoin};
+use super::{Assignment, DeliveredRecords, Gaps, PartitionLog, QueueRules, ShareDelivery, ShareJoin};
 use crate::ids::MemberId;
 use crate::time::{Now, Uptime};
 
@@ -52,8 +53,10 @@ pub(crate) struct Dispatcher {
     had_consumers: bool,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 struct Consumer {
+    /// Whether the consumer is known only from the ledger, and has not joined this coordinator yet.
+    is_absent: bool,
     /// The partitions whose records the consumer receives.
     partitions: Vec<PartitionId>,
     capacity: usize,
@@ -86,13 +89,15 @@ pub(crate) struct HandedOut {
     /// New value of [`Ledger::reach`] for each partition with records that are now delivered for the first
     /// time.
     pub(crate) reached: Vec<(PartitionId, Offset)>,
+    /// The deliveries of an ordered queue, which must be logged.
+    pub(crate) assigned: Vec<(Offset, Assignment)>,
     /// Consumers that have new records.
     pub(crate) consumers: BTreeSet<MemberId>,
     /// Time at which the next delayed record can be delivered.
     pub(crate) next_ready: Option<Uptime>,
     /// Whether records began to wait for a consumer, or an older record has joined those that are waiting.
     pub(crate) is_backlog_new: bool,
-    /// Whether the priorities of new records are needed.
+    /// Whether the priorities or keys of new records are needed.
     pub(crate) has_unranked: bool,
 }
 
@@ -100,7 +105,9 @@ impl Dispatcher {
     /// Creates the dispatcher of a new group.
     pub(crate) fn new(group: &ShareGroup) -> Self {
         let partitions = group.ledgers().map(|(partition, ledger)| (partition, Deliveries::take_over(ledger)));
-        Self { partitions: partitions.gather(), ..Self::default() }
+        let mut dispatcher = Self { partitions: partitions.gather(), ..Self::default() };
+        group.ledgers().for_each(|(partition, ledger)| dispatcher.hold_assigned(partition, ledger));
+        dispatcher
     }
 
     /// Takes over a group from its previous coordinator. Until [`Dispatcher::end_claims`] is called, delivers
@@ -142,7 +149,7 @@ impl Dispatcher {
 
     /// Returns whether this consumer has joined the group.
     pub(crate) fn knows(&self, consumer: &MemberId) -> bool {
-        self.consumers.contains_key(consumer)
+        self.consumers.get(consumer).is_some_and(|found| !found.is_absent)
     }
 
     /// Updates the time at which the group was last used.
@@ -158,8 +165,8 @@ impl Dispatcher {
         self.consumers.len()
     }
 
-    pub(crate) fn any_member(&self) -> Option<&MemberId> {
-        self.consumers.keys().next()
+    pub(crate) fn member_ids(&self) -> impl Iterator<Item = &MemberId> {
+        self.consumers.keys()
     }
 
     /// Returns the number of consumers. Does not count clients that only take single records, or cancelled consumers
@@ -182,7 +189,10 @@ impl Dispatcher {
     /// Notes records that the ledger now lists as finished.
     pub(crate) fn note_finished(&mut self, partition: PartitionId, ranges: &[Range<Offset>]) {
         if let Some(deliveries) = self.partitions.get_mut(&partition) {
-            ranges.iter().for_each(|range| deliveries.held.note_finished(range.clone()));
+            for range in ranges {
+                deliveries.held.note_finished(range.clone());
+                deliveries.order.remove(range.clone());
+            }
         }
     }
 
@@ -191,27 +201,7 @@ impl Dispatcher {
     pub(crate) fn join(&mut self, group: &ShareGroup, request: &ShareJoin, now: Now) {
         let id = &request.consumer;
         self.joins += 1;
-        self.consumers.insert(
-            id.clone(),
-            Consumer {
-                partitions: request.logs.iter().map(|log| log.partition).collect(),
-                capacity: request.capacity as usize,
-                // This consumer may have paused under the previous coordinator. Its next request says whether it has.
-                is_paused: request.capacity == 0,
-                priority: request.priority,
-                is_exclusive: request.is_exclusive,
-                takes_one: request.takes_one,
-                keeps_queue: request.keeps_queue,
-                is_worker: request.is_worker,
-                joined: self.joins,
-                held: 0,
-                last_turn: 0,
-                unconfirmed: VecDeque::new(),
-                has_lost: false,
-                delivered: 0,
-                sent: 0,
-            },
-        );
+        self.consumers.insert(id.clone(), Consumer::new(request, self.joins));
         let mut claimed = 0;
         for DeliveredRecords { partition, offsets, epoch } in &request.held {
             let (Some(ledger), Some(deliveries)) =
@@ -395,16 +385,16 @@ impl Dispatcher {
         for (partition, ledger) in group.ledgers() {
             let rules = queue.filter(|(own, _)| *own == partition).map(|(_, rules)| rules).unwrap_or_default();
             // The order of delivery depends on the records that consumers have received from the previous coordinator.
-            if self.is_claiming && (rules.has_single_consumer || rules.has_priorities) {
+            if self.is_claiming && (rules.has_single_consumer || rules.has_priorities || rules.is_ordered) {
                 continue;
             }
             let only = rules.has_single_consumer.then(|| self.choose_active(partition, ledger));
             let Some(deliveries) = self.partitions.get_mut(&partition) else { continue };
             deliveries.end_delays(now.uptime);
-            let (mut reach, epoch) = (ledger.reach(), ledger.epoch());
+            let mut reach = ledger.reach();
             while let Some(turn) = self.free.next(partition, only.as_ref()).cloned()
                 && let Some(consumer) = self.consumers.get_mut(&turn.consumer)
-                && let Some(first) = deliveries.pop_next(ledger, rules.has_priorities, window)
+                && let Some(first) = deliveries.pop_next(ledger, rules, window)
             {
                 self.free.remove(&consumer.partitions, &turn);
                 let mut next = Some(first);
@@ -413,24 +403,22 @@ impl Dispatcher {
                         reach = offset.plus(SHARE_REACH_STEP);
                     }
                     self.turns += 1;
-                    let returned = ledger.returned().get(&offset);
-                    let number = consumer.assign(self.turns, |number| ShareDelivery {
-                        number,
-                        partition,
-                        offset,
-                        returns: returned.map_or(0, |returned| returned.times),
-                        is_redelivered: returned.is_some() || offset < deliveries.redelivered_below,
-                        epoch,
-                    });
-                    let (since, was_returned) = (Some(now.wall), returned.is_some());
+                    // A worker sees nothing before its lease is logged.
+                    let number = if rules.is_ordered && !consumer.is_worker {
+                        handed_out.assign(ledger, offset, &turn.consumer)
+                    } else {
+                        consumer.delivered + 1
+                    };
+                    let delivery = deliveries.delivery(partition, ledger, offset, number);
+                    consumer.assign(self.turns, delivery);
+                    let (since, was_returned) = (Some(now.wall), delivery.returns > 0);
                     let holder = Holder { consumer: turn.consumer.clone(), number, since, was_returned };
                     deliveries.held.insert(offset, holder);
                     // The consumer gets further records until it is another one's turn.
                     let other = self.free.next(partition, only.as_ref());
                     let is_next =
                         consumer.has_room() && other.is_none_or(|other| consumer.turn(&turn.consumer) < *other);
-                    next =
-                        if is_next { deliveries.pop_next(ledger, rules.has_priorities, window) } else { None };
+                    next = if is_next { deliveries.pop_next(ledger, rules, window) } else { None };
                 }
                 if consumer.has_room() {
                     self.free.insert(&consumer.partitions, &consumer.turn(&turn.consumer));
@@ -446,15 +434,19 @@ impl Dispatcher {
         if let Some((partition, rules)) = queue
             && let Some(ledger) = group.ledger(partition)
         {
-            handed_out.has_unranked = rules.has_priorities && self.first_unranked(partition).is_some();
+            handed_out.has_unranked = self.first_unranked(partition, rules).is_some();
             handed_out.is_backlog_new = self.notice_backlog(partition, ledger);
         }
         handed_out
     }
 
-    /// Returns the first record of a partition whose priority is needed.
-    pub(crate) fn first_unranked(&self, partition: PartitionId) -> Option<Offset> {
-        self.partitions.get(&partition).filter(|_| !self.is_claiming)?.first_unranked()
+    /// Returns the first record of a partition whose priority or key is needed.
+    pub(crate) fn first_unranked(&self, partition: PartitionId, rules: QueueRules) -> Option<Offset> {
+        let deliveries = self.partitions.get(&partition)?;
+        match rules.is_ordered {
+            true => deliveries.order.first_unread().filter(|first| *first < deliveries.log_end),
+            false => deliveries.first_unranked().filter(|_| rules.has_priorities && !self.is_claiming),
+        }
     }
 
     /// Sets the priorities of consecutive records, beginning with `first`.
@@ -511,6 +503,22 @@ impl Dispatcher {
 }
 
 impl Consumer {
+    fn new(request: &ShareJoin, joined: u64) -> Self {
+        Self {
+            partitions: request.logs.iter().map(|log| log.partition).collect(),
+            capacity: request.capacity as usize,
+            // This consumer may have paused under the previous coordinator. Its next request says whether it has.
+            is_paused: request.capacity == 0,
+            priority: request.priority,
+            is_exclusive: request.is_exclusive,
+            takes_one: request.takes_one,
+            keeps_queue: request.keeps_queue,
+            is_worker: request.is_worker,
+            joined,
+            ..Self::default()
+        }
+    }
+
     /// Returns whether the consumer wants further records, now or after a pause.
     fn is_consuming(&self) -> bool {
         !self.keeps_queue && (self.capacity > 0 || self.is_paused)
@@ -526,12 +534,19 @@ impl Consumer {
         Turn { priority: Reverse(self.priority), held, last_turn, consumer: id.clone(), takes_one }
     }
 
-    /// Assigns a record to the consumer. Returns the number of the delivery.
-    fn assign(&mut self, turn: u64, delivery: impl FnOnce(u64) -> ShareDelivery) -> u64 {
+    fn assign(&mut self, turn: u64, delivery: ShareDelivery) {
         self.held += 1;
         self.last_turn = turn;
-        self.delivered += 1;
-        self.unconfirmed.push_back(delivery(self.delivered));
-        self.delivered
+        self.delivered = delivery.number;
+        self.unconfirmed.push_back(delivery);
+    }
+}
+
+impl HandedOut {
+    /// Adds a delivery of an ordered queue, and returns its number.
+    fn assign(&mut self, ledger: &Ledger, offset: Offset, consumer: &MemberId) -> u64 {
+        let number = ledger.last_assignment() + self.assigned.len() as u64 + 1;
+        self.assigned.push((offset, Assignment { consumer: consumer.clone(), number }));
+        number
     }
 }

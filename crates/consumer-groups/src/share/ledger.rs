@@ -10,6 +10,7 @@ use highwater_types::{LeaderEpoch, Offset, PartitionId, TimestampMs, TopicId};
 use super::offset_ranges::OffsetRanges;
 use super::{Lease, PartitionLog};
 use crate::error::GroupsError;
+use crate::ids::MemberId;
 
 /// A change to the ledger of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,8 +29,31 @@ pub enum LedgerChange {
     Copied(Vec<RecordCopy>),
     /// These records have new or extended leases. A lease ends when its record is finished or returned.
     Leased(Vec<(Offset, Lease)>),
-    /// The leases of these records have ended before a worker has seen them.
+    /// The leases or assignments of these records have ended. This counts as no return.
     Unleased(Vec<Offset>),
+    /// Consumers of an ordered queue hold these records, until they are finished or returned.
+    Assigned {
+        /// In ascending order.
+        records: Vec<(Offset, Assignment)>,
+        /// The highest number that an assignment has ever had.
+        last: u64,
+    },
+}
+
+impl LedgerChange {
+    pub(crate) fn assigned(mut records: Vec<(Offset, Assignment)>, last: u64) -> Self {
+        records.sort_unstable_by(|(a, x), (b, y)| (a, x.number, &x.consumer).cmp(&(b, y.number, &y.consumer)));
+        Self::Assigned { records, last }
+    }
+}
+
+/// A delivery in a queue that is ordered by key.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Assignment {
+    /// The consumer that holds the record.
+    pub consumer: MemberId,
+    /// Tells this delivery from all others of the queue.
+    pub number: u64,
 }
 
 /// A copy of an unfinished record in another log. With it, the original can be deleted.
@@ -82,6 +106,8 @@ pub struct Ledger {
     /// Offset of the latest copy of each unfinished record that has one.
     copies: BTreeMap<Offset, Offset>,
     leases: BTreeMap<Offset, Lease>,
+    assignments: BTreeMap<Offset, Assignment>,
+    last_assignment: u64,
 }
 
 impl Ledger {
@@ -94,6 +120,8 @@ impl Ledger {
             epochs: Vec::new(),
             copies: BTreeMap::new(),
             leases: BTreeMap::new(),
+            assignments: BTreeMap::new(),
+            last_assignment: 0,
         }
     }
 
@@ -120,6 +148,15 @@ impl Ledger {
     /// Returns the leases that have not ended, by the offset of their record.
     pub fn leases(&self) -> &BTreeMap<Offset, Lease> {
         &self.leases
+    }
+
+    /// Returns who holds which record, if the queue is ordered by key.
+    pub fn assignments(&self) -> &BTreeMap<Offset, Assignment> {
+        &self.assignments
+    }
+
+    pub(crate) fn last_assignment(&self) -> u64 {
+        self.last_assignment
     }
 
     /// Returns the number of further records that can be leased.
@@ -175,6 +212,7 @@ impl Ledger {
         let last_returned = self.returned.last_key_value().map(|(last, _)| *last);
         let last = last_returned.max(self.copies.last_key_value().map(|(last, _)| *last));
         let last = last.max(self.leases.last_key_value().map(|(last, _)| *last));
+        let last = last.max(self.assignments.last_key_value().map(|(last, _)| *last));
         if self.floor <= first && self.finished.end() <= Some(first) && last < Some(first) {
             return None;
         }
@@ -184,6 +222,7 @@ impl Ledger {
         drop(cut.returned.split_off(&first));
         drop(cut.copies.split_off(&first));
         drop(cut.leases.split_off(&first));
+        drop(cut.assignments.split_off(&first));
         Some(cut)
     }
 
@@ -193,6 +232,7 @@ impl Ledger {
         let returned: Vec<_> = self.returned.iter().map(|(offset, returned)| (*offset, *returned)).collect();
         let copies: Vec<_> = self.copies_in(self.floor..Offset(i64::MAX)).collect();
         let leases: Vec<_> = self.leases.iter().map(|(offset, lease)| (*offset, lease.clone())).collect();
+        let records = self.assignments.iter().map(|(offset, held)| (*offset, held.clone())).collect();
         [
             Some(LedgerChange::Started(self.floor)),
             Some(LedgerChange::Reached(self.reach)),
@@ -200,6 +240,8 @@ impl Ledger {
             (!returned.is_empty()).then_some(LedgerChange::Returned(returned)),
             (!copies.is_empty()).then_some(LedgerChange::Copied(copies)),
             (!leases.is_empty()).then_some(LedgerChange::Leased(leases)),
+            (self.last_assignment > 0)
+                .then_some(LedgerChange::Assigned { records, last: self.last_assignment }),
         ]
         .into_iter()
         .flatten()
@@ -222,7 +264,7 @@ impl Ledger {
                     return Err(contradiction(format!("record {offset} comes back but was not out")));
                 }
                 self.returned.extend(records.iter().copied());
-                records.iter().for_each(|(offset, _)| drop(self.leases.remove(offset)));
+                records.iter().for_each(|(offset, _)| self.release(*offset));
             }
             LedgerChange::Epoch(next) if self.epoch() >= Some(next.epoch) => {
                 return Err(contradiction(format!("leader epoch {} begins again", next.epoch)));
@@ -230,9 +272,8 @@ impl Ledger {
             LedgerChange::Epoch(next) => self.begin_epoch(*next),
             LedgerChange::Copied(copies) => self.add_copies(copies)?,
             LedgerChange::Leased(leases) => self.add_leases(leases)?,
-            LedgerChange::Unleased(offsets) => {
-                offsets.iter().for_each(|offset| drop(self.leases.remove(offset)))
-            }
+            LedgerChange::Assigned { records, last } => self.add_assignments(records, *last)?,
+            LedgerChange::Unleased(offsets) => offsets.iter().for_each(|offset| self.release(*offset)),
         }
         // Deliveries in earlier epochs can only be about finished records, or about lost ones.
         while self.epochs.get(1).is_some_and(|second| second.first <= self.floor) {
@@ -265,11 +306,31 @@ impl Ledger {
         if let Some((offset, _)) = leases.iter().find(|(offset, _)| !self.is_deliverable(*offset)) {
             return Err(contradiction(format!("record {offset} is leased but was not out")));
         }
+        leases.iter().for_each(|(offset, _)| self.release(*offset));
         self.leases.extend(leases.iter().cloned());
         match self.leases.len() > SHARE_LEASES_MAX {
             true => Err(contradiction(format!("more than {SHARE_LEASES_MAX} records are leased"))),
             false => Ok(()),
         }
+    }
+
+    fn add_assignments(&mut self, records: &[(Offset, Assignment)], last: u64) -> Result<(), GroupsError> {
+        for (offset, assignment) in records {
+            if !self.is_deliverable(*offset) || self.leases.contains_key(offset) {
+                return Err(contradiction(format!("record {offset} is assigned but was not available")));
+            }
+            self.assignments.insert(*offset, assignment.clone());
+        }
+        self.last_assignment = self.last_assignment.max(last);
+        match self.assignments.len() > SHARE_WINDOW_RECORDS {
+            true => Err(contradiction(format!("more than {SHARE_WINDOW_RECORDS} records are assigned"))),
+            false => Ok(()),
+        }
+    }
+
+    fn release(&mut self, offset: Offset) {
+        self.leases.remove(&offset);
+        self.assignments.remove(&offset);
     }
 
     fn begin_epoch(&mut self, next: EpochStart) {
@@ -289,6 +350,7 @@ impl Ledger {
         self.returned.extract_if(range.clone(), |_, _| true).for_each(drop);
         self.copies.extract_if(range.clone(), |_, _| true).for_each(drop);
         self.leases.extract_if(range.clone(), |_, _| true).for_each(drop);
+        self.assignments.extract_if(range.clone(), |_, _| true).for_each(drop);
         self.reach = self.reach.max(range.end);
         self.finished.insert(range);
         while let Some(end) = self.finished.pop_from(self.floor) {
@@ -333,9 +395,12 @@ impl ShareGroup {
         }
     }
 
-    /// Ends all leases, without counting a return.
+    /// Ends all leases and assignments, without counting a return.
     pub(crate) fn forget_leases(&mut self) {
-        self.ledgers.values_mut().for_each(|ledger| ledger.leases.clear());
+        for ledger in self.ledgers.values_mut() {
+            ledger.leases.clear();
+            ledger.assignments.clear();
+        }
     }
 
     /// Removes the ledgers of a deleted topic.

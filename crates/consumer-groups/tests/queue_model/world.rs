@@ -238,6 +238,7 @@ impl World {
 
     fn settle_request(&self, consumer: usize, offset: Offset, outcome: Outcome) -> ShareSettle {
         ShareSettle {
+            deliveries: Vec::new(),
             group: self.group.clone(),
             consumer: Self::id(consumer),
             outcomes: vec![(self.delivered(offset), outcome)],

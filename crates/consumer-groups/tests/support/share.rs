@@ -39,6 +39,7 @@ pub(super) fn ledger_change(change: &LedgerChange) -> String {
         }
         LedgerChange::Epoch(EpochStart { epoch, first }) => format!("epoch {epoch} from {first}"),
         LedgerChange::Leased(leases) => format!("leased {leases:?}"),
+        LedgerChange::Assigned { records, .. } => format!("assigned {records:?}"),
         LedgerChange::Unleased(offsets) => format!("unleased {offsets:?}"),
         LedgerChange::Copied(copies) => {
             format!("copied {}", copies.iter().map(copy).collect::<Vec<_>>().join(","))
@@ -109,7 +110,7 @@ impl Script {
                 let log = self.logs(words, &words.plain[2..3])[0];
                 let first = Offset(words.plain[3].parse().unwrap());
                 let priorities = words.plain[4..].iter().map(|priority| priority.parse().unwrap()).collect();
-                let request = ShareRank { group: words.group(), log, first, priorities };
+                let request = ShareRank { group: words.group(), log, first, priorities, keys: Vec::new() };
                 let ranked = self.cluster.coordinator.rank(now, &self.topics, &request);
                 let mut lines = self.outcome(&ranked);
                 lines.extend(ranked.answer.iter().flatten().map(|next| format!("next {next}")));
@@ -255,8 +256,12 @@ impl Script {
     fn share_settle(&mut self, words: &Words<'_>, outcome: Outcome) -> Vec<String> {
         let delivered = self.delivered(words, &words.plain[3..]);
         let outcomes = delivered.into_iter().map(|records| (records, outcome));
-        let request =
-            ShareSettle { group: words.group(), consumer: words.member(), outcomes: outcomes.collect() };
+        let request = ShareSettle {
+            group: words.group(),
+            consumer: words.member(),
+            outcomes: outcomes.collect(),
+            deliveries: Vec::new(),
+        };
         let now = self.cluster.now();
         if words.has("next") {
             let take = self.take_request(words);

@@ -68,12 +68,14 @@ impl DecisionBuilder<'_> {
     /// Checks that a worker would get the right records, and could lease them.
     pub(super) fn check_worker(&self, dispatcher: &Dispatcher, request: &ShareJoin) -> Result<(), GroupsError> {
         let group = &request.group;
-        let has_priorities = self.queue(group).is_some_and(|(_, rules)| rules.has_priorities);
+        let rules = self.queue(group).map(|(_, rules)| rules).unwrap_or_default();
         for log in &request.logs {
             if self.ledger(group, log.partition).is_some_and(|ledger| ledger.leases_left() == 0) {
                 return Err(GroupsError::TooManyLeases { group: group.clone(), max: SHARE_LEASES_MAX });
             }
-            if has_priorities && dispatcher.first_unranked(log.partition).is_some_and(|first| first < log.end) {
+            if rules.has_priorities
+                && dispatcher.first_unranked(log.partition, rules).is_some_and(|first| first < log.end)
+            {
                 return Err(GroupsError::PrioritiesPending { group: group.clone() });
             }
         }

@@ -101,7 +101,7 @@ impl DecisionBuilder<'_> {
             return Err(GroupsError::QueueNeedsGroup { group: group.clone() });
         }
         let Some(dispatcher) = self.coordinator.shares.get(group) else { return Ok(()) };
-        if let Some(example) = dispatcher.any_member().cloned() {
+        if let Some(example) = dispatcher.member_ids().next().cloned() {
             return Err(GroupsError::GroupNotEmpty {
                 group: group.clone(),
                 members: dispatcher.members(),
@@ -133,6 +133,7 @@ fn logged_bytes_max(group: &GroupName, ledger: &Ledger) -> usize {
         LedgerChange::Copied(copies) => copies.len(),
         // A lease contains the name of its worker.
         LedgerChange::Leased(leases) => 5 * leases.len(),
+        LedgerChange::Assigned { records, .. } => 5 * records.len(),
         LedgerChange::Unleased(offsets) => offsets.len(),
         LedgerChange::Started(_) | LedgerChange::Reached(_) | LedgerChange::Epoch(_) => 0,
     };

@@ -4,13 +4,15 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use highwater_types::{Offset, mutant};
+use highwater_types::{Offset, PartitionId, mutant};
 
 use super::holdings::{Holder, Holdings};
 use crate::deadlines::Deadlines;
 use crate::ids::MemberId;
+use crate::share::key_order::KeyOrder;
 use crate::share::ledger::Ledger;
 use crate::share::ranking::Ranking;
+use crate::share::{QueueRules, ShareDelivery};
 use crate::time::Uptime;
 
 /// Deliveries of one partition.
@@ -36,6 +38,8 @@ pub(super) struct Deliveries {
     pub(super) lease_ends: Deadlines<Offset>,
     /// Waiting records below `next`, if the queue has priorities. They include those in `ready`.
     pub(super) ranking: Ranking,
+    /// Empty unless the queue is ordered by key. It then replaces `next`.
+    pub(super) order: KeyOrder,
 }
 
 impl Deliveries {
@@ -51,6 +55,7 @@ impl Deliveries {
             delayed: Deadlines::default(),
             lease_ends: Deadlines::default(),
             ranking: Ranking::default(),
+            order: KeyOrder::new(ledger.floor()),
         };
         if !mutant!(LeaseLostInFailover) {
             deliveries.hold_leased(ledger, ledger.leases().keys().copied());
@@ -67,7 +72,26 @@ impl Deliveries {
         drop(self.ready.split_off(&first));
         ledger.returned().range(first..).for_each(|(offset, _)| self.delayed.clear(*offset));
         self.ranking.forget_from(first);
+        self.order.forget_from(first);
         self.held.forget_from(first);
+    }
+
+    pub(super) fn delivery(
+        &self,
+        partition: PartitionId,
+        ledger: &Ledger,
+        offset: Offset,
+        number: u64,
+    ) -> ShareDelivery {
+        let returned = ledger.returned().get(&offset);
+        ShareDelivery {
+            number,
+            partition,
+            offset,
+            returns: returned.map_or(0, |returned| returned.times),
+            is_redelivered: returned.is_some() || offset < self.redelivered_below,
+            epoch: ledger.epoch(),
+        }
     }
 
     /// Returns the first unfinished offset that may have no message.
@@ -144,8 +168,11 @@ impl Deliveries {
 
     /// Removes and returns the next record to deliver: returned records first, then new ones in order. While
     /// `window` records are held or awaiting redelivery, returns no new ones.
-    pub(super) fn pop_next(&mut self, ledger: &Ledger, has_priorities: bool, window: usize) -> Option<Offset> {
-        if has_priorities {
+    pub(super) fn pop_next(&mut self, ledger: &Ledger, rules: QueueRules, window: usize) -> Option<Offset> {
+        if rules.is_ordered {
+            return self.pop_head();
+        }
+        if rules.has_priorities {
             return self.pop_ranked(ledger, window);
         }
         while let Some(offset) = self.ready.pop_first() {

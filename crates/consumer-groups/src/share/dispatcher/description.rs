@@ -7,7 +7,7 @@ use highwater_types::{Offset, PartitionId, TimestampMs};
 
 use super::Dispatcher;
 use crate::ids::MemberId;
-use crate::share::{Ledger, PartitionLog, upkeep_member};
+use crate::share::{CrowdingKey, Ledger, PartitionLog, upkeep_member};
 
 /// Consumers and records of a share group in one partition. Each list has at most [`SHARE_DESCRIBED_MAX`] entries.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -20,6 +20,8 @@ pub struct ShareDescription {
     pub returned: Vec<ReturnedRecord>,
     /// Unfinished records among the newest [`SHARE_DESCRIBED_MAX`] of the log, in ascending order.
     pub newest: Vec<Range<Offset>>,
+    /// Only in a queue that is ordered by key.
+    pub crowding_key: Option<CrowdingKey>,
 }
 
 /// Number of messages and consumers of a queue.
@@ -103,6 +105,7 @@ impl Dispatcher {
             held: held.take(SHARE_DESCRIBED_MAX).collect(),
             returned: returned.take(SHARE_DESCRIBED_MAX).collect(),
             newest: ledger.finished().missing_in(newest.start.max(ledger.floor())..newest.end),
+            crowding_key: deliveries.and_then(|found| found.order.crowding_key()),
         }
     }
 }

@@ -61,6 +61,11 @@ impl Holdings {
         self.by_offset.iter()
     }
 
+    /// Returns the records within a range in ascending order.
+    pub(super) fn within(&self, range: Range<Offset>) -> impl Iterator<Item = (&Offset, &Holder)> {
+        self.by_offset.range(range)
+    }
+
     /// Returns the records of one consumer in ascending order.
     pub(super) fn of(&self, consumer: &MemberId) -> Vec<Range<Offset>> {
         self.by_consumer.get(consumer).into_iter().flat_map(OffsetRanges::iter).collect()
