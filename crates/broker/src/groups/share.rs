@@ -7,7 +7,6 @@ use highwater_consensus::RaftGroup;
 use highwater_consumer_groups::share::{
     CheckedOffsets, LeaseGrant, LeaseId, LeaseUpdate, PartitionLog, ShareBacklog, ShareCopies, ShareDelivery,
     ShareDescription, ShareJoin, ShareRank, ShareSettle, ShareTake, ShareWithdraw, Unfinished, Withdrawn,
-    upkeep_member,
 };
 use highwater_consumer_groups::{Coordinator, Decision, GroupName, GroupsError, MemberId, Now, TopicCatalog};
 use highwater_group_coordinator::{CoordinatorError, HeartbeatWakeup, Shard};
@@ -210,13 +209,17 @@ impl ConsumerGroups {
             .await
     }
 
-    /// Registers the upkeep of a queue that this node coordinates. It is woken when records have been withdrawn, and
-    /// when records begin to wait for a consumer.
+    /// Registers a task that maintains a queue which this node coordinates: the upkeep, which is woken when records have
+    /// been withdrawn or begin to wait for a consumer, or the reader of keys.
     ///
     /// # Errors
     /// Returns an error if another node coordinates the queue.
-    pub async fn wait_for_upkeep(&self, group: &GroupName) -> Result<HeartbeatWakeup, BrokerError> {
-        Ok(self.share_shard(group).await?.wait_for(group.clone(), upkeep_member()))
+    pub async fn wait_for_upkeep(
+        &self,
+        group: &GroupName,
+        task: MemberId,
+    ) -> Result<HeartbeatWakeup, BrokerError> {
+        Ok(self.share_shard(group).await?.wait_for(group.clone(), task))
     }
 
     /// Counts the records and consumers of a share group. If one of its members asks for this, that member is not woken.

@@ -66,6 +66,7 @@ impl TopicCatalog for ImageCatalog {
             has_dead_letters: options.dead_letter_exchange.is_some(),
             has_single_consumer: options.has_single_active_consumer,
             has_priorities: options.priority_max.is_some(),
+            is_ordered: options.order_by.is_some(),
         })
     }
 
