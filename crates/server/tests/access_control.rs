@@ -398,6 +398,7 @@ async fn a_refused_event_does_not_name_the_queues_that_it_would_reach() {
         queue: "payroll".to_owned(),
         exchange: "shop".to_owned(),
         routing_keys: vec!["#".to_owned()],
+        ..Default::default()
     };
     admin.subscribe_queue(subscription).await.expect("subscribed");
     node.allow("clerk", v1::AccessOperation::Describe, v1::ResourceKind::Topic, "shop").await;
@@ -405,6 +406,7 @@ async fn a_refused_event_does_not_name_the_queues_that_it_would_reach() {
         exchange: "shop".to_owned(),
         routing_key: "order.paid".to_owned(),
         messages: vec![v1::NewQueueMessage::default()],
+        ..Default::default()
     };
     let mut clerk = QueueServiceClient::new(node.channel(CLERK).await);
     let refused = clerk.publish_messages(event).await.expect_err("it may not write to the queue");

@@ -44,7 +44,10 @@ async fn every_protocol_logs_who_changed_what() {
     let mut queues = QueueServiceClient::new(node.channel(ADMIN).await);
     let create = v1::CreateQueueRequest { name: "jobs".to_owned(), ..v1::CreateQueueRequest::default() };
     queues.create_queue(create).await.expect("created");
-    queues.delete_queue(v1::DeleteQueueRequest { name: "jobs".to_owned() }).await.expect("deleted");
+    queues
+        .delete_queue(v1::DeleteQueueRequest { name: "jobs".to_owned(), ..Default::default() })
+        .await
+        .expect("deleted");
 
     let mut kafka = KafkaClient::connect_as(&node, ADMIN).await;
     let invoices = CreatableTopic {

@@ -187,7 +187,8 @@ async fn a_queue_does_not_reveal_its_hidden_queue_for_dead_letters() {
     QueueServiceClient::new(node.channel(ADMIN).await).create_queue(queue(HIDDEN)).await.expect("created");
     let mut clerk = QueueServiceClient::new(node.channel(CLERK).await);
     assert_names_only_visible(&clerk.list_queues(v1::ListQueuesRequest::default()).await.expect("listed"));
-    let request = v1::DescribeQueueRequest { name: VISIBLE.to_owned(), include_messages: false };
+    let request =
+        v1::DescribeQueueRequest { name: VISIBLE.to_owned(), include_messages: false, ..Default::default() };
     assert_names_only_visible(&clerk.describe_queue(request).await.expect("described"));
     assert_names_only_visible(&clerk.create_queue(queue("failed")).await.expect_err("its settings differ"));
 }

@@ -172,7 +172,8 @@ async fn a_member_is_a_consumer_of_the_queue_with_the_name_of_its_group() {
     let mut member = Member::join(&node, "a", GROUP).await;
     assert_eq!(member.receive().await, [(0, 0, 1), (0, 1, 1)]);
     assert_eq!(member.acknowledge(0, 0..1, ACCEPT).await, 0);
-    let describe = v1::DescribeQueueRequest { name: GROUP.to_owned(), include_messages: false };
+    let describe =
+        v1::DescribeQueueRequest { name: GROUP.to_owned(), include_messages: false, ..Default::default() };
     let described = queues.describe_queue(describe.clone()).await.expect("described").into_inner();
     let queue = described.queue.expect("a queue");
     assert_eq!((queue.waiting, queue.held, queue.consumers), (0, 1, 1), "the member holds the other message");

@@ -145,6 +145,7 @@ async fn a_large_message_does_not_hide_its_neighbours_from_browsing() {
         name: "jobs".to_owned(),
         from_offset: 0,
         max_message_bytes,
+        ..Default::default()
     };
     let page = queues.browse_queue(request(0)).await.expect("it fits").into_inner();
     assert_eq!((page.messages.len(), page.next_offset), (1, Some(1)));

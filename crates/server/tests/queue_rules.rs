@@ -107,8 +107,12 @@ impl Scene {
         let numbered = (self.published..).zip(messages).map(|(number, &(priority, ttl_ms))| {
             v1::NewQueueMessage { body: number.to_string().into(), priority, ttl_ms, ..Default::default() }
         });
-        let request =
-            v1::PutMessagesRequest { queue: QUEUE.to_owned(), messages: numbered.collect(), delay_ms: 0 };
+        let request = v1::PutMessagesRequest {
+            queue: QUEUE.to_owned(),
+            messages: numbered.collect(),
+            delay_ms: 0,
+            ..Default::default()
+        };
         self.queues.put_messages(request).await.unwrap();
         self.published += messages.len();
     }

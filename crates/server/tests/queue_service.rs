@@ -50,7 +50,7 @@ async fn a_message_is_finished_or_comes_again_or_becomes_a_dead_letter_that_can_
     assert_eq!((letter.reason.as_str(), letter.error.as_str()), ("rejected", "no such address"));
     assert_eq!(describe(&mut queues, "emails.failed").await.dead_letters, letters);
 
-    let request = v1::RedriveQueueRequest { name: "emails.failed".to_owned() };
+    let request = v1::RedriveQueueRequest { name: "emails.failed".to_owned(), ..Default::default() };
     let moved = soon("moved", queues.redrive_queue(request)).await.expect("moved").into_inner();
     assert_eq!((moved.moved, moved.kept, moved.is_done), (1, 0, true));
     until_length(&mut queues, "emails.failed", 0, 0).await;
@@ -144,7 +144,12 @@ async fn clients_of_rabbitmq_and_of_grpc_share_a_queue() {
 
     let header = v1::Header { key: "user".to_owned(), value: Some("eve".into()) };
     let message = v1::NewQueueMessage { body: "from grpc".into(), headers: vec![header], ..Default::default() };
-    let request = v1::PutMessagesRequest { queue: "jobs".to_owned(), messages: vec![message], delay_ms: 0 };
+    let request = v1::PutMessagesRequest {
+        queue: "jobs".to_owned(),
+        messages: vec![message],
+        delay_ms: 0,
+        ..Default::default()
+    };
     queues.put_messages(request).await.expect("put");
     rabbit.consume("jobs", 1).await.expect("a consumer");
     let delivery = rabbit.delivery().await;
@@ -167,7 +172,12 @@ async fn a_full_queue_rejects_messages_until_one_is_taken() {
     let mut queues = queues(&node).await;
     put(&mut queues, "short", &["1"]).await;
     let message = v1::NewQueueMessage { body: "2".into(), ..Default::default() };
-    let request = v1::PutMessagesRequest { queue: "short".to_owned(), messages: vec![message], delay_ms: 0 };
+    let request = v1::PutMessagesRequest {
+        queue: "short".to_owned(),
+        messages: vec![message],
+        delay_ms: 0,
+        ..Default::default()
+    };
     let full = queues.put_messages(request.clone()).await.expect_err("the queue is full");
     assert_eq!(code(&full), "THROTTLED");
     let mut taker = Taker::start(&mut queues, "short", 1).await;
@@ -193,14 +203,21 @@ async fn queues_are_listed_purged_and_deleted_and_errors_name_the_queue() {
     assert_eq!((page.queues[0].topic.as_str(), page.queues[0].waiting), ("_queue.jobs-40eu", 3));
 
     let name = || "jobs@eu".to_owned();
-    let purged = queues.purge_queue(v1::PurgeQueueRequest { name: name() }).await.expect("purged").into_inner();
+    let purged = queues
+        .purge_queue(v1::PurgeQueueRequest { name: name(), ..Default::default() })
+        .await
+        .expect("purged")
+        .into_inner();
     assert_eq!(purged.purged, 3);
     assert_eq!(until_length(&mut queues, "jobs@eu", 0, 0).await.queue.expect("a queue").oldest_ms, None);
     let other = v1::CreateQueueRequest { name: name(), delivery_limit: Some(3), ..Default::default() };
     let refused = queues.create_queue(other).await.expect_err("it has other settings");
     assert!(code(&refused) == "INVALID_REQUEST" && refused.message().contains("x-delivery-limit"), "{refused}");
-    queues.delete_queue(v1::DeleteQueueRequest { name: name() }).await.expect("deleted");
-    let missing = queues.delete_queue(v1::DeleteQueueRequest { name: name() }).await.expect_err("it is gone");
+    queues.delete_queue(v1::DeleteQueueRequest { name: name(), ..Default::default() }).await.expect("deleted");
+    let missing = queues
+        .delete_queue(v1::DeleteQueueRequest { name: name(), ..Default::default() })
+        .await
+        .expect_err("it is gone");
     assert_eq!((code(&missing).as_str(), missing.message()), ("UNKNOWN_QUEUE", "there is no queue 'jobs@eu'"));
     let request = v1::PutMessagesRequest { queue: name(), ..Default::default() };
     assert_eq!(code(&queues.put_messages(request).await.expect_err("it is gone")), "UNKNOWN_QUEUE");
@@ -247,7 +264,12 @@ async fn a_message_with_a_time_to_live_of_zero_reaches_a_waiting_consumer_and_ex
     create(&mut queues, "now", "failed").await;
     let mut taker = Taker::start(&mut queues, "now", 1).await;
     let message = v1::NewQueueMessage { body: "urgent".into(), ttl_ms: Some(0), ..Default::default() };
-    let request = v1::PutMessagesRequest { queue: "now".to_owned(), messages: vec![message], delay_ms: 0 };
+    let request = v1::PutMessagesRequest {
+        queue: "now".to_owned(),
+        messages: vec![message],
+        delay_ms: 0,
+        ..Default::default()
+    };
     queues.put_messages(request).await.expect("stored");
     let urgent = taker.next().await;
     taker.send(Wanted::Requeue(v1::RequeueMessages { delivery_ids: vec![urgent.delivery_id], delay_ms: 0 }));
@@ -337,8 +359,12 @@ async fn every_node_serves_every_queue() {
         create(&mut clients[index % 3], name, "").await;
         // While a queue's partition has no stable leader, clients repeat the call.
         let message = v1::NewQueueMessage { body: "hello".into(), ..Default::default() };
-        let request =
-            v1::PutMessagesRequest { queue: (*name).to_owned(), messages: vec![message], delay_ms: 0 };
+        let request = v1::PutMessagesRequest {
+            queue: (*name).to_owned(),
+            messages: vec![message],
+            delay_ms: 0,
+            ..Default::default()
+        };
         eventually("the message is durable", async || {
             clients[(index + 1) % 3].put_messages(request.clone()).await.is_ok()
         })
@@ -374,7 +400,12 @@ async fn clients_of_rabbitmq_answer_calls_over_grpc_until_the_caller_is_gone() {
         correlation_id: "7".to_owned(),
         ..Default::default()
     };
-    let request = v1::PutMessagesRequest { queue: "rpc".to_owned(), messages: vec![message], delay_ms: 0 };
+    let request = v1::PutMessagesRequest {
+        queue: "rpc".to_owned(),
+        messages: vec![message],
+        delay_ms: 0,
+        ..Default::default()
+    };
     queues.put_messages(request).await.expect("put");
 
     let call = rabbit.delivery().await.properties;
@@ -390,7 +421,12 @@ async fn clients_of_rabbitmq_answer_calls_over_grpc_until_the_caller_is_gone() {
 
     drop(replies);
     let late = v1::NewQueueMessage { body: "late".into(), ..Default::default() };
-    let late = v1::PutMessagesRequest { queue: first.address, messages: vec![late], delay_ms: 0 };
+    let late = v1::PutMessagesRequest {
+        queue: first.address,
+        messages: vec![late],
+        delay_ms: 0,
+        ..Default::default()
+    };
     let refused = soon("the address is closed with its stream", async {
         loop {
             if let Err(status) = queues.put_messages(late.clone()).await {
@@ -410,11 +446,13 @@ async fn a_queue_gets_the_messages_of_an_exchange_that_it_is_subscribed_to() {
         exchange: "shop".to_owned(),
         routing_key: routing_key.to_owned(),
         messages: vec![v1::NewQueueMessage { body: routing_key.to_owned().into(), ..Default::default() }],
+        ..Default::default()
     };
     let subscribe = |routing_keys: &[&str]| v1::SubscribeQueueRequest {
         queue: "log".to_owned(),
         exchange: "shop".to_owned(),
         routing_keys: routing_keys.iter().map(|key| (*key).to_owned()).collect(),
+        ..Default::default()
     };
     let missing = queues.subscribe_queue(subscribe(&["#"])).await.expect_err("there is no such queue");
     assert_eq!(code(&missing), "UNKNOWN_QUEUE");
@@ -454,6 +492,7 @@ async fn if_two_clients_subscribe_a_queue_at_the_same_time_the_last_one_decides(
             queue: "log".to_owned(),
             exchange: exchange.to_owned(),
             routing_keys: vec![routing_key.to_owned()],
+            ..Default::default()
         };
         let (a, b) =
             tokio::join!(first.subscribe_queue(subscribe("a")), second.subscribe_queue(subscribe("b")));
@@ -464,6 +503,7 @@ async fn if_two_clients_subscribe_a_queue_at_the_same_time_the_last_one_decides(
                 exchange: exchange.to_owned(),
                 routing_key: routing_key.to_owned(),
                 messages: vec![v1::NewQueueMessage::default()],
+                ..Default::default()
             };
             reached += first.publish_messages(event).await.expect("published").into_inner().queues;
         }
@@ -479,6 +519,7 @@ async fn an_event_reaches_the_other_queues_although_one_of_them_is_being_deleted
         queue: queue.to_owned(),
         exchange: "shop".to_owned(),
         routing_keys: vec!["#".to_owned()],
+        ..Default::default()
     };
     create(&mut first, "log", "").await;
     first.subscribe_queue(subscribe("log")).await.expect("subscribed");
@@ -489,8 +530,9 @@ async fn an_event_reaches_the_other_queues_although_one_of_them_is_being_deleted
             exchange: "shop".to_owned(),
             routing_key: "order.paid".to_owned(),
             messages: vec![v1::NewQueueMessage::default()],
+            ..Default::default()
         };
-        let delete = v1::DeleteQueueRequest { name: "other".to_owned() };
+        let delete = v1::DeleteQueueRequest { name: "other".to_owned(), ..Default::default() };
         let (deleted, published) = tokio::join!(first.delete_queue(delete), second.publish_messages(event));
         deleted.expect("deleted");
         published.expect("published");

@@ -178,6 +178,7 @@ async fn a_bad_message_for_several_queues_or_for_later_is_stored_nowhere() {
             queue: queue.to_owned(),
             exchange: "events".to_owned(),
             routing_keys: vec!["#".to_owned()],
+            ..Default::default()
         };
         queues.subscribe_queue(request).await.unwrap();
     }
@@ -186,9 +187,11 @@ async fn a_bad_message_for_several_queues_or_for_later_is_stored_nowhere() {
         exchange: "events".to_owned(),
         routing_key: "a".to_owned(),
         messages: messages.clone(),
+        ..Default::default()
     };
     assert!(queues.publish_messages(event).await.unwrap_err().message().contains("$.amount"));
-    let later = v1::PutMessagesRequest { queue: "orders".to_owned(), messages, delay_ms: 60_000 };
+    let later =
+        v1::PutMessagesRequest { queue: "orders".to_owned(), messages, delay_ms: 60_000, ..Default::default() };
     assert!(queues.put_messages(later).await.unwrap_err().message().contains("$.amount"));
 
     client
@@ -223,7 +226,7 @@ async fn a_dead_letter_that_no_longer_fits_does_not_keep_the_others_from_moving_
     let alter = v1::AlterTopicConfigsRequest { topic: "orders".to_owned(), set, ..Default::default() };
     node.admin().await.alter_topic_configs(alter).await.unwrap();
 
-    let redrive = v1::RedriveQueueRequest { name: "dead".to_owned() };
+    let redrive = v1::RedriveQueueRequest { name: "dead".to_owned(), ..Default::default() };
     let redriven =
         QueueServiceClient::new(node.connect().await).redrive_queue(redrive).await.unwrap().into_inner();
     assert_eq!((redriven.moved, redriven.kept), (1, 1));

@@ -43,8 +43,12 @@ impl Worker {
 
     /// Returns whether the lease was still valid.
     async fn renew(&mut self, message: &v1::LeasedMessage) -> bool {
-        let request =
-            v1::ExtendRequest { queue: QUEUE.to_owned(), receipts: vec![message.receipt.clone()], lease_ms: 0 };
+        let request = v1::ExtendRequest {
+            queue: QUEUE.to_owned(),
+            receipts: vec![message.receipt.clone()],
+            lease_ms: 0,
+            ..Default::default()
+        };
         self.0.extend(request).await.expect("extended").into_inner().ended_receipts.is_empty()
     }
 }
@@ -56,7 +60,7 @@ fn at_once(max_messages: u32) -> v1::TakeRequest {
 
 fn settlement(message: &v1::LeasedMessage, outcome: v1::Outcome) -> v1::SettleRequest {
     let (queue, receipts, error) = (QUEUE.to_owned(), vec![message.receipt.clone()], "no paper".to_owned());
-    v1::SettleRequest { queue, receipts, outcome: outcome.into(), delay_ms: 0, error }
+    v1::SettleRequest { queue, receipts, outcome: outcome.into(), delay_ms: 0, error, ..Default::default() }
 }
 
 fn offsets_and_returns(response: &v1::TakeResponse) -> Vec<(i64, u32)> {
@@ -143,7 +147,8 @@ fn the_length_limit_expiry_and_a_purge_leave_a_leased_message_alone() {
         until_length(&mut queues, "dead", 2, 0).await;
         until_length(&mut queues, QUEUE, 0, 1).await;
         put(&mut queues, QUEUE, &["purged"]).await;
-        let purge = queues.purge_queue(v1::PurgeQueueRequest { name: QUEUE.to_owned() }).await;
+        let purge =
+            queues.purge_queue(v1::PurgeQueueRequest { name: QUEUE.to_owned(), ..Default::default() }).await;
         assert_eq!(purge.expect("purged").into_inner().purged, 1);
         assert!(worker.settle(&message, v1::Outcome::Finish).await);
         assert_eq!(until_length(&mut queues, QUEUE, 0, 0).await.dead_letters.len(), 2);

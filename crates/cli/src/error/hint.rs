@@ -146,6 +146,9 @@ fn client_hint(error: &ClientError) -> Option<String> {
                     "see `highwater topic list`, or create it with `highwater topic create {topic}`"
                 ));
             }
+            if code == ErrorCode::UnknownQueue && detail.message.starts_with("there is no virtual host") {
+                return Some("`highwater rabbitmq vhost list` shows all virtual hosts".to_owned());
+            }
             code_hint(code)?
         }
         _ => return None,

@@ -41,7 +41,7 @@ impl QueueSession {
         request: v1::SettleRequest,
     ) -> BoxFuture<'_, Result<v1::SettleResponse, BrokerError>> {
         Box::pin(async move {
-            let v1::SettleRequest { queue, receipts, outcome, delay_ms, error } = request;
+            let v1::SettleRequest { queue, receipts, outcome, delay_ms, error, .. } = request;
             let queue = WorkQueue::find(self.clone(), &queue).await?;
             let (leases, delay) = (queue.leases_of(&receipts)?, return_delay::requested(delay_ms));
             let ended = match v1::Outcome::try_from(outcome) {

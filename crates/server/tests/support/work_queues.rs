@@ -35,7 +35,8 @@ pub(crate) async fn create(
 pub(crate) async fn put(queues: &mut Queues, queue: &str, bodies: &[&str]) {
     let message = |body: &&str| v1::NewQueueMessage { body: (*body).to_owned().into(), ..Default::default() };
     let messages = bodies.iter().map(message).collect();
-    let request = v1::PutMessagesRequest { queue: queue.to_owned(), messages, delay_ms: 0 };
+    let request =
+        v1::PutMessagesRequest { queue: queue.to_owned(), messages, delay_ms: 0, ..Default::default() };
     soon("the messages are durable", async {
         while let Err(status) = queues.put_messages(request.clone()).await {
             assert_eq!(code(&status), "LEADER_NOT_AVAILABLE", "{status}");
@@ -46,7 +47,8 @@ pub(crate) async fn put(queues: &mut Queues, queue: &str, bodies: &[&str]) {
 }
 
 pub(crate) async fn describe(queues: &mut Queues, name: &str) -> v1::DescribeQueueResponse {
-    let request = v1::DescribeQueueRequest { name: name.to_owned(), include_messages: true };
+    let request =
+        v1::DescribeQueueRequest { name: name.to_owned(), include_messages: true, ..Default::default() };
     soon("the queue is described", queues.describe_queue(request)).await.expect("described").into_inner()
 }
 

@@ -124,7 +124,12 @@ impl Job<'_> {
     }
 
     async fn extend(&mut self) -> Result<(), Problem> {
-        let request = ExtendRequest { queue: QUEUE.to_owned(), receipts: self.receipts(), lease_ms: LEASE_MS };
+        let request = ExtendRequest {
+            queue: QUEUE.to_owned(),
+            receipts: self.receipts(),
+            lease_ms: LEASE_MS,
+            ..Default::default()
+        };
         let (response, attempt) = self.stub.call(&self.who, &request).await?;
         self.drop_expired(&response.ended_receipts, &format!("extend {attempt}"))?;
         self.leased = attempt;
