@@ -113,6 +113,16 @@ impl QueueService for Api {
         Ok(Response::new(v1::PutMessagesResponse {}))
     }
 
+    async fn import_messages(
+        &self,
+        request: Request<v1::ImportMessagesRequest>,
+    ) -> Result<Response<v1::ImportMessagesResponse>, Status> {
+        let queues = in_host(self.queues(&request), &request.get_ref().virtual_host).await?;
+        let request = request.into_inner();
+        record_topic(&request.queue);
+        queues.import_messages(request).await.map(Response::new).map_err(status)
+    }
+
     async fn take_messages(
         &self,
         request: Request<Streaming<v1::TakeMessagesRequest>>,

@@ -287,7 +287,8 @@ mod tests {
             unary.filter(|name| ROUTES.iter().all(|route| route.operation != *name)).collect();
         // These have routes with text instead of bytes.
         without.retain(|name| {
-            !["Produce", "Write", "Fetch", "Read", "PutMessages", "PublishMessages"].contains(name)
+            !["Produce", "Write", "Fetch", "Read", "PutMessages", "ImportMessages", "PublishMessages"]
+                .contains(name)
         });
         // These have routes for a single message.
         without.retain(|name| !["Take", "Extend", "Settle"].contains(name));

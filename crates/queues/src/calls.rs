@@ -6,6 +6,7 @@ mod bindings;
 mod browse;
 mod create;
 mod describe;
+mod import;
 mod policies;
 mod publish;
 mod put;

@@ -342,14 +342,15 @@ impl QueueEngine {
         if !rejects_messages(options) {
             return Ok(Some(Reservation::default()));
         }
-        let room = {
-            let mut length_limits = self.0.length_limits.lock();
-            if !length_limits.contains_key(&queue.id) {
-                length_limits.retain(|_, room| room.is_used());
-            }
-            Arc::clone(length_limits.entry(queue.id).or_default())
-        };
-        room.reserve(self, queue, options, bytes).await
+        self.length_limit(queue).reserve(self, queue, options, bytes).await
+    }
+
+    pub(crate) fn length_limit(&self, queue: &QueueTopic) -> Arc<LengthLimit> {
+        let mut length_limits = self.0.length_limits.lock();
+        if !length_limits.contains_key(&queue.id) {
+            length_limits.retain(|_, room| room.is_used());
+        }
+        Arc::clone(length_limits.entry(queue.id).or_default())
     }
 
     /// Tells the upkeep of a queue about a new message that can leave the queue without a consumer.

@@ -29,6 +29,12 @@ pub(crate) struct LengthLimit {
     sizes: tokio::sync::Mutex<MessageSizes>,
 }
 
+/// What a queue can still take.
+pub(crate) struct Room {
+    pub(crate) messages: u64,
+    pub(crate) bytes: u64,
+}
+
 /// What this node may publish without asking again.
 #[derive(Default)]
 struct Left {
@@ -83,26 +89,49 @@ impl LengthLimit {
             if let Some(place) = self.take(bytes) {
                 return Ok(Some(place));
             }
-            let (backlog, waiting_bytes) = match options.bytes_max {
-                Some(_) => {
-                    let backlog = sizes.update(engine, queue, None).await?;
-                    (backlog, sizes.total_of(backlog.waiting))
-                }
-                None => (engine.count(queue).await?, 0),
-            };
-            // Otherwise, the queue would have no limit while a transaction is open.
-            let waiting = backlog.waiting + backlog.blocked;
-            {
-                let mut left = self.left.lock();
-                let share = |max: Option<u64>, used: u64| {
-                    max.map_or(u64::MAX, |max| max.saturating_sub(used)).div_ceil(4)
-                };
-                left.messages = share(options.messages_max, waiting + left.in_flight);
-                left.bytes = share(options.bytes_max, waiting_bytes + left.in_flight_bytes);
-                left.measured_at = Some(Instant::now());
-            }
+            self.measure(&mut sizes, engine, queue, options).await?;
             Ok(self.take(bytes))
         })
+    }
+
+    /// Returns all the room that the queue has now. Reserves nothing, and makes the next publisher ask again.
+    pub(crate) async fn room(
+        &self,
+        engine: &QueueEngine,
+        queue: &QueueTopic,
+        options: &QueueOptions,
+    ) -> Result<Room, BrokerError> {
+        let room = self.measure(&mut *self.sizes.lock().await, engine, queue, options).await;
+        self.left.lock().messages = 0;
+        room
+    }
+
+    /// Asks for the length of the queue, and renews this node's share of the room.
+    async fn measure(
+        &self,
+        sizes: &mut MessageSizes,
+        engine: &QueueEngine,
+        queue: &QueueTopic,
+        options: &QueueOptions,
+    ) -> Result<Room, BrokerError> {
+        let (backlog, waiting_bytes) = match options.bytes_max {
+            Some(_) => {
+                let backlog = sizes.update(engine, queue, None).await?;
+                (backlog, sizes.total_of(backlog.waiting))
+            }
+            None => (engine.count(queue).await?, 0),
+        };
+        // Otherwise, the queue would have no limit while a transaction is open.
+        let waiting = backlog.waiting + backlog.blocked;
+        let mut left = self.left.lock();
+        let free = |max: Option<u64>, used: u64| max.map_or(u64::MAX, |max| max.saturating_sub(used));
+        let room = Room {
+            messages: free(options.messages_max, waiting + left.in_flight),
+            bytes: free(options.bytes_max, waiting_bytes + left.in_flight_bytes),
+        };
+        (left.messages, left.bytes) = (room.messages.div_ceil(4), room.bytes.div_ceil(4));
+        left.measured_at = Some(Instant::now());
+        Ok(room)
     }
 
     /// Takes a place from what is left. As in RabbitMQ, a message is accepted as long as the queue is below its

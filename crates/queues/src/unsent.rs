@@ -183,7 +183,7 @@ impl UnsentBatches {
 }
 
 /// Returns an upper bound on the size of a message in the log.
-fn size(record: &v1::Record) -> usize {
+pub(crate) fn size(record: &v1::Record) -> usize {
     let length = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
     let headers = record.headers.iter().map(|header| header.key.len() + length(&header.value));
     MESSAGE_OVERHEAD_BYTES + length(&record.key) + length(&record.value) + headers.sum::<usize>()

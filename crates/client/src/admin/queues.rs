@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use highwater_proto::v1::{
     AlterQueueRequest, CreateQueueRequest, DeletePolicyRequest, DeleteQueueRequest, DescribeQueueRequest,
-    DescribeQueueResponse, ListPoliciesRequest, ListQueuesRequest, PurgeQueueRequest, Queue, QueueLimit,
-    QueueOverflow, QueuePolicy, RedriveQueueRequest, RedriveQueueResponse, SetPolicyRequest,
+    DescribeQueueResponse, ImportMessagesRequest, ImportMessagesResponse, ListPoliciesRequest,
+    ListQueuesRequest, PurgeQueueRequest, Queue, QueueLimit, QueueOverflow, QueuePolicy, RedriveQueueRequest,
+    RedriveQueueResponse, SetPolicyRequest,
 };
 use highwater_types::ErrorCode;
 use parking_lot::Mutex;
@@ -301,6 +302,19 @@ impl Admin {
                 include_messages: true
             }
         )
+    }
+
+    /// Stores the first of these messages from another AMQP broker that fit into the queue.
+    ///
+    /// If a response is lost, they can be stored twice. Not cancel-safe: if the future is dropped, they may still be stored.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Admin::describe_queue`].
+    pub async fn import_messages(
+        &self,
+        request: ImportMessagesRequest,
+    ) -> Result<ImportMessagesResponse, ClientError> {
+        call!(self, import_messages, request)
     }
 
     /// Deletes all messages that no consumer holds, and returns their number.
