@@ -28,7 +28,8 @@ impl AccessRule {
         self.kind == of.kind && self.names(operation)
     }
 
-    pub(crate) fn names(&self, operation: Operation) -> bool {
+    /// Returns whether the rule names this operation, or all operations.
+    pub fn names(&self, operation: Operation) -> bool {
         self.operation == operation || self.operation == Operation::All
     }
 

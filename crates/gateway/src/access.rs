@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use highwater_access::{Mechanism, ScramCredential, ScramError, ScramExchange, TokenError};
+use highwater_access::{Account, GUEST, Mechanism, ScramCredential, ScramError, ScramExchange, TokenError};
 use highwater_broker::{Broker, BrokerError};
 use highwater_tls::{CertificateOwner, PeerOwner};
 use highwater_types::{ErrorCode, NodeId, TimestampMs};
@@ -34,12 +34,13 @@ use tokio_util::sync::CancellationToken;
 use self::authorization::Authorization;
 use self::identity_provider::IdentityProvider;
 use self::logins::Logins;
+use self::principal::Credential;
 use crate::quotas::Quotas;
 
 pub use self::identity_provider::OidcConfig;
 pub use self::login_stats::LoginStats;
 pub use self::principal::{CertificateLogin, PasswordLogin, Principal};
-pub use self::rights::Rights;
+pub use self::rights::{HostPermissions, Rights};
 
 /// Log target for failed logins, denied operations and administrative requests.
 const AUDIT: &str = "highwater::audit";
@@ -187,6 +188,17 @@ impl Access {
         host: Option<IpAddr>,
     ) -> Result<PasswordLogin, BrokerError> {
         let turn = Arc::clone(&self.password_checks).acquire_owned().await;
+        let hash = self.broker.cluster().access().account_password(user).map(|stored| stored.hash.clone());
+        if let Some(hash) = hash.filter(|hash| hash.matches(password)) {
+            drop(turn);
+            if !Account::may_log_in_from(user, host) {
+                self.note_failed_login(user, host, &"this user can log in only from the node's own machine")
+                    .await;
+                return Err(wrong_password());
+            }
+            self.note_login();
+            return Ok(PasswordLogin { user: user.to_owned(), credential: Credential::Hash(hash) });
+        }
         // Kafka's tools can set a different password for each SCRAM mechanism, so check the password against
         // the credentials of every mechanism. For an unknown user, use fake credentials, so that the check
         // takes just as long.
@@ -202,7 +214,7 @@ impl Access {
         match spawn_blocking(check).await.unwrap_or_default() {
             Some(credential) => {
                 self.note_login();
-                Ok(PasswordLogin { user: user.to_owned(), credential })
+                Ok(PasswordLogin { user: user.to_owned(), credential: Credential::Scram(credential) })
             }
             None => {
                 self.note_failed_login(user, host, &ScramError::WrongPassword).await;
@@ -321,7 +333,16 @@ impl Access {
 
     fn credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
         let records = self.broker.cluster().access();
-        records.users.get(user)?.iter().find(|credential| credential.mechanism == mechanism).cloned()
+        // A SCRAM exchange does not know the client's address.
+        let of_account =
+            records.account_password(user).filter(|_| user != GUEST).map(|password| &password.scram);
+        records
+            .users
+            .get(user)
+            .or(of_account)?
+            .iter()
+            .find(|credential| credential.mechanism == mechanism)
+            .cloned()
     }
 }
 

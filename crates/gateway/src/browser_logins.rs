@@ -80,9 +80,11 @@ impl<'a> BrowserLogins<'a> {
 
     /// Returns the rights for one request with a cookie.
     pub async fn check(self, secret: &str, host: Option<IpAddr>) -> Result<Rights, BrokerError> {
-        let user = self.use_at_issuer(secret, LoginUse::Unspecified).await?.user;
+        let UseBrowserLoginResponse { user, is_account, .. } =
+            self.use_at_issuer(secret, LoginUse::Unspecified).await?;
         let valid_until = TimestampMs(self.broker.clock().latest().0 + REQUEST_LIFETIME_MS);
-        Ok(self.access.rights(Principal::TokenUser(TokenUser { user, valid_until }), host))
+        let rights = self.access.rights(Principal::TokenUser(TokenUser { user, valid_until }), host);
+        Ok(if is_account { rights.of_account() } else { rights })
     }
 
     /// Exchanges the secret of a link for that of a cookie.
@@ -111,8 +113,9 @@ impl<'a> BrowserLogins<'a> {
         };
         let rights = found.filter(is_valid).ok_or_else(|| ended(purpose))?.rights;
         let user = rights.user().expect("only a user has a login").to_owned();
+        let is_account = rights.is_account();
         let secret = if carrier == Carrier::Link { self.issue(rights, Carrier::Cookie) } else { secret };
-        Ok(UseBrowserLoginResponse { user, secret })
+        Ok(UseBrowserLoginResponse { user, secret, is_account })
     }
 
     fn use_at_issuer(

@@ -50,6 +50,9 @@ pub const CALLER: &str = "highwater-caller";
 /// Header of a forwarded call that contains the IP address of the client.
 pub const CALLER_HOST: &str = "highwater-caller-host";
 
+/// Header of a forwarded call whose client has logged in with the password of an account.
+pub const CALLER_IS_ACCOUNT: &str = "highwater-caller-is-account";
+
 /// Sender of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
@@ -140,6 +143,9 @@ impl Forwarding {
             headers.insert(CALLER, user.unwrap_or_else(|_| HeaderValue::from_static("")));
             let host = self.sender.host().and_then(|host| HeaderValue::from_str(&host.to_string()).ok());
             host.map(|host| headers.insert(CALLER_HOST, host));
+            if self.sender.is_account() {
+                headers.insert(CALLER_IS_ACCOUNT, HeaderValue::from_static("true"));
+            }
         }
         request
     }

@@ -12,6 +12,7 @@
 //! crate, so it has no way around a [`Session`]. The public functions that check nothing take the broker as an argument.
 
 pub mod access;
+mod accounts;
 mod browser_logins;
 pub mod calls;
 mod cluster_view;

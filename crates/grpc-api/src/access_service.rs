@@ -52,7 +52,10 @@ impl AccessService for Api {
     ) -> Result<Response<v1::ListUsersResponse>, Status> {
         let session = self.session(&request);
         let grant = session.grant(to::DescribeCluster, "ListUsers").map_err(status)?;
-        let names = grant.access().users.keys().cloned().collect();
+        let records = grant.access();
+        let mut names: Vec<String> = records.users.keys().chain(records.accounts.keys()).cloned().collect();
+        names.sort_unstable();
+        names.dedup();
         Ok(Response::new(v1::ListUsersResponse { names }))
     }
 

@@ -18,7 +18,7 @@ use highwater_access::ADMIN;
 use highwater_gateway::BrokerError;
 use highwater_gateway::access::{Access, CertificateLogin, Login, Principal, Rights};
 use highwater_gateway::convert::broker_error::status;
-use highwater_gateway::forward::{CALLER, CALLER_HOST, FORWARDED};
+use highwater_gateway::forward::{CALLER, CALLER_HOST, CALLER_IS_ACCOUNT, FORWARDED};
 use highwater_listener::connection::{ConnectionInfo, Entrance};
 use highwater_tls::CertificateOwner;
 use highwater_types::{ErrorCode, NodeId, TimestampMs};
@@ -225,7 +225,8 @@ impl LoginLayer {
         let host: Option<IpAddr> = headers.get(CALLER_HOST).and_then(|host| host.to_str().ok()?.parse().ok());
         // The forwarding node has already checked the login.
         let login = CertificateLogin { user: user.to_owned(), issued_at: None };
-        Ok(access.forwarded_rights(Principal::CertifiedUser(login), host))
+        let rights = access.forwarded_rights(Principal::CertifiedUser(login), host);
+        Ok(if headers.contains_key(CALLER_IS_ACCOUNT) { rights.of_account() } else { rights })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Identity of a client, and the lifetime of its login.
 
-use highwater_access::{ADMIN, ScramCredential, ScramExchange, TokenUser};
-use highwater_broker::AccessRecords;
+use highwater_access::{ADMIN, PasswordHash, ScramCredential, ScramExchange, TokenUser};
+use highwater_broker::{AccessRecords, Broker};
 use highwater_types::TimestampMs;
 
 /// Identity of a client.
@@ -38,7 +38,14 @@ pub struct CertificateLogin {
 pub struct PasswordLogin {
     /// Name of the user.
     pub user: String,
-    pub(super) credential: ScramCredential,
+    pub(super) credential: Credential,
+}
+
+/// What a password was checked against.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Credential {
+    Scram(ScramCredential),
+    Hash(PasswordHash),
 }
 
 impl Principal {
@@ -69,6 +76,11 @@ impl Principal {
         }
     }
 
+    /// Returns whether the client has logged in with a password that belongs to none of the cluster's own users.
+    pub(super) fn is_account(&self, broker: &Broker) -> bool {
+        matches!(self, Self::PasswordUser(login) if !login.is_of_user(&broker.cluster().access()))
+    }
+
     /// Returns whether the client needs no login, or has one that is still valid.
     pub(super) fn is_valid(&self, records: &AccessRecords, now: impl FnOnce() -> TimestampMs) -> bool {
         match self {
@@ -78,9 +90,7 @@ impl Principal {
                 let revoked = records.revocations.get(user);
                 issued_at.zip(revoked).is_none_or(|(issued_at, revoked_before)| issued_at >= *revoked_before)
             }
-            Self::PasswordUser(PasswordLogin { user, credential }) => {
-                records.users.get(user).is_some_and(|credentials| credentials.contains(credential))
-            }
+            Self::PasswordUser(login) => login.is_of_user(records) || login.is_of_account(records),
             Self::TokenUser(token) => now() < token.valid_until,
         }
     }
@@ -89,6 +99,18 @@ impl Principal {
 impl PasswordLogin {
     /// Returns the login that a SCRAM exchange establishes.
     pub fn of(exchange: &ScramExchange) -> Self {
-        Self { user: exchange.user().to_owned(), credential: exchange.credential().clone() }
+        Self { user: exchange.user().to_owned(), credential: Credential::Scram(exchange.credential().clone()) }
+    }
+
+    fn is_of_user(&self, records: &AccessRecords) -> bool {
+        let Credential::Scram(credential) = &self.credential else { return false };
+        records.users.get(&self.user).is_some_and(|credentials| credentials.contains(credential))
+    }
+
+    fn is_of_account(&self, records: &AccessRecords) -> bool {
+        records.account_password(&self.user).is_some_and(|password| match &self.credential {
+            Credential::Scram(credential) => password.scram.contains(credential),
+            Credential::Hash(hash) => password.hash == *hash,
+        })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use highwater_access::{Operation, Resource, ResourceKind};
+use highwater_access::{HostRight, Operation, Resource, ResourceKind};
 use highwater_broker::BrokerError;
 use highwater_types::ErrorCode;
 use highwater_types::limits::NAME_KEPT_BYTES_MAX;
@@ -15,6 +15,29 @@ pub trait Action: Copy {
     const OPERATION: Operation;
     /// The kind of resource for which it must allow it.
     const KIND: ResourceKind;
+    /// The permission that allows it on a queue or an exchange instead. `None` if access to the host is enough.
+    const PERMISSION: Option<HostRight>;
+}
+
+macro_rules! permission {
+    (DescribeTopic) => {
+        None
+    };
+    (DescribeTopicSettings) => {
+        None
+    };
+    (Produce) => {
+        Some(HostRight::Write)
+    };
+    (Consume) => {
+        Some(HostRight::Read)
+    };
+    (DeleteRecords) => {
+        Some(HostRight::Read)
+    };
+    ($other:ident) => {
+        Some(HostRight::Configure)
+    };
 }
 
 macro_rules! actions {
@@ -33,6 +56,7 @@ macro_rules! actions {
         $(impl Action for to::$action {
             const OPERATION: Operation = Operation::$operation;
             const KIND: ResourceKind = ResourceKind::$kind;
+            const PERMISSION: Option<HostRight> = permission!($action);
         })*
     };
 }

@@ -1,14 +1,21 @@
 //! What a client may do according to its login and the access rules, and the entries that it leaves in the audit log.
 
+mod host_permissions;
+mod roles;
+
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use highwater_access::{ADMIN, ANONYMOUS, AccessRule, Operation, Permission, Resource, ResourceKind};
+use highwater_access::{
+    ADMIN, ANONYMOUS, AccessRule, Account, Operation, Permission, Requester, Resource, ResourceKind,
+};
 use highwater_broker::{AccessRecords, Broker, BrokerError};
 use highwater_types::ErrorCode;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
+pub use self::host_permissions::HostPermissions;
+use self::host_permissions::Verdicts;
 use super::AUDIT;
 use super::principal::Principal;
 
@@ -27,6 +34,11 @@ struct Limited {
     host: Option<IpAddr>,
     /// Whether another node forwarded the request. That node has already logged it.
     is_forwarded: bool,
+    /// See [`Requester::is_account`].
+    is_account: bool,
+    /// Whether the tag `administrator` counts as all permissions in every host.
+    is_importing: bool,
+    verdicts: Mutex<Verdicts>,
 }
 
 impl Rights {
@@ -41,7 +53,57 @@ impl Rights {
         host: Option<IpAddr>,
         is_forwarded: bool,
     ) -> Self {
-        Self(Some(Arc::new(Limited { broker, principal, renewed: RwLock::default(), host, is_forwarded })))
+        let (is_account, renewed, verdicts) =
+            (principal.is_account(&broker), RwLock::default(), Mutex::default());
+        Self(Some(Arc::new(Limited {
+            broker,
+            principal,
+            renewed,
+            host,
+            is_forwarded,
+            is_account,
+            is_importing: false,
+            verdicts,
+        })))
+    }
+
+    /// Returns the rights of a user whose login was checked elsewhere, against the password of its account.
+    #[must_use]
+    pub fn of_account(&self) -> Self {
+        self.changed(|limited| {
+            limited.is_account = true;
+            if limited.principal.user().is_some_and(|user| !Account::may_log_in_from(user, limited.host)) {
+                limited.principal = Principal::Nobody;
+            }
+        })
+    }
+
+    /// Returns the rights for an import, in which an administrator needs no permissions. It could give itself any.
+    pub(crate) fn for_import(&self) -> Self {
+        self.changed(|limited| limited.is_importing = true)
+    }
+
+    fn changed(&self, change: fn(&mut Limited)) -> Self {
+        Self(self.0.as_deref().map(|limited| {
+            let mut copy = Limited {
+                broker: Arc::clone(&limited.broker),
+                principal: limited.principal.clone(),
+                renewed: RwLock::new(limited.renewed.read().clone()),
+                verdicts: Mutex::default(),
+                ..*limited
+            };
+            change(&mut copy);
+            Arc::new(copy)
+        }))
+    }
+
+    /// Returns whether the client has logged in with the password of an account.
+    pub fn is_account(&self) -> bool {
+        self.0.as_ref().is_some_and(|limited| limited.is_account)
+    }
+
+    fn requester(&self) -> Option<Requester<'_>> {
+        Some(Requester { name: self.user()?, is_account: self.is_account() })
     }
 
     /// Returns the user's name, or `None` if the client is a node or has not logged in.
@@ -96,7 +158,7 @@ impl Rights {
     /// Returns an error if the login belongs to another user.
     pub fn renew(&self, login: Principal) -> Result<(), BrokerError> {
         let Some(limited) = self.0.as_ref().filter(|limited| !limited.is_anonymous()) else { return Ok(()) };
-        if login.user() != self.user() {
+        if login.user() != self.user() || (login.is_account(&limited.broker) && !limited.is_account) {
             let message = "a connection cannot change its user";
             return Err(BrokerError::new(ErrorCode::Unauthenticated, message));
         }
@@ -115,9 +177,9 @@ impl Rights {
     pub fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let Some(limited) = &self.0 else { return true };
         let records = limited.records();
-        match self.user() {
+        match self.requester() {
             Some(user) => {
-                limited.is_valid(&records) && records.rules.allows(user, limited.host, operation, resource)
+                records.rules.allows(user, limited.host, operation, resource) && limited.is_valid(&records)
             }
             None => {
                 limited.is_anonymous()
@@ -137,7 +199,7 @@ impl Rights {
     /// kind.
     pub(crate) fn allows_any(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let Some(limited) = &self.0 else { return true };
-        match self.user() {
+        match self.requester() {
             Some(user) => limited.records().rules.allows_any(user, limited.host, operation, resource),
             None => limited.is_anonymous(),
         }
@@ -147,7 +209,7 @@ impl Rights {
     pub(super) fn allows_all_topics(&self, operation: Operation) -> bool {
         let Some(limited) = &self.0 else { return true };
         let (records, host, topics) = (limited.records(), limited.host, Resource::topic(""));
-        match self.user() {
+        match self.requester() {
             Some(user) => limited.is_valid(&records) && records.rules.allows_all(user, host, operation, topics),
             None => {
                 limited.is_anonymous()
@@ -164,6 +226,15 @@ impl Rights {
         let user = self.claimed_user().unwrap_or(ANONYMOUS);
         tracing::info!(target: AUDIT, user, host = ?self.host(), to = %what, "access denied");
         self.denial(kind, what)
+    }
+
+    /// Logs that the client lacks a permission, and returns the error in RabbitMQ's words.
+    pub fn refuse(&self, access: &dyn fmt::Display) -> BrokerError {
+        let mut error = self.denied(ResourceKind::Topic, &format_args!("{:?}", access.to_string()));
+        if error.code == ErrorCode::AccessDenied {
+            error.message = format!("{access} refused for user '{}'", self.claimed_user().unwrap_or(ANONYMOUS));
+        }
+        error
     }
 
     pub(super) fn denial(&self, kind: ResourceKind, what: &dyn fmt::Display) -> BrokerError {
