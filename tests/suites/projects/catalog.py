@@ -1,8 +1,10 @@
 """All suites, by name."""
 
-from . import franz_go, kafka_go, kafka_python, kafkajs, librdkafka, node_rdkafka, rust_rdkafka, sarama
+from . import amqpstorm, franz_go, kafka_go, kafka_python, kafkajs, librdkafka, node_rdkafka, rabbit_hole, rust_rdkafka, sarama
 
 SUITES = {
     project.SUITE.name: project.SUITE
-    for project in [franz_go, kafka_go, kafka_python, kafkajs, librdkafka, node_rdkafka, rust_rdkafka, sarama]
+    for project in [amqpstorm, franz_go, kafka_go, kafka_python, kafkajs, librdkafka, node_rdkafka, rabbit_hole, rust_rdkafka, sarama]
 }
+# The suites of RabbitMQ's management API.
+MANAGEMENT = [amqpstorm.SUITE.name, rabbit_hole.SUITE.name]

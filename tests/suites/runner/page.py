@@ -1,4 +1,4 @@
-"""Writes the results of a suite into the two tables of docs/kafka.md, and keeps the rows of the other suites."""
+"""Writes the results of a suite into the two tables of its page, and keeps the rows of the other suites."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from harness import ROOT, Failure
 from .job import Results, Verdict
 from .suite import Suite, reason_for
 
-PAGE = ROOT / "docs/kafka.md"
 # A row with more or longer names gives only their number.
 NAMES_CHARACTERS_MAX = 110
 
@@ -19,7 +18,7 @@ def record(suite: Suite, results: Results) -> None:
     """Replaces the suite's rows. Runs of other suites may do so at the same time."""
     counts = Counter(verdict for _, verdict in results)
     totals = row(suite.name, suite.version, *(counts[verdict] for verdict in Verdict))
-    with PAGE.open("r+") as page:
+    with (ROOT / suite.page).open("r+") as page:
         fcntl.flock(page, fcntl.LOCK_EX)
         text = with_rows(page.read(), row("suite", "version", *Verdict), suite.name, [totals])
         text = with_rows(text, row("suite", "tests", "why"), suite.name, reason_rows(suite, results))
@@ -46,7 +45,7 @@ def with_rows(text: str, header: str, suite: str, rows: list[str]) -> str:
     """Returns the text with new rows for the suite in the table that has this header. The suites are in alphabetical order."""
     lines = text.split("\n")
     if header not in lines:
-        raise Failure(f"{PAGE} has no table with the header {header}")
+        raise Failure(f"the page of {suite} has no table with the header {header}")
     first = lines.index(header) + 2
     end = lines.index("", first)
     others = [line for line in lines[first:end] if not line.startswith(row(suite))]

@@ -39,8 +39,7 @@ def run_stage(suite: Suite, stage: Stage, only: str, folder: Path) -> Results:
     jobs = [job for job in stage.jobs if re.search(only, job.name) and job.name not in left_out]
     results: Results = [(name, Verdict.LEFT_OUT) for name in left_out]
     if jobs:
-        with stage.nodes.cluster(folder) as cluster, ThreadPoolExecutor(stage.jobs_at_once) as pool:
-            stage.prepare(cluster)
+        with stage.running(folder), ThreadPoolExecutor(stage.jobs_at_once) as pool:
             for found in pool.map(partial(run_job, folder), jobs):
                 results += found
     return results

@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness import Cluster
 
 from .job import Job
+from .managed_broker import ManagedBroker
 from .nodes import Nodes
 
 # The suites choose their tests by the broker's version.
 KAFKA_VERSION = "4.2.0"
 
 FAILS_ON_KAFKA = "fails on Apache Kafka 4 too"
+
+MANAGEMENT_PAGE = "docs/management-api.md"
 
 # The commands of an installation. Each has ended before the generator continues.
 Commands = Iterator[Sequence[object]]
@@ -33,17 +37,29 @@ class Suite:
     failures: Mapping[str, str]
     # Jobs that are not started.
     left_out: Mapping[str, str] = field(default_factory=dict)
+    # The page that shows the results.
+    page: str = "docs/kafka.md"
 
 
 @dataclass(frozen=True)
 class Stage:
     """Jobs that share a new cluster."""
 
-    nodes: Nodes
+    nodes: Nodes | ManagedBroker
     jobs: Sequence[Job]
     jobs_at_once: int = 1
     # Creates what the tests expect to find in the running cluster.
     prepare: Callable[[Cluster], None] = lambda _: None
+
+    @contextmanager
+    def running(self, folder: Path) -> Iterator[None]:
+        if isinstance(self.nodes, ManagedBroker):
+            with self.nodes.running(folder):
+                yield
+        else:
+            with self.nodes.cluster(folder) as cluster:
+                self.prepare(cluster)
+                yield
 
 
 def reason_for(name: str, reasons: Mapping[str, str]) -> str | None:
