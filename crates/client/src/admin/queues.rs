@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use super::Admin;
 use crate::connections::Server;
 use crate::error::ClientError;
+use crate::group::CoordinatorClient;
 use crate::queue::{call_queue, checked_host};
 
 /// A queue to create.
@@ -314,7 +315,13 @@ impl Admin {
         &self,
         request: ImportMessagesRequest,
     ) -> Result<ImportMessagesResponse, ClientError> {
-        call!(self, import_messages, request)
+        let call = |server: Server| {
+            let request = request.clone();
+            async move { server.queues().import_messages(request).await }
+        };
+        let deadline = tokio::time::Instant::now() + self.cluster.config.request_timeout;
+        let bytes = prost::Message::encoded_len(&request);
+        CoordinatorClient::new(self.cluster.clone()).send_until(deadline, bytes, call, drop).await
     }
 
     /// Deletes all messages that no consumer holds, and returns their number.
