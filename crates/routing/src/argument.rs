@@ -1,6 +1,16 @@
-//! Arguments of bindings. Exchanges of kind `headers` compare them with the headers of messages.
+//! Arguments of queues, exchanges, bindings and policies, and how their values are read.
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use highwater_types::limits::ROUTING_NAME_BYTES_MAX;
+
+use crate::error::RoutingError;
+
+/// Units of an age, in seconds. RabbitMQ's month has 31 days.
+const AGE_UNITS: [(char, u64); 6] =
+    [('Y', 365 * 86_400), ('M', 31 * 86_400), ('D', 86_400), ('h', 3600), ('m', 60), ('s', 1)];
 
 /// Arguments by name.
 pub type Arguments = BTreeMap<String, Argument>;
@@ -31,12 +41,94 @@ impl Argument {
         Self::Bytes(text.as_bytes().to_vec())
     }
 
-    /// Returns the size that counts towards the size limit for a binding's arguments.
-    pub(crate) fn size(&self) -> usize {
+    /// Returns `None` unless the value is a text in UTF-8.
+    pub fn as_text(&self) -> Option<&str> {
+        match self {
+            Self::Bytes(bytes) => str::from_utf8(bytes).ok(),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn unsigned(number: u64) -> Self {
+        Self::Integer(i64::try_from(number).unwrap_or(i64::MAX))
+    }
+
+    fn size(&self) -> usize {
         match self {
             Self::Void | Self::Boolean(_) => 1,
             Self::Integer(_) | Self::Float(_) | Self::Timestamp(_) => size_of::<u64>(),
             Self::Bytes(bytes) | Self::Encoded(bytes) => bytes.len(),
         }
+    }
+}
+
+impl fmt::Display for Argument {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Void => f.write_str("empty"),
+            Self::Boolean(value) => write!(f, "{value}"),
+            Self::Integer(number) => write!(f, "{number}"),
+            Self::Float(bits) => write!(f, "{:?}", f64::from_bits(*bits)),
+            Self::Bytes(bytes) => write!(f, "'{}'", String::from_utf8_lossy(bytes)),
+            Self::Timestamp(seconds) => write!(f, "the timestamp {seconds}"),
+            Self::Encoded(_) => f.write_str("a list, a table or a decimal number"),
+        }
+    }
+}
+
+/// Parses an age such as `12h` or `7D`. The units are `Y`, `M`, `D`, `h`, `m` and `s`.
+pub fn age_ms(text: &str) -> Option<u64> {
+    let (number, seconds) =
+        AGE_UNITS.iter().find_map(|(unit, seconds)| Some((text.strip_suffix(*unit)?, seconds)))?;
+    number.parse::<u64>().ok()?.checked_mul(seconds * 1000)
+}
+
+pub(crate) fn check_size(arguments: &Arguments, max: usize) -> Result<(), RoutingError> {
+    let bytes = arguments.iter().map(|(name, value)| name.len() + value.size()).sum();
+    if bytes > max { Err(RoutingError::ArgumentsTooLarge { bytes, max }) } else { Ok(()) }
+}
+
+/// An argument with its name, which errors show.
+#[derive(Clone, Copy)]
+pub(crate) struct Given<'a>(pub(crate) &'a str, pub(crate) &'a Argument);
+
+impl Given<'_> {
+    pub(crate) fn must_be(self, expected: &str) -> RoutingError {
+        RoutingError::invalid(self.0, &format!("it is {}, but must be {expected}", self.1))
+    }
+
+    pub(crate) fn number(self, min: u64) -> Result<u64, RoutingError> {
+        let number = match self.1 {
+            Argument::Integer(number) => u64::try_from(*number).ok(),
+            _ => None,
+        };
+        number
+            .filter(|number| *number >= min)
+            .ok_or_else(|| self.must_be(&format!("a whole number from {min}")))
+    }
+
+    pub(crate) fn small_number(self) -> Result<u32, RoutingError> {
+        u32::try_from(self.number(0)?).map_err(|_| self.must_be(&format!("at most {}", u32::MAX)))
+    }
+
+    /// A negative number is RabbitMQ's way to turn its default limit off.
+    pub(crate) fn delivery_limit(self) -> Result<Option<u32>, RoutingError> {
+        if matches!(self.1, Argument::Integer(..0)) { Ok(None) } else { self.small_number().map(Some) }
+    }
+
+    pub(crate) fn name(self) -> Result<Arc<str>, RoutingError> {
+        let name = self.1.as_text().filter(|name| name.len() <= ROUTING_NAME_BYTES_MAX).map(Into::into);
+        name.ok_or_else(|| self.must_be(&format!("a text of up to {ROUTING_NAME_BYTES_MAX} bytes")))
+    }
+
+    pub(crate) fn age_ms(self) -> Result<u64, RoutingError> {
+        let age = self.1.as_text().and_then(age_ms).filter(|age| *age > 0);
+        age.ok_or_else(|| self.must_be("an age such as '7D', in one of the units Y, M, D, h, m and s"))
+    }
+
+    pub(crate) fn one_of<T: Copy + fmt::Display>(self, known: &[T]) -> Result<T, RoutingError> {
+        let names: Vec<String> = known.iter().map(ToString::to_string).collect();
+        let found = names.iter().position(|name| Some(name.as_str()) == self.1.as_text());
+        found.map(|at| known[at]).ok_or_else(|| self.must_be(&format!("one of {}", names.join(", "))))
     }
 }

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use highwater_types::limits::BINDING_ARGUMENTS_BYTES_MAX;
 
-use crate::argument::{Argument, Arguments};
+use crate::argument::{Argument, Arguments, check_size};
 use crate::error::RoutingError;
+use crate::route::Field;
 
 /// Argument that determines how the other arguments are compared with a message's headers.
 const X_MATCH: &str = "x-match";
@@ -40,7 +41,8 @@ pub struct Binding {
     pub destination: Destination,
     /// Name of the exchange that the binding starts from.
     pub exchange: Arc<str>,
-    /// Routing key, or the pattern for it if the exchange is a topic exchange.
+    /// Routing key, or the pattern for it if the exchange is a topic exchange. For a consistent-hash exchange, the
+    /// weight.
     pub routing_key: Arc<str>,
     /// Arguments. Only exchanges of kind `headers` use them.
     pub arguments: Arguments,
@@ -57,13 +59,13 @@ struct HeaderRule {
 
 impl Binding {
     /// Returns whether a message's headers match the arguments. `header` looks up a header by its name.
-    pub(crate) fn matches_headers(&self, header: &dyn Fn(&str) -> Option<Argument>) -> bool {
+    pub(crate) fn matches_headers(&self, header: &dyn Fn(Field<'_>) -> Option<Argument>) -> bool {
         // The rule was checked when the binding was created.
         let Ok(rule) = self.header_rule() else { return false };
         let counts =
             |name: &str| name != X_MATCH && (rule.with_extensions || !name.starts_with(EXTENSION_PREFIX));
         let mut compared = self.arguments.iter().filter(|(name, _)| counts(name));
-        let matches = |(name, wanted): (&String, &Argument)| match header(name) {
+        let matches = |(name, wanted): (&String, &Argument)| match header(Field::Header(name)) {
             Some(value) => *wanted == Argument::Void || *wanted == value,
             None => false,
         };
@@ -72,10 +74,7 @@ impl Binding {
 
     /// Checks the size of the arguments. For a headers exchange, also checks the argument `x-match`.
     pub(crate) fn check_arguments(&self, is_for_headers: bool) -> Result<(), RoutingError> {
-        let bytes = self.arguments.iter().map(|(name, value)| name.len() + value.size()).sum();
-        if bytes > BINDING_ARGUMENTS_BYTES_MAX {
-            return Err(RoutingError::ArgumentsTooLarge { bytes, max: BINDING_ARGUMENTS_BYTES_MAX });
-        }
+        check_size(&self.arguments, BINDING_ARGUMENTS_BYTES_MAX)?;
         if is_for_headers {
             self.header_rule()?;
         }

@@ -1,4 +1,4 @@
-//! The changes that can be made to exchanges, queues, bindings and policies. All changes are idempotent.
+//! The changes that can be made to hosts, exchanges, queues, bindings and policies. All changes are idempotent.
 
 use std::sync::Arc;
 
@@ -6,8 +6,43 @@ use highwater_types::TopicId;
 
 use crate::binding::Binding;
 use crate::exchange::ExchangeProperties;
+use crate::host::{HostId, HostName, HostSettings};
 use crate::policy::Policy;
 use crate::queue::{NodeProcess, Queue};
+
+/// A change to the virtual hosts, or within one of them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "nearly all changes are of the large variant")]
+pub enum HostChange {
+    /// Creates a host, or replaces its settings.
+    Set {
+        /// Name of the host.
+        name: HostName,
+        /// All its settings.
+        settings: HostSettings,
+    },
+    /// Deletes a host with everything in it, if it exists.
+    Delete {
+        /// Name of the host.
+        name: HostName,
+        /// Keeps a repeated request from deleting a new host of the same name.
+        id: HostId,
+    },
+    /// Changes something in a host.
+    Routing {
+        /// Name of the host. Replaces the host in a new queue.
+        host: HostName,
+        /// The change.
+        change: RoutingChange,
+    },
+    /// Stores one of RabbitMQ's global parameters, which have no effect.
+    SetGlobalParameter {
+        /// Name of the parameter.
+        name: String,
+        /// The value in JSON. `None` deletes the parameter.
+        value: Option<String>,
+    },
+}
 
 /// A change to exchanges, queues, bindings or policies.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,10 +89,15 @@ pub enum RoutingChange {
     Bind(Binding),
     /// Removes a binding, if it exists. An auto-delete exchange is deleted with its last binding.
     Unbind(Binding),
-    /// Creates a policy, or replaces the one with the same name. All queues get their new settings immediately.
+    /// Creates a policy, or replaces the one of the same kind and name. It takes effect immediately.
     SetPolicy(Policy),
     /// Deletes a policy, if it exists. Its queues then have their own settings again.
     DeletePolicy {
+        /// Name of the policy.
+        name: Arc<str>,
+    },
+    /// Deletes an operator policy, if it exists.
+    DeleteOperatorPolicy {
         /// Name of the policy.
         name: Arc<str>,
     },

@@ -6,6 +6,7 @@ use highwater_types::limits::DELAY_MS_MAX;
 
 use crate::argument::Argument;
 use crate::error::RoutingError;
+use crate::route::Field;
 
 /// Header with the time in milliseconds for which an exchange delays a message.
 pub const DELAY_HEADER: &str = "x-delay";
@@ -15,8 +16,8 @@ pub const DELAY_HEADER: &str = "x-delay";
 ///
 /// # Errors
 /// Returns an error if the header is a text other than a number, or if the delay is too long.
-pub fn message_delay(header: &dyn Fn(&str) -> Option<Argument>) -> Result<Option<Duration>, RoutingError> {
-    let ms = match header(DELAY_HEADER) {
+pub fn message_delay(header: &dyn Fn(Field<'_>) -> Option<Argument>) -> Result<Option<Duration>, RoutingError> {
+    let ms = match header(Field::Header(DELAY_HEADER)) {
         Some(Argument::Integer(ms)) => ms,
         Some(Argument::Float(bits)) => f64::from_bits(bits) as i64,
         Some(Argument::Bytes(text)) => {
@@ -38,7 +39,8 @@ mod tests {
 
     #[test]
     fn a_delay_is_a_number_of_any_type_and_invalid_ones_are_named() {
-        let delay = |value: Argument| message_delay(&|name| (name == "x-delay").then(|| value.clone()));
+        let delay =
+            |value: Argument| message_delay(&|name| (name == Field::Header("x-delay")).then(|| value.clone()));
         for value in [Argument::Integer(5), Argument::text("5"), Argument::Float(5.9_f64.to_bits())] {
             assert_eq!(delay(value), Ok(Some(Duration::from_millis(5))));
         }

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use highwater_types::limits::DELAY_MS_MAX;
+use highwater_types::limits::{DELAY_MS_MAX, HASH_WEIGHT_MAX};
 
 use crate::binding::Destination;
+use crate::host::HostName;
 use crate::queue::ConnectionId;
 
 /// Name and value of a property.
@@ -90,8 +91,8 @@ pub enum RoutingError {
         /// Maximum length.
         max: usize,
     },
-    /// The arguments of a binding are too large.
-    #[error("the arguments of the binding have {bytes} bytes; at most {max} are allowed")]
+    /// The arguments are too large to be stored.
+    #[error("the arguments have {bytes} bytes; at most {max} are allowed")]
     ArgumentsTooLarge {
         /// Size of the arguments.
         bytes: usize,
@@ -130,6 +131,71 @@ pub enum RoutingError {
          key; use another exchange"
     )]
     DefaultExchange,
+    /// The virtual host does not exist.
+    #[error("there is no virtual host '{name}'; create it first")]
+    UnknownHost {
+        /// Name of the host.
+        name: HostName,
+    },
+    /// The virtual host must not be deleted.
+    #[error("virtual host '{name}' {}", if .name.is_default() { "always exists; delete its queues instead" } else { "is protected from deletion; lift the protection first" })]
+    ProtectedHost {
+        /// Name of the host.
+        name: HostName,
+    },
+    /// The virtual host has as many queues as its limit allows.
+    #[error("queue limit in vhost '{host}' ({max}) is reached; delete a queue, or raise max-queues")]
+    QueueLimit {
+        /// Name of the host.
+        host: HostName,
+        /// Its limit.
+        max: u64,
+    },
+    /// An argument, or a value in a policy, is invalid.
+    #[error("invalid arg '{name}': {reason}")]
+    InvalidArgument {
+        /// Name of the argument.
+        name: String,
+        /// What is wrong.
+        reason: String,
+    },
+    /// Highwater has no exchanges of this type.
+    #[error("unknown exchange type '{name}'")]
+    UnknownExchangeType {
+        /// The type.
+        name: String,
+    },
+    /// A policy's definition has a key that Highwater does not know.
+    #[error("'{name}' is not a supported policy setting; remove it")]
+    UnsupportedPolicyKey {
+        /// The key.
+        name: String,
+    },
+    /// A regular expression is invalid or too costly.
+    #[error("the regular expression '{pattern}' cannot be used: {reason}")]
+    InvalidPattern {
+        /// The expression.
+        pattern: String,
+        /// What is wrong.
+        reason: String,
+    },
+    /// The routing key of a binding from a consistent-hash exchange is no valid weight.
+    #[error(
+        "the binding key '{routing_key}' must be a weight: a whole number from 1; the exchange has {left} of \
+         {HASH_WEIGHT_MAX} units left"
+    )]
+    InvalidWeight {
+        /// The routing key.
+        routing_key: Arc<str>,
+        /// Weight that the other bindings leave.
+        left: u32,
+    },
+    /// A message or a binding leads to a stream that was declared with `x-topic`.
+    #[error("stream '{name}' only reads the topic in its x-topic; write to this topic instead")]
+    ReadOnly {
+        /// Name of the stream.
+        name: Arc<str>,
+    },
 }
 
 /// Category of a [`RoutingError`]. AMQP has a reply code for each category.
@@ -146,10 +212,15 @@ pub enum RoutingErrorKind {
 }
 
 impl RoutingError {
+    /// Creates the error for an invalid argument.
+    pub fn invalid(name: &str, reason: &str) -> Self {
+        Self::InvalidArgument { name: name.to_owned(), reason: reason.to_owned() }
+    }
+
     /// Returns the error's category.
     pub fn kind(&self) -> RoutingErrorKind {
         match self {
-            Self::NotFound(_) => RoutingErrorKind::NotFound,
+            Self::NotFound(_) | Self::UnknownHost { .. } => RoutingErrorKind::NotFound,
             Self::Locked { .. } => RoutingErrorKind::ResourceLocked,
             Self::Different { .. }
             | Self::ChangedMeanwhile { .. }
@@ -159,10 +230,18 @@ impl RoutingError {
             | Self::InvalidDelay { .. }
             | Self::InvalidLength { .. }
             | Self::ArgumentsTooLarge { .. }
+            | Self::ProtectedHost { .. }
+            | Self::QueueLimit { .. }
+            | Self::InvalidArgument { .. }
+            | Self::UnknownExchangeType { .. }
+            | Self::UnsupportedPolicyKey { .. }
+            | Self::InvalidPattern { .. }
+            | Self::InvalidWeight { .. }
             | Self::TooMany { .. } => RoutingErrorKind::PreconditionFailed,
             Self::ReservedName(_)
             | Self::Predeclared { .. }
             | Self::Internal { .. }
+            | Self::ReadOnly { .. }
             | Self::DefaultExchange => RoutingErrorKind::AccessRefused,
         }
     }

@@ -9,32 +9,47 @@
 //!
 //! A delayed exchange routes a message only after its delay. A policy contains settings for several queues.
 //!
-//! This crate does no I/O. [`Routing`] is part of the cluster's metadata, so every node can route messages by itself.
+//! Each virtual host has a [`Routing`] of its own, so no route leads to another host.
+//!
+//! This crate does no I/O. [`VirtualHosts`] is part of the cluster's metadata, so every node can route by itself.
 
 mod argument;
 mod binding;
 mod binding_trie;
 mod change;
+mod consistent_hash;
 mod delay;
 mod error;
 mod exchange;
+mod host;
+mod hosts;
+mod pattern;
+mod policies;
 mod policy;
+mod policy_definition;
 mod queue;
+mod queue_arguments;
 mod route;
 mod routing;
 mod topic_names;
 
-pub use argument::{Argument, Arguments};
+pub use argument::{Argument, Arguments, age_ms};
 pub use binding::{Binding, Destination};
-pub use change::RoutingChange;
+pub use change::{HostChange, RoutingChange};
 pub use delay::{DELAY_HEADER, message_delay};
 pub use error::{RoutingError, RoutingErrorKind};
 pub use exchange::{Exchange, ExchangeKind, ExchangeProperties};
-pub use policy::{AppliedPolicy, Policy, PolicySettings};
-pub use queue::{ConnectionId, NodeProcess, Overflow, Queue, QueueOptions, QueueProperties};
-pub use route::{Routes, RoutingKeys};
+pub use host::{HostId, HostName, HostSettings, VirtualHost};
+pub use hosts::VirtualHosts;
+pub use pattern::Pattern;
+pub use policy::{AppliedPolicy, ApplyTo, Policy, PolicyKind, PolicyRule, PolicySettings};
+pub use queue::{
+    ConnectionId, NodeProcess, OrderBy, Overflow, Queue, QueueOptions, QueueProperties, QueueType, StreamSource,
+};
+pub use queue_arguments::QUORUM_DELIVERY_LIMIT;
+pub use route::{Field, Routes, RoutingKeys};
 pub use routing::Routing;
-pub use topic_names::topic_names_of_queue;
+pub use topic_names::{is_derived_topic_name, topic_names_in_host, topic_names_of_queue};
 
 /// Name of the default exchange, which sends each message to the queue named by its routing key.
 pub const DEFAULT_EXCHANGE: &str = "";

@@ -1,12 +1,16 @@
-//! Queues, and the arguments with which RabbitMQ's clients declare them.
+//! Queues and their settings.
 
 use std::fmt;
 use std::sync::Arc;
 
-use highwater_types::{Incarnation, NodeId, ProcessEpoch, TopicId};
+use highwater_types::limits::ROUTING_NAME_BYTES_MAX;
+use highwater_types::{Incarnation, NodeId, PartitionId, PartitionIndex, ProcessEpoch, TopicId};
 
+use crate::argument::{Argument, Arguments, Given};
 use crate::error::{Property, RoutingError};
+use crate::host::HostName;
 use crate::policy::{AppliedPolicy, Policy};
+use crate::queue_arguments::{QUEUE_TYPE, QUORUM_DELIVERY_LIMIT};
 
 /// One run of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -47,6 +51,10 @@ pub enum Overflow {
     RejectPublishDeadLetter,
 }
 
+impl Overflow {
+    pub(crate) const ALL: [Self; 3] = [Self::DropHead, Self::RejectPublish, Self::RejectPublishDeadLetter];
+}
+
 impl fmt::Display for Overflow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -57,7 +65,85 @@ impl fmt::Display for Overflow {
     }
 }
 
-/// Arguments of a queue. `None` means that the client did not specify the argument.
+/// RabbitMQ's type of a queue. Queues of all types are replicated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum QueueType {
+    /// Deletes each message when it is acknowledged.
+    #[default]
+    Classic,
+    /// The same, with defaults for the delivery limit and the consumer timeout.
+    Quorum,
+    /// Keeps its messages, and each consumer reads all of them.
+    Stream,
+}
+
+impl QueueType {
+    pub(crate) const ALL: [Self; 3] = [Self::Classic, Self::Quorum, Self::Stream];
+
+    /// Returns the value of `x-queue-type`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Classic => "classic",
+            Self::Quorum => "quorum",
+            Self::Stream => "stream",
+        }
+    }
+
+    /// Parses the value of `x-queue-type`.
+    pub fn parse(text: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|known| known.as_str() == text)
+    }
+}
+
+impl fmt::Display for QueueType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// Where the key of a message is, in a queue that delivers each key's messages in order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum OrderBy {
+    /// In the routing key.
+    RoutingKey,
+    /// In the header with this name.
+    Header(Arc<str>),
+}
+
+impl OrderBy {
+    /// Parses the value of `x-order-by`.
+    ///
+    /// # Errors
+    /// Returns an error unless the text is `routing-key` or `header:NAME`. If any other text named a header, a typing
+    /// error would leave all messages unordered.
+    pub fn parse(text: &str) -> Result<Self, RoutingError> {
+        match text.strip_prefix("header:") {
+            None if text == "routing-key" => Ok(Self::RoutingKey),
+            Some(name) if (1..=ROUTING_NAME_BYTES_MAX).contains(&name.len()) => Ok(Self::Header(name.into())),
+            _ => Err(Given("x-order-by", &Argument::text(text)).must_be("'routing-key' or 'header:NAME'")),
+        }
+    }
+}
+
+impl fmt::Display for OrderBy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::RoutingKey => f.write_str("routing-key"),
+            Self::Header(name) => write!(f, "header:{name}"),
+        }
+    }
+}
+
+/// The partition that a read-only stream shows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StreamSource {
+    /// Name of the topic (`x-topic`).
+    pub topic: Arc<str>,
+    /// The partition (`x-partition`).
+    pub partition: PartitionIndex,
+}
+
+/// Settings of a queue. `None` means that the client did not specify the argument.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct QueueOptions {
     /// Time after which an unconsumed message expires.
@@ -80,6 +166,18 @@ pub struct QueueOptions {
     pub delivery_limit: Option<u32>,
     /// Whether only one consumer at a time gets messages. When it is gone, another one takes over.
     pub has_single_active_consumer: bool,
+    /// Cannot change, like `order_by` and `source`.
+    pub queue_type: QueueType,
+    /// Time for which a stream keeps its messages.
+    pub max_age_ms: Option<u64>,
+    /// Size of a stream's segments. Retention deletes whole segments.
+    pub segment_bytes: Option<u64>,
+    /// Time within which a consumer must acknowledge a message.
+    pub consumer_timeout_ms: Option<u64>,
+    /// Set if each key's messages are delivered one at a time.
+    pub order_by: Option<OrderBy>,
+    /// Set for a read-only stream.
+    pub source: Option<StreamSource>,
 }
 
 /// Properties of a queue. A client specifies them when it declares the queue.
@@ -97,6 +195,10 @@ pub struct QueueProperties {
     pub declared: Option<Arc<QueueOptions>>,
     /// The policy that applies to the queue. Determined by [`crate::Routing`], and never part of a change.
     pub policy: Option<Arc<AppliedPolicy>>,
+    /// The arguments as they were given. Empty for a queue from an older version or from gRPC; see [`Queue::arguments`].
+    pub arguments: Arguments,
+    /// Whether the queue may neither use nor create the topic that has its name. Outside of `/`, no queue may.
+    pub never_adopts: bool,
 }
 
 impl QueueProperties {
@@ -114,12 +216,14 @@ impl QueueProperties {
     }
 
     /// Returns the properties under their AMQP names, except for `exclusive_to`. Two queues have the same properties if
-    /// the lists are equal.
-    pub(crate) fn listed(&self) -> Vec<Property> {
+    /// the lists are equal. Without `with_type`, a quorum queue counts as classic.
+    pub(crate) fn listed(&self, with_type: bool) -> Vec<Property> {
         fn text(value: Option<&impl ToString>) -> String {
             value.map_or_else(|| "none".to_owned(), ToString::to_string)
         }
         let options = &self.options;
+        let is_named = with_type || options.queue_type == QueueType::Stream;
+        let queue_type = if is_named { options.queue_type } else { QueueType::Classic };
         vec![
             ("durable", self.is_durable.to_string()),
             ("auto-delete", self.is_auto_delete.to_string()),
@@ -133,14 +237,22 @@ impl QueueProperties {
             ("x-max-priority", text(options.priority_max.as_ref())),
             ("x-delivery-limit", text(options.delivery_limit.as_ref())),
             ("x-single-active-consumer", options.has_single_active_consumer.to_string()),
+            (QUEUE_TYPE, queue_type.to_string()),
+            ("x-max-age", text(options.max_age().as_ref())),
+            ("x-stream-max-segment-size-bytes", text(options.segment_bytes.as_ref())),
+            ("x-order-by", text(options.order_by.as_ref())),
+            ("x-topic", text(options.source.as_ref().map(|source| &source.topic))),
+            ("x-partition", text(options.source.as_ref().map(|source| &source.partition))),
         ]
     }
 }
 
-/// A queue: a topic, and the share group of the same name that delivers its messages.
+/// A queue: a topic, and the share group of the same name that delivers its messages. A stream has no group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Queue {
-    /// Name, unique among the queues.
+    /// The virtual host that the queue is in.
+    pub host: HostName,
+    /// Name, unique among the queues of the host.
     pub name: Arc<str>,
     /// Topic with the queue's messages.
     pub topic: TopicId,
@@ -153,6 +265,42 @@ pub struct Queue {
 impl Queue {
     /// Prefix of the queue names that the cluster generates.
     pub const GENERATED_PREFIX: &str = "amq.gen-";
+    /// Stream that NServiceBus declares at its start and never uses, to find out whether RabbitMQ is recent enough.
+    /// Versions without streams created a plain queue for it.
+    pub const VERSION_CHECK_STREAM: &str = "nsb.v2.verify-stream-flag-enabled";
+
+    /// Returns a queue to declare. The id of its topic is still to be drawn.
+    pub fn new(host: HostName, name: &str, properties: QueueProperties) -> Self {
+        let owns_topic = properties.options.source.is_none();
+        Self { host, name: name.into(), topic: TopicId(Default::default()), owns_topic, properties }
+    }
+
+    /// Returns whether the queue keeps messages that were consumed.
+    pub fn is_stream(&self) -> bool {
+        self.properties.options.queue_type == QueueType::Stream
+    }
+
+    /// Returns whether this is a stream that was declared with `x-topic`.
+    pub fn is_read_only(&self) -> bool {
+        self.properties.options.source.is_some()
+    }
+
+    /// Returns the partition with the queue's messages.
+    pub fn partition(&self) -> PartitionId {
+        let index =
+            self.properties.options.source.as_ref().map_or(PartitionIndex(0), |source| source.partition);
+        PartitionId { topic: self.topic, index }
+    }
+
+    /// Returns the regular policy that applies.
+    pub fn policy(&self) -> Option<&Arc<Policy>> {
+        self.properties.policy.as_ref()?.regular.as_ref()
+    }
+
+    /// Returns the operator policy that applies.
+    pub fn operator_policy(&self) -> Option<&Arc<Policy>> {
+        self.properties.policy.as_ref()?.operator.as_ref()
+    }
 
     /// Returns the settings of the queue itself, without those of a policy.
     pub fn own_options(&self) -> &QueueOptions {
@@ -169,12 +317,32 @@ impl Queue {
         }
     }
 
-    /// Returns the queue as it is with this policy, or without any.
-    pub(crate) fn with_policy(&self, policy: Option<&Policy>) -> Self {
-        let Some(policy) = policy else { return self.without_policy() };
+    /// Returns the queue as it is with exactly these policies.
+    pub(crate) fn with_policies(&self, regular: Option<Arc<Policy>>, operator: Option<Arc<Policy>>) -> Self {
+        if regular.is_none() && operator.is_none() {
+            return self.without_policy();
+        }
         let own = self.own_options().clone();
-        let options = policy.applied_to(self, &own);
-        let policy = Some(Arc::new(AppliedPolicy { name: policy.name.clone(), own }));
+        let mut options = own.clone();
+        let policies = || regular.iter().chain(&operator);
+        // A policy can raise or lift the limit that a quorum queue has only by default.
+        let has_default_limit =
+            self.properties.expects_delivery_limit() && own.delivery_limit == Some(QUORUM_DELIVERY_LIMIT);
+        if has_default_limit
+            && policies()
+                .filter_map(|policy| policy.rule.as_ref())
+                .any(|rule| rule.definition.contains_key("delivery-limit"))
+        {
+            options.delivery_limit = None;
+        }
+        for policy in policies() {
+            // The operator's choice replaces that of the regular policy.
+            if policy.settings.overflow.is_some() {
+                options.overflow = own.overflow;
+            }
+            options = policy.applied_to(self, &options);
+        }
+        let policy = Some(Arc::new(AppliedPolicy { regular, operator, own }));
         Self { properties: QueueProperties { options, policy, ..self.properties.clone() }, ..self.clone() }
     }
 
@@ -187,6 +355,9 @@ impl Queue {
             expires_ms: current.expires_ms,
             priority_max: current.priority_max,
             has_single_active_consumer: current.has_single_active_consumer,
+            queue_type: current.queue_type,
+            order_by: current.order_by.clone(),
+            source: current.source.clone(),
             ..settings.clone()
         };
         let declared = self.properties.declared.clone().unwrap_or_else(|| Arc::new(current.clone()));

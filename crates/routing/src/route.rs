@@ -12,6 +12,19 @@ use crate::exchange::{Exchange, ExchangeKind};
 use crate::queue::Queue;
 use crate::routing::Routing;
 
+/// A part of a message by which an exchange can route it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Field<'a> {
+    /// The header with this name.
+    Header(&'a str),
+    /// The property `message_id`.
+    MessageId,
+    /// The property `correlation_id`.
+    CorrelationId,
+    /// The property `timestamp`.
+    Timestamp,
+}
+
 /// Where a message goes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Routes {
@@ -30,20 +43,23 @@ impl<T: IntoIterator<Item: AsRef<str>> + Clone> RoutingKeys for T {}
 impl Routing {
     /// Returns where a client's message goes. A binding matches if it matches any of the message's routing keys.
     ///
-    /// `header` looks up one of the message's headers by name. It is called only for delayed exchanges and exchanges of kind
-    /// `headers`, so that the headers of other messages need not be decoded.
+    /// `header` looks up a header or a property of the message. Only exchanges that need one call it, so that other
+    /// messages need not be decoded.
     ///
     /// # Errors
-    /// Returns an error if the exchange does not exist or is internal.
+    /// Returns an error if the exchange does not exist or is internal, or if the message names a read-only stream.
     pub fn route(
         &self,
         exchange: &str,
         routing_keys: impl RoutingKeys,
-        header: &dyn Fn(&str) -> Option<Argument>,
+        header: &dyn Fn(Field<'_>) -> Option<Argument>,
     ) -> Result<Routes, RoutingError> {
         if exchange == DEFAULT_EXCHANGE {
             let named = routing_keys.into_iter().filter_map(|key| self.queue(key.as_ref()));
-            let mut queues: Vec<_> = named.cloned().collect();
+            let mut queues: Vec<Arc<Queue>> = named.cloned().collect();
+            if let Some(queue) = queues.iter().find(|queue| queue.is_read_only()) {
+                return Err(RoutingError::ReadOnly { name: queue.name.clone() });
+            }
             queues.sort_unstable_by(|a, b| a.name.cmp(&b.name));
             queues.dedup_by(|a, b| a.name == b.name);
             return Ok(Routes { queues, delayed: Vec::new() });
@@ -63,7 +79,7 @@ impl Routing {
         &self,
         exchange: &str,
         routing_keys: impl RoutingKeys,
-        header: &dyn Fn(&str) -> Option<Argument>,
+        header: &dyn Fn(Field<'_>) -> Option<Argument>,
     ) -> Vec<Arc<Queue>> {
         let Some(first) = self.exchange(exchange) else { return Vec::new() };
         self.follow(first, routing_keys, header, &|| false).queues
@@ -74,7 +90,7 @@ impl Routing {
         &self,
         first: &Exchange,
         routing_keys: impl RoutingKeys,
-        header: &dyn Fn(&str) -> Option<Argument>,
+        header: &dyn Fn(Field<'_>) -> Option<Argument>,
         has_delay: &dyn Fn() -> bool,
     ) -> Routes {
         let (mut queues, mut delayed) = (BTreeSet::new(), Vec::new());
@@ -83,7 +99,7 @@ impl Routing {
         while let Some(exchange) = next.pop() {
             if *exchange.name == *DEFAULT_EXCHANGE {
                 let named = routing_keys.clone().into_iter().filter_map(|key| self.queue(key.as_ref()));
-                queues.extend(named.map(|queue| &*queue.name));
+                queues.extend(named.filter(|queue| !queue.is_read_only()).map(|queue| &*queue.name));
                 continue;
             }
             if exchange.properties.is_delayed && has_delay() {
@@ -100,7 +116,7 @@ impl Routing {
                 }
             });
             if !is_matched {
-                exchanges.extend(exchange.properties.alternate.as_deref());
+                exchanges.extend(exchange.alternate());
             }
             exchanges.retain(|name| seen.insert(name));
             next.extend(exchanges.into_iter().filter_map(|name| self.exchange(name)).map(|found| &**found));
@@ -115,15 +131,19 @@ impl Exchange {
     fn matching<'a>(
         &'a self,
         routing_keys: impl RoutingKeys,
-        header: &dyn Fn(&str) -> Option<Argument>,
+        header: &dyn Fn(Field<'_>) -> Option<Argument>,
         found: &mut dyn FnMut(&'a Binding),
     ) {
         let mut found = |binding: &'a Arc<Binding>| found(binding);
-        let keys = routing_keys.into_iter();
+        let mut keys = routing_keys.into_iter();
         match self.properties.kind {
             ExchangeKind::Direct => keys.for_each(|key| self.bindings.equal(key.as_ref(), &mut found)),
             ExchangeKind::Fanout => self.bindings.all(&mut found),
             ExchangeKind::Topic => keys.for_each(|key| self.bindings.matching(key.as_ref(), &mut found)),
+            ExchangeKind::ConsistentHash => {
+                let key = keys.next();
+                self.hashed(key.as_ref().map_or("", AsRef::as_ref), header).into_iter().for_each(found);
+            }
             ExchangeKind::Headers => self.bindings.all(&mut |binding| {
                 if binding.matches_headers(header) {
                     found(binding);

@@ -1,15 +1,14 @@
-//! All exchanges, queues, bindings and policies, and how they change.
+//! The exchanges, queues, bindings and policies of one virtual host, and how they change.
 //!
 //! Invariants:
 //! - A binding exists only as long as both its exchange and its destination exist.
 //! - The exchanges that AMQP predeclares always exist.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
+mod apply_policies;
+
 use std::sync::Arc;
 
-use highwater_types::TopicId;
-use highwater_types::limits::{BINDINGS_MAX, EXCHANGES_MAX, POLICIES_MAX, QUEUES_MAX, ROUTING_NAME_BYTES_MAX};
+use highwater_types::limits::{BINDINGS_MAX, EXCHANGES_MAX, QUEUES_MAX, ROUTING_NAME_BYTES_MAX};
 use immutable_chunkmap::map::Map;
 use immutable_chunkmap::set::Set;
 
@@ -18,8 +17,9 @@ use crate::argument::Arguments;
 use crate::binding::{Binding, Destination};
 use crate::change::RoutingChange;
 use crate::error::{Property, RoutingError};
-use crate::exchange::{Exchange, ExchangeKind, ExchangeProperties};
-use crate::policy::Policy;
+use crate::exchange::{Exchange, ExchangeKind, ExchangeProperties, PREDECLARED};
+use crate::policies::Policies;
+use crate::policy::{Policy, PolicyKind};
 use crate::queue::{NodeProcess, Queue};
 
 /// Reserved prefix. Clients cannot declare exchanges or queues whose names start with it.
@@ -27,18 +27,47 @@ const RESERVED_PREFIX: &str = "amq.";
 /// Entries in a chunk of a map. A change copies one chunk, and shares the others with earlier versions of the map.
 const CHUNK_LEN: usize = 64;
 
-/// All exchanges, queues, bindings and policies. Clones are cheap, because they share all unchanged data.
+pub(crate) type SharedMap<K, V> = Map<K, V, CHUNK_LEN>;
+
+/// The exchanges, queues, bindings and policies of a host. Clones are cheap, because they share all unchanged data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Routing {
     // Each map is in an `Arc` of its own, because unchanged maps then compare as equal in constant time.
-    exchanges: Arc<Map<Arc<str>, Arc<Exchange>, CHUNK_LEN>>,
-    queues: Arc<Map<Arc<str>, Arc<Queue>, CHUNK_LEN>>,
-    /// Names of the queues by their topics.
-    names_by_topic: Arc<Map<TopicId, Arc<str>, CHUNK_LEN>>,
+    exchanges: Arc<SharedMap<Arc<str>, Arc<Exchange>>>,
+    queues: Arc<SharedMap<Arc<str>, Arc<Queue>>>,
     /// All bindings, ordered by destination. Each binding is also stored in its exchange, indexed by routing key.
     bindings: Arc<Set<Arc<Binding>, CHUNK_LEN>>,
     /// Each change of a policy or a queue applies these again, so a queue always has the settings that they give it.
-    policies: Arc<BTreeMap<Arc<str>, Arc<Policy>>>,
+    /// Indexed by [`PolicyKind`].
+    policies: [Arc<Policies>; 2],
+}
+
+/// What several hosts use of the cluster's limits. Predeclared exchanges are left out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Counts {
+    exchanges: usize,
+    pub(crate) queues: usize,
+    bindings: usize,
+    policies: usize,
+}
+
+impl Counts {
+    pub(crate) fn with(self, routing: &Routing) -> Self {
+        self.combined(routing, |total, own| total + own)
+    }
+
+    pub(crate) fn without(self, routing: &Routing) -> Self {
+        self.combined(routing, |total, own| total - own)
+    }
+
+    fn combined(self, routing: &Routing, combine: fn(usize, usize) -> usize) -> Self {
+        Self {
+            exchanges: combine(self.exchanges, routing.exchanges.len() - PREDECLARED.len()),
+            queues: combine(self.queues, routing.queues.len()),
+            bindings: combine(self.bindings, routing.bindings.len()),
+            policies: combine(self.policies, routing.policies.iter().map(|policies| policies.len()).sum()),
+        }
+    }
 }
 
 impl Default for Routing {
@@ -47,9 +76,8 @@ impl Default for Routing {
         Self {
             exchanges: Arc::new(predeclared.collect()),
             queues: Arc::default(),
-            names_by_topic: Arc::default(),
             bindings: Arc::default(),
-            policies: Arc::default(),
+            policies: Default::default(),
         }
     }
 }
@@ -75,9 +103,9 @@ impl Routing {
         self.queues.into_iter().map(|(_, queue)| queue)
     }
 
-    /// Returns the queue whose messages are in a topic.
-    pub fn queue_of_topic(&self, topic: TopicId) -> Option<&Arc<Queue>> {
-        self.names_by_topic.get(&topic).and_then(|name| self.queue(name))
+    /// Returns the number of queues.
+    pub fn queue_count(&self) -> usize {
+        self.queues.len()
     }
 
     /// Returns whether both have the same queues. Takes constant time, and can miss that two separately built sets of
@@ -91,20 +119,53 @@ impl Routing {
         self.bindings.into_iter()
     }
 
-    /// Returns all policies, ordered by name.
-    pub fn policies(&self) -> impl Iterator<Item = &Arc<Policy>> {
-        self.policies.values()
+    /// Returns the bindings to a destination, without scanning the others.
+    pub fn bindings_to(&self, destination: Destination) -> impl Iterator<Item = &Arc<Binding>> {
+        // The smallest binding to this destination.
+        let first = Binding {
+            destination: destination.clone(),
+            exchange: DEFAULT_EXCHANGE.into(),
+            routing_key: "".into(),
+            arguments: Arguments::new(),
+        };
+        self.bindings.range::<Binding, _>(first..).take_while(move |binding| binding.destination == destination)
     }
 
-    /// Applies a change. Returns the queues that it deleted.
+    /// Returns the regular policies, ordered by name.
+    pub fn policies(&self) -> impl Iterator<Item = &Arc<Policy>> {
+        self.policies[PolicyKind::Regular as usize].iter()
+    }
+
+    /// Returns the operator policies, ordered by name.
+    pub fn operator_policies(&self) -> impl Iterator<Item = &Arc<Policy>> {
+        self.policies[PolicyKind::Operator as usize].iter()
+    }
+
+    /// Returns the policy with a kind and a name.
+    pub fn policy(&self, kind: PolicyKind, name: &str) -> Option<&Arc<Policy>> {
+        self.policies[kind as usize].get(name)
+    }
+
+    /// Applies a change as if there were no other host. Returns the queues that it deleted.
     ///
     /// # Errors
     /// Returns an error if the change is rejected. A rejected change has no effect.
     pub fn change(&mut self, change: &RoutingChange) -> Result<Vec<Arc<Queue>>, RoutingError> {
+        self.change_beside(change, Counts::default())
+    }
+
+    /// Applies a change within the limits that the other hosts leave.
+    pub(crate) fn change_beside(
+        &mut self,
+        change: &RoutingChange,
+        elsewhere: Counts,
+    ) -> Result<Vec<Arc<Queue>>, RoutingError> {
         match change {
-            RoutingChange::DeclareExchange { name, properties } => self.declare_exchange(name, properties)?,
+            RoutingChange::DeclareExchange { name, properties } => {
+                self.declare_exchange(name, properties, elsewhere)?
+            }
             RoutingChange::DeleteExchange { name, if_unused } => self.delete_exchange(name, *if_unused)?,
-            RoutingChange::DeclareQueue(queue) => self.declare_queue(queue)?,
+            RoutingChange::DeclareQueue(queue) => self.declare_queue(queue, elsewhere)?,
             RoutingChange::AlterQueue { before, after } => self.alter_queue(before, after)?,
             RoutingChange::DeleteQueue { name, topic } => {
                 let queue = self.queue(name).filter(|queue| queue.topic == *topic).cloned();
@@ -114,10 +175,11 @@ impl Routing {
                 let queues = self.exclusive_queues(*process, *connection).cloned().collect();
                 return Ok(self.delete_queues(queues));
             }
-            RoutingChange::Bind(binding) => self.bind(binding)?,
+            RoutingChange::Bind(binding) => self.bind(binding, elsewhere)?,
             RoutingChange::Unbind(binding) => self.unbind(binding)?,
-            RoutingChange::SetPolicy(policy) => self.set_policy(policy)?,
-            RoutingChange::DeletePolicy { name } => self.delete_policy(name),
+            RoutingChange::SetPolicy(policy) => self.set_policy(policy, elsewhere)?,
+            RoutingChange::DeletePolicy { name } => self.delete_policy(PolicyKind::Regular, name),
+            RoutingChange::DeleteOperatorPolicy { name } => self.delete_policy(PolicyKind::Operator, name),
         }
         Ok(Vec::new())
     }
@@ -138,6 +200,7 @@ impl Routing {
         &mut self,
         name: &Arc<str>,
         properties: &ExchangeProperties,
+        elsewhere: Counts,
     ) -> Result<(), RoutingError> {
         if **name == *DEFAULT_EXCHANGE {
             return Err(RoutingError::DefaultExchange);
@@ -151,8 +214,12 @@ impl Routing {
         if name.starts_with(RESERVED_PREFIX) {
             return Err(RoutingError::ReservedName(named));
         }
-        check_count("exchanges", self.exchanges.len(), EXCHANGES_MAX)?;
-        let exchange = Exchange::new(name.clone(), properties.clone());
+        properties.check()?;
+        check_count("exchanges", elsewhere.exchanges + self.exchanges.len(), EXCHANGES_MAX)?;
+        let exchange = Exchange {
+            policy: self.policy_of_exchange(name),
+            ..Exchange::new(name.clone(), properties.clone())
+        };
         Arc::make_mut(&mut self.exchanges).insert_cow(name.clone(), Arc::new(exchange));
         Ok(())
     }
@@ -169,7 +236,7 @@ impl Routing {
         Ok(())
     }
 
-    fn declare_queue(&mut self, queue: &Queue) -> Result<(), RoutingError> {
+    pub(crate) fn declare_queue(&mut self, queue: &Queue, elsewhere: Counts) -> Result<(), RoutingError> {
         let (name, new) = (&queue.name, &queue.properties);
         let named = Destination::Queue(name.clone());
         if let Some(known) = self.queue(name) {
@@ -177,28 +244,25 @@ impl Routing {
             if known.exclusive_to != new.exclusive_to {
                 return Err(RoutingError::Locked { name: name.clone(), owner: known.exclusive_to });
             }
-            // Clients that declare the queue again need not know that its settings were changed, as with a policy in
-            // RabbitMQ.
-            if known.as_declared().any(|declared| declared.listed() == new.listed()) {
+            if queue.is_stream() && **name == *Queue::VERSION_CHECK_STREAM {
                 return Ok(());
             }
-            return check_same(named, known.listed(), new.listed());
+            let with_type = known.has_known_type() && new.has_known_type();
+            // Clients that declare the queue again need not know that its settings were changed, as with a policy in
+            // RabbitMQ.
+            if known.as_declared().any(|declared| declared.listed(with_type) == new.listed(with_type)) {
+                return Ok(());
+            }
+            return check_same(named, known.listed(with_type), new.listed(with_type));
         }
-        if name.is_empty() {
-            return Err(RoutingError::InvalidLength {
-                what: "queue name",
-                bytes: 0,
-                max: ROUTING_NAME_BYTES_MAX,
-            });
-        }
-        check_length("queue name", name)?;
+        check_name("queue name", name)?;
+        new.check(queue.owns_topic)?;
         check_dead_letter_target(&new.options.dead_letter_exchange, &new.options.dead_letter_routing_key)?;
         if name.starts_with(RESERVED_PREFIX) && !name.starts_with(Queue::GENERATED_PREFIX) {
             return Err(RoutingError::ReservedName(named));
         }
-        check_count("queues", self.queues.len(), QUEUES_MAX)?;
-        let queue = queue.with_policy(self.policy_for(name));
-        Arc::make_mut(&mut self.names_by_topic).insert_cow(queue.topic, name.clone());
+        check_count("queues", elsewhere.queues + self.queues.len(), QUEUES_MAX)?;
+        let queue = self.with_policies(queue);
         Arc::make_mut(&mut self.queues).insert_cow(name.clone(), Arc::new(queue));
         Ok(())
     }
@@ -216,62 +280,18 @@ impl Routing {
             return Err(RoutingError::ChangedMeanwhile { name: name.clone() });
         }
         check_dead_letter_target(&settings.dead_letter_exchange, &settings.dead_letter_routing_key)?;
-        let after = after.with_policy(self.policy_for(name));
+        after.properties.check(after.owns_topic)?;
+        let after = self.with_policies(after);
         Arc::make_mut(&mut self.queues).insert_cow(name.clone(), Arc::new(after));
         Ok(())
-    }
-
-    /// Returns the policy that applies to a queue.
-    fn policy_for(&self, queue: &str) -> Option<&Policy> {
-        let matching = self.policies.values().filter(|policy| policy.matches(queue));
-        // Of several policies with the same priority, this returns the first.
-        matching.min_by_key(|policy| Reverse(policy.priority)).map(Arc::as_ref)
-    }
-
-    fn set_policy(&mut self, policy: &Policy) -> Result<(), RoutingError> {
-        for (what, text) in [("policy name", &policy.name), ("pattern for queue names", &policy.queues)] {
-            if text.is_empty() {
-                return Err(RoutingError::InvalidLength { what, bytes: 0, max: ROUTING_NAME_BYTES_MAX });
-            }
-            check_length(what, text)?;
-        }
-        let settings = &policy.settings;
-        check_dead_letter_target(&settings.dead_letter_exchange, &settings.dead_letter_routing_key)?;
-        if !self.policies.contains_key(&policy.name) {
-            check_count("policies", self.policies.len(), POLICIES_MAX)?;
-        }
-        Arc::make_mut(&mut self.policies).insert(policy.name.clone(), Arc::new(policy.clone()));
-        self.apply_policies();
-        Ok(())
-    }
-
-    fn delete_policy(&mut self, name: &str) {
-        if self.policies.contains_key(name) {
-            Arc::make_mut(&mut self.policies).remove(name);
-            self.apply_policies();
-        }
-    }
-
-    /// Gives all queues the settings of the current policies.
-    fn apply_policies(&mut self) {
-        let changed = self.queues().filter_map(|queue| {
-            let current = queue.with_policy(self.policy_for(&queue.name));
-            (current != **queue).then(|| Arc::new(current))
-        });
-        let changed: Vec<Arc<Queue>> = changed.collect();
-        for queue in changed {
-            Arc::make_mut(&mut self.queues).insert_cow(queue.name.clone(), queue);
-        }
     }
 
     fn delete_queues(&mut self, queues: Vec<Arc<Queue>>) -> Vec<Arc<Queue>> {
         if queues.is_empty() {
             return queues;
         }
-        let (known, names) = (Arc::make_mut(&mut self.queues), Arc::make_mut(&mut self.names_by_topic));
         for queue in &queues {
-            known.remove_cow(&queue.name);
-            names.remove_cow(&queue.topic);
+            Arc::make_mut(&mut self.queues).remove_cow(&queue.name);
         }
         let names = queues.iter().map(|queue| Destination::Queue(queue.name.clone()));
         let unused = names.flat_map(|name| self.remove_bindings_to(name)).collect();
@@ -279,7 +299,7 @@ impl Routing {
         queues
     }
 
-    fn bind(&mut self, binding: &Binding) -> Result<(), RoutingError> {
+    fn bind(&mut self, binding: &Binding, elsewhere: Counts) -> Result<(), RoutingError> {
         if *binding.exchange == *DEFAULT_EXCHANGE {
             return Err(RoutingError::DefaultExchange);
         }
@@ -293,6 +313,9 @@ impl Routing {
             Destination::Queue(name) if self.queue(name).is_none() => {
                 return Err(RoutingError::NotFound(binding.destination.clone()));
             }
+            Destination::Queue(name) if self.queue(name).is_some_and(|queue| queue.is_read_only()) => {
+                return Err(RoutingError::ReadOnly { name: name.clone() });
+            }
             _ => {}
         }
         check_length("routing key", &binding.routing_key)?;
@@ -300,7 +323,10 @@ impl Routing {
         if self.bindings.contains(binding) {
             return Ok(());
         }
-        check_count("bindings", self.bindings.len(), BINDINGS_MAX)?;
+        if exchange.properties.kind == ExchangeKind::ConsistentHash {
+            exchange.check_weight(binding)?;
+        }
+        check_count("bindings", elsewhere.bindings + self.bindings.len(), BINDINGS_MAX)?;
         let binding = Arc::new(binding.clone());
         Arc::make_mut(&mut self.bindings).insert_cow(binding.clone());
         let exchange = Arc::make_mut(&mut self.exchanges).get_mut_cow(&binding.exchange);
@@ -336,28 +362,15 @@ impl Routing {
 
     /// Removes all bindings to a destination. Returns the auto-delete exchanges that lost their last binding.
     fn remove_bindings_to(&mut self, destination: Destination) -> Vec<Arc<str>> {
-        // The smallest binding to this destination.
-        let first = Binding {
-            destination,
-            exchange: DEFAULT_EXCHANGE.into(),
-            routing_key: "".into(),
-            arguments: Arguments::new(),
-        };
-        let from_first = self.bindings.range::<Binding, _>(&first..);
-        let bindings = from_first.take_while(|binding| binding.destination == first.destination);
-        let bindings: Vec<Arc<Binding>> = bindings.cloned().collect();
+        let bindings: Vec<Arc<Binding>> = self.bindings_to(destination.clone()).cloned().collect();
         let mut unused = Vec::new();
         for binding in bindings {
             Arc::make_mut(&mut self.bindings).remove_cow(&binding);
             unused.extend(self.remove_from_exchange(&binding));
         }
         debug_assert!(
-            self.bindings
-                .range::<Binding, _>(&first..)
-                .next()
-                .is_none_or(|next| next.destination != first.destination),
-            "a binding outlives its destination {:?}",
-            first.destination
+            self.bindings_to(destination.clone()).next().is_none(),
+            "a binding outlives its {destination}"
         );
         unused
     }
@@ -388,11 +401,22 @@ fn check_dead_letter_target(
     check_length("routing key", routing_key.as_deref().unwrap_or_default())
 }
 
+/// Checks a name that must not be empty.
+pub(crate) fn check_name(what: &'static str, name: &str) -> Result<(), RoutingError> {
+    if name.is_empty() {
+        return Err(RoutingError::InvalidLength { what, bytes: 0, max: ROUTING_NAME_BYTES_MAX });
+    }
+    check_length(what, name)
+}
+
 fn check_length(what: &'static str, text: &str) -> Result<(), RoutingError> {
-    let (bytes, max) = (text.len(), ROUTING_NAME_BYTES_MAX);
+    check_bytes(what, text.len(), ROUTING_NAME_BYTES_MAX)
+}
+
+pub(crate) fn check_bytes(what: &'static str, bytes: usize, max: usize) -> Result<(), RoutingError> {
     if bytes > max { Err(RoutingError::InvalidLength { what, bytes, max }) } else { Ok(()) }
 }
 
-fn check_count(what: &'static str, count: usize, max: usize) -> Result<(), RoutingError> {
+pub(crate) fn check_count(what: &'static str, count: usize, max: usize) -> Result<(), RoutingError> {
     if count >= max { Err(RoutingError::TooMany { what, max }) } else { Ok(()) }
 }

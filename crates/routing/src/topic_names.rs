@@ -5,6 +5,8 @@ use std::fmt::Write as _;
 
 use highwater_types::{TopicId, TopicName};
 
+use crate::host::HostName;
+
 /// [`DERIVED_PREFIX`] as a collision key. Collision keys contain `_` instead of `.`.
 const DERIVED_PREFIX_KEY: &str = "_queue_";
 /// Prefix of topic names that differ from the queue's name.
@@ -23,16 +25,41 @@ const DERIVED_PREFIX: &str = "_queue.";
 /// topic's name.
 pub fn topic_names_of_queue(queue: &str, topic: TopicId) -> impl Iterator<Item = TopicName> {
     let same = TopicName::new(queue).ok();
-    let same = same.filter(|name| !name.is_internal() && !name.collision_key().starts_with(DERIVED_PREFIX_KEY));
-    let escaped = TopicName::new(&escaped(queue)).ok();
+    let same = same.filter(|name| !name.is_internal() && !is_derived_topic_name(name));
+    let escaped = TopicName::new(&escaped(DERIVED_PREFIX, queue)).ok();
     let unique = TopicName::new(&format!("{DERIVED_PREFIX}--{topic}")).ok();
     same.into_iter().chain(escaped).chain(unique)
 }
 
+/// Like [`topic_names_of_queue`], for a queue that never adopts a topic: `jobs` in the host `shop` gets
+/// `_queue.-vshop.jobs`. Escaping never produces `-v`, so no other queue can ask for such a name.
+pub fn topic_names_in_host(
+    host: &HostName,
+    queue: &str,
+    topic: TopicId,
+) -> impl Iterator<Item = TopicName> + use<> {
+    let prefix = host.topic_prefix();
+    let names = [escaped(&prefix, queue), format!("{prefix}--{topic}"), format!("{DERIVED_PREFIX}--{topic}")];
+    names.into_iter().filter_map(|name| TopicName::new(&name).ok())
+}
+
+/// Returns whether a name has the form that is derived from the name of a queue.
+pub fn is_derived_topic_name(name: &TopicName) -> bool {
+    name.collision_key().starts_with(DERIVED_PREFIX_KEY)
+}
+
+impl HostName {
+    /// Returns the prefix of the names in [`topic_names_in_host`]. The host's dots are escaped, so that the prefix covers
+    /// no other host.
+    pub fn topic_prefix(&self) -> String {
+        format!("{DERIVED_PREFIX}{}.", escaped("-v", self.as_str()).replace('.', "-2e"))
+    }
+}
+
 /// Replaces all bytes except ASCII letters, digits and dots with `-` and two hexadecimal digits. Different names stay
 /// different, even if `.` and `_` are treated as the same character.
-fn escaped(queue: &str) -> String {
-    let mut name = DERIVED_PREFIX.to_owned();
+fn escaped(prefix: &str, queue: &str) -> String {
+    let mut name = prefix.to_owned();
     for byte in queue.bytes() {
         match byte {
             b'.' => name.push('.'),
@@ -75,7 +102,7 @@ mod tests {
         queues.dedup();
         let mut keys = BTreeSet::new();
         for queue in queues {
-            let escaped = TopicName::new(&escaped(queue)).expect("short");
+            let escaped = TopicName::new(&escaped(DERIVED_PREFIX, queue)).expect("short");
             assert!(
                 keys.insert(escaped.collision_key().into_owned()),
                 "{queue} has the topic of another queue"

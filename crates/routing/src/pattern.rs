@@ -1,0 +1,164 @@
+//! Regular expressions for names, as in RabbitMQ's policies and permissions.
+//!
+//! Most are little more than a name, such as `^orders\.` or `^Sales.Billing$`, and an installation can have one for each
+//! queue. These are compared directly, because a compiled expression takes kilobytes.
+
+use std::fmt;
+use std::sync::Arc;
+
+use fancy_regex::{Regex, RegexBuilder};
+use highwater_types::limits::{
+    NAME_PATTERN_BACKTRACKS_MAX, NAME_PATTERN_BYTES_MAX, NAME_PATTERN_COMPILED_BYTES_MAX,
+};
+
+use crate::error::RoutingError;
+use crate::routing::check_bytes;
+
+/// Characters that stand for themselves only after a backslash.
+const SPECIAL: &str = r"\.+*?()|[]{}^$";
+
+/// A regular expression that can match anywhere in a name. The empty one matches every name. Clones are cheap.
+#[derive(Clone)]
+pub struct Pattern(Arc<Parsed>);
+
+struct Parsed {
+    text: String,
+    /// Every matching name starts with this.
+    prefix: String,
+    matcher: Matcher,
+}
+
+enum Matcher {
+    /// A fixed number of characters, in which `None` stands for a dot.
+    Plain {
+        characters: Vec<Option<char>>,
+        at_start: bool,
+        at_end: bool,
+    },
+    Compiled(Box<Regex>),
+}
+
+impl Pattern {
+    /// Parses an expression. Lookaround and backreferences are allowed.
+    ///
+    /// # Errors
+    /// Returns an error if the expression is invalid or too large.
+    pub fn new(text: &str) -> Result<Self, RoutingError> {
+        check_bytes("regular expression", text.len(), NAME_PATTERN_BYTES_MAX)?;
+        let at_start = text.starts_with('^');
+        let (mut characters, mut rest) = (Vec::new(), &text[usize::from(at_start)..]);
+        while let Some((character, after)) = split_character(rest) {
+            characters.push(character);
+            rest = after;
+        }
+        let is_plain = matches!(rest, "" | "$" | ".*");
+        // An alternative can start with anything. After a comment, a quantifier can still refer to the last character.
+        let required = match (at_start && !rest.contains('|'), is_plain) {
+            (false, _) => 0,
+            (true, true) => characters.len(),
+            (true, false) => characters.len().saturating_sub(1),
+        };
+        let prefix = characters[..required].iter().map_while(|character| *character).collect();
+        let matcher = match is_plain {
+            true => Matcher::Plain { characters, at_start, at_end: rest == "$" },
+            false => Matcher::Compiled(Box::new(compile(text)?)),
+        };
+        Ok(Self(Arc::new(Parsed { text: text.to_owned(), prefix, matcher })))
+    }
+
+    /// Returns an expression that matches a text literally.
+    pub fn escape(text: &str) -> String {
+        let mut escaped = String::new();
+        for character in text.chars() {
+            if SPECIAL.contains(character) {
+                escaped.push('\\');
+            }
+            escaped.push(character);
+        }
+        escaped
+    }
+
+    /// Returns the expression as it was given.
+    pub fn as_str(&self) -> &str {
+        &self.0.text
+    }
+
+    /// Returns whether a name matches, or `None` if finding out takes too many steps. All nodes get the same result.
+    pub fn matches(&self, name: &str) -> Option<bool> {
+        let (characters, at_start, at_end) = match &self.0.matcher {
+            Matcher::Compiled(regex) => return regex.is_match(name).ok(),
+            Matcher::Plain { characters, at_start, at_end } => (characters, *at_start, *at_end),
+        };
+        let matches_from = |rest: &str| {
+            let mut rest = rest.chars();
+            let is_next = |wanted: &Option<char>| {
+                rest.next().is_some_and(|next| wanted.map_or(next != '\n', |wanted| wanted == next))
+            };
+            characters.iter().all(is_next) && (!at_end || rest.next().is_none())
+        };
+        Some(if at_start {
+            matches_from(name)
+        } else {
+            (0..=name.len()).filter_map(|at| name.get(at..)).any(matches_from)
+        })
+    }
+
+    /// Returns a text with which every matching name starts.
+    pub(crate) fn prefix(&self) -> &str {
+        &self.0.prefix
+    }
+}
+
+impl PartialEq for Pattern {
+    fn eq(&self, other: &Self) -> bool {
+        self.as_str() == other.as_str()
+    }
+}
+
+impl Eq for Pattern {}
+
+impl fmt::Debug for Pattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.as_str().fmt(f)
+    }
+}
+
+/// Splits off the first element of an expression, if it matches exactly one character.
+fn split_character(text: &str) -> Option<(Option<char>, &str)> {
+    let mut rest = text.chars();
+    let character = match rest.next()? {
+        '.' => None,
+        '\\' => Some(rest.next().filter(|next| SPECIAL.contains(*next) || *next == '-')?),
+        special if SPECIAL.contains(special) => return None,
+        literal => Some(literal),
+    };
+    (!rest.as_str().starts_with(['*', '+', '?', '{'])).then_some((character, rest.as_str()))
+}
+
+fn compile(text: &str) -> Result<Regex, RoutingError> {
+    RegexBuilder::new(text)
+        .backtrack_limit(NAME_PATTERN_BACKTRACKS_MAX)
+        .delegate_size_limit(NAME_PATTERN_COMPILED_BYTES_MAX)
+        .build()
+        .map_err(|error| RoutingError::InvalidPattern { pattern: text.to_owned(), reason: error.to_string() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn shortcuts_agree_with_the_compiled_expression(
+            text in r"\^?(a|ä|\.|\\\.){0,3}(\*|\?|\|a|\(a\)|\.\*|\{0\})?\$?",
+            names in proptest::collection::vec("[aä.\n]{0,4}", 30),
+        ) {
+            let Ok(compiled) = compile(&text) else { return Ok(()) };
+            let pattern = Pattern::new(&text).expect("it compiles");
+            for name in names {
+                assert_eq!(pattern.matches(&name), compiled.is_match(name.as_str()).ok(), "{name:?}");
+                assert!(pattern.matches(&name) == Some(false) || name.starts_with(pattern.prefix()), "{name:?}");
+            }
+        }
+    }
+}
