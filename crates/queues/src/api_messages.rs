@@ -12,6 +12,7 @@ use highwater_types::limits::ROUTING_NAME_BYTES_MAX;
 use crate::death_header::{FIRST_DEATH, LAST_DEATH, X_DEATH};
 use crate::expiry::needs_upkeep;
 use crate::message::{PROPERTIES, PublishedMessage, properties_of, read_record, write_record};
+use crate::ordered::KEY_HEADER;
 
 /// Header with the error that a consumer reported when it rejected the message.
 const X_ERROR: &str = "x-error";
@@ -40,7 +41,8 @@ pub(crate) fn has_upkeep(queue: &Queue) -> bool {
 /// # Errors
 /// Returns an error if one of the properties is too long or too high.
 pub(crate) fn new_content(message: v1::NewQueueMessage) -> Result<Content, BrokerError> {
-    let v1::NewQueueMessage { body, headers, priority, ttl_ms, reply_to, correlation_id } = message;
+    let v1::NewQueueMessage { body, headers, priority, ttl_ms, reply_to, correlation_id, key } = message;
+    let headers = with_key(headers, key);
     let Ok(priority) = u8::try_from(priority) else {
         let message = format!("the priority of a message is {priority}, but can be at most {}", u8::MAX);
         return Err(BrokerError::invalid_request(message));
@@ -53,6 +55,14 @@ pub(crate) fn new_content(message: v1::NewQueueMessage) -> Result<Content, Broke
         ..properties_of(&v1::Record { headers, ..v1::Record::default() })
     };
     Ok(Content { properties, body: vec![body] })
+}
+
+fn with_key(mut headers: Vec<v1::Header>, key: String) -> Vec<v1::Header> {
+    if !key.is_empty() {
+        headers.retain(|header| header.key != KEY_HEADER);
+        headers.push(v1::Header { key: KEY_HEADER.to_owned(), value: Some(key.into()) });
+    }
+    headers
 }
 
 fn short_string(name: &str, text: &str) -> Result<Option<ShortString>, BrokerError> {
@@ -78,9 +88,11 @@ pub(crate) fn new_record(queue: &str, message: v1::NewQueueMessage) -> Result<v1
         || !(message.reply_to.is_empty() && message.correlation_id.is_empty());
     match has_properties {
         true => Ok(write_record(DEFAULT_EXCHANGE, queue, &new_content(message)?)),
-        false => {
-            Ok(v1::Record { value: Some(message.body), headers: message.headers, ..v1::Record::default() })
-        }
+        false => Ok(v1::Record {
+            value: Some(message.body),
+            headers: with_key(message.headers, message.key),
+            ..v1::Record::default()
+        }),
     }
 }
 
@@ -104,18 +116,22 @@ pub fn content(record: v1::Record) -> (Bytes, Vec<v1::Header>) {
     let short = short.into_iter().filter_map(|(name, value)| Some(header(name, value.as_ref()?.0.clone())));
     let fields = properties.headers.iter().flat_map(Table::fields);
     let fields = fields.filter_map(|(name, value)| {
-        let value = match value {
-            Value::LongString(bytes) | Value::ByteString(bytes) => Some(Bytes::copy_from_slice(bytes)),
-            Value::Void => None,
-            Value::Bool(value) => Some(value.to_string().into()),
-            Value::F32(number) => Some(number.to_string().into()),
-            Value::F64(number) => Some(number.to_string().into()),
-            Value::Timestamp(seconds) => Some(seconds.to_string().into()),
-            other => Some(other.as_integer()?.to_string().into()),
-        };
+        let value = if value == Value::Void { None } else { Some(text_of(value)?) };
         Some(v1::Header { key: String::from_utf8_lossy(name).into_owned(), value })
     });
     (body.into_iter().next().unwrap_or_default(), short.chain(fields).collect())
+}
+
+/// Returns a header's value as clients of other protocols see it, or `None` if it has no such form.
+pub(crate) fn text_of(value: Value<'_>) -> Option<Bytes> {
+    Some(match value {
+        Value::LongString(bytes) | Value::ByteString(bytes) => Bytes::copy_from_slice(bytes),
+        Value::Bool(value) => value.to_string().into(),
+        Value::F32(number) => number.to_string().into(),
+        Value::F64(number) => number.to_string().into(),
+        Value::Timestamp(seconds) => seconds.to_string().into(),
+        other => other.as_integer()?.to_string().into(),
+    })
 }
 
 /// Adds the error with which a consumer has rejected a message to its headers. Does nothing if `error` is empty.

@@ -23,6 +23,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::QueueTopic;
 use crate::coordinator_service::{leases, share_groups as messages};
+use crate::ordered::is_ordered_for;
 use crate::queue_log::{Extent, end_of_epoch, find_extent};
 
 type Client = ShareGroupServiceClient<Channel>;
@@ -77,9 +78,16 @@ impl CoordinatorCalls {
             return self.join_here(request).await;
         };
         let partition = request.logs.first().map(|log| log.partition);
+        let is_ordered = self.joins_ordered(&request);
         let call = |mut client: Client, request| async move { client.join(request).await };
-        let joined = self.call(&coordinator, Duration::ZERO, messages::write_join(request), call).await?;
+        let joined =
+            self.call(&coordinator, Duration::ZERO, messages::write_join(request, is_ordered), call).await?;
         Ok(messages::read_deliveries(partition, joined))
+    }
+
+    /// Returns whether this node knows the group as that of an ordered queue.
+    pub(crate) fn joins_ordered(&self, request: &ShareJoin) -> bool {
+        request.logs.iter().any(|log| is_ordered_for(&self.broker, log.partition.topic, &request.group))
     }
 
     /// Adds a consumer to a group that this node coordinates.

@@ -11,7 +11,7 @@ use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_gateway::convert::broker_error::status;
 use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::share_group_service_server::{ShareGroupService, ShareGroupServiceServer};
-use highwater_types::{LeaderEpoch, Offset, limits};
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, limits};
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
@@ -37,7 +37,12 @@ struct ShareGroups(CoordinatorCalls, ConsumerCounts);
 #[tonic::async_trait]
 impl ShareGroupService for ShareGroups {
     async fn join(&self, request: Request<v1::JoinRequest>) -> Result<Response<v1::Deliveries>, Status> {
+        let is_ordered = request.get_ref().ordered;
         let join = read_join(request.into_inner()).map_err(status)?;
+        if self.0.joins_ordered(&join) != is_ordered {
+            let message = "the ordered queue was created or deleted a moment ago, and not all nodes know it yet; try again";
+            return Err(status(BrokerError::new(ErrorCode::Unavailable, message)));
+        }
         let joined = self.0.join_here(join).await.map_err(status)?;
         Ok(Response::new(write_deliveries(&joined)))
     }

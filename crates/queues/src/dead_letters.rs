@@ -18,6 +18,7 @@ use crate::carbon_copies::visible_copy_keys;
 use crate::copies::{MessageCopy, copies};
 use crate::death_header::{Death, add_death, is_cycle};
 use crate::message::{PublishedMessage, header, write_unattended_deaths};
+use crate::ordered::keep_key;
 use crate::publishing::{Outgoing, Publishing};
 use crate::schema_check::check_schemas;
 use crate::{Confirmation, Held, Published, QueueEngine, Reservation};
@@ -91,6 +92,9 @@ fn dead_letters(
 ) -> Vec<MessageCopy> {
     let new_key = &queue.properties.options.dead_letter_routing_key;
     let mut routing_keys = vec![new_key.as_deref().unwrap_or(&message.routing_key).to_owned()];
+    if let Some(order_by) = &queue.properties.options.order_by {
+        keep_key(order_by, &mut message);
+    }
     add_death(&mut message, &queue.name, death, broker.clock().now());
     let properties = &message.content.properties;
     if let (None, Some(headers)) = (new_key, &properties.headers) {

@@ -132,7 +132,7 @@ impl QueueTopic {
         // its sender would get an error.
         let id = broker.queues().delayed_topic().unwrap_or(TopicId(uuid::Uuid::nil()));
         let name = TopicName::new(DELAYED_TOPIC).expect("a valid name");
-        Self { id, name, partition: PartitionIndex(level), stream: None }
+        Self { id, name, partition: PartitionIndex(level), is_ordered: false, stream: None }
     }
 }
 
@@ -147,6 +147,9 @@ impl QueueEngine {
         records: Vec<v1::Record>,
         timeout: Duration,
     ) -> Result<(), BrokerError> {
+        if topic.is_ordered {
+            return Box::pin(self.append_once(topic, records, timeout)).await;
+        }
         append_records(&self.0.broker, &self.0.forwarding, topic, records, timeout).await.map(drop)
     }
 

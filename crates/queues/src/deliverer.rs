@@ -12,6 +12,7 @@ use highwater_records::Record;
 use crate::dead_letters::{DeadLetters, NoCopy, Original};
 use crate::death_header::Death;
 use crate::message::{PublishedMessage, content_bytes, read_stored, set_number};
+use crate::ordered::Tenure;
 use crate::settler::Held;
 use crate::when_to_dead_letter::{Attempt, death_before_delivery};
 use crate::{Confirmation, Message, QueueGrant, QueueSession, Rejectable, STREAM_OFFSET};
@@ -63,6 +64,10 @@ impl Deliverer {
     ) -> Result<Option<Delivery>, BrokerError> {
         let QueueOnTopic { queue, topic_name } = &queue.found;
         self.queues.rights().require(to::Consume, topic_name.as_str())?;
+        if message.tenure.as_ref().is_some_and(Tenure::is_over) {
+            // Dropping it returns it to the queue, unless another consumer has it by now.
+            return Ok(None);
+        }
         let rejectable = Rejectable::new(queue, &message, &self.queues.engine.0.memory);
         let Message { record, delivery: ShareDelivery { returns, is_redelivered, .. }, held, .. } = message;
         let mut message = read_stored(&record, &queue.name);

@@ -27,6 +27,7 @@ use crate::growth_reports::GrowthReports;
 use crate::length_limit::{LengthLimit, Reservation, rejects_messages};
 use crate::offset_gaps::{MEASURED_OFFSETS_MAX, measure_each};
 use crate::oldest_messages::OldestMessages;
+use crate::ordered::Producer;
 use crate::publisher::{PublishResults, Publisher};
 use crate::queue_log::{self, QueueLog, read_records};
 use crate::release_delayed::deliver_delayed;
@@ -73,6 +74,7 @@ pub(crate) struct Shared {
     growth: GrowthReports,
     oldest: OldestMessages,
     pub(crate) reported: ReportedLogs,
+    pub(crate) idle_producers: Mutex<Vec<Producer>>,
     pub(crate) stream_consumers: ConsumerCounts,
     pub(crate) stopping: CancellationToken,
 }
@@ -100,6 +102,7 @@ impl QueueEngine {
             calls,
             memory,
             logs: Mutex::default(),
+            idle_producers: Mutex::default(),
             length_limits: Mutex::default(),
             growth: GrowthReports::default(),
             oldest: OldestMessages::default(),
@@ -400,7 +403,7 @@ impl QueueEngine {
         self.0.calls.finish_gaps(&group, log).await;
         let (mut first, mut priorities) = (log.end, Vec::new());
         loop {
-            let request = ShareRank { group: group.clone(), log, first, priorities };
+            let request = ShareRank { group: group.clone(), log, first, priorities, keys: Vec::new() };
             let rank = move || groups.rank(request.clone());
             let Some(next) = self.0.calls.with_logs(&group, &[log], rank).await? else { return Ok(()) };
             let records = match self.read_from(queue, next).await {

@@ -40,6 +40,7 @@ pub mod message;
 mod message_sizes;
 mod offset_gaps;
 mod oldest_messages;
+mod ordered;
 mod places;
 mod publication;
 mod publisher;

@@ -13,7 +13,7 @@ use highwater_routing::{Argument, Arguments, Field};
 use highwater_types::Gather as _;
 
 const EXCHANGE: &str = "amqp.exchange";
-const ROUTING_KEY: &str = "amqp.routing-key";
+pub(crate) const ROUTING_KEY: &str = "amqp.routing-key";
 pub(crate) const PROPERTIES: &str = "amqp.properties";
 const UNATTENDED_DEATHS: &str = "amqp.unattended-deaths";
 
@@ -28,6 +28,8 @@ pub struct PublishedMessage {
     /// Number of entries at the start of the `x-death` header that the cluster has written since a client last
     /// published or rejected the message. Only these can show a cycle.
     pub(crate) unattended_deaths: usize,
+    /// The key that a producer has given the record.
+    pub(crate) record_key: Option<Bytes>,
 }
 
 /// Converts a message to a record.
@@ -71,6 +73,7 @@ pub fn read_record(record: v1::Record, queue: &str) -> PublishedMessage {
         routing_key: routing_key.unwrap_or_else(|| queue.to_owned()),
         content: Content { properties, body },
         unattended_deaths,
+        record_key: record.key,
     }
 }
 
@@ -85,7 +88,13 @@ pub(crate) fn read_stored(record: &Record, queue: &str) -> PublishedMessage {
     };
     let unattended_deaths = text(UNATTENDED_DEATHS).and_then(|count| count.parse().ok()).unwrap_or_default();
     let body = record.value.iter().filter(|value| !value.is_empty()).cloned().collect();
-    PublishedMessage { exchange, routing_key, content: Content { properties, body }, unattended_deaths }
+    PublishedMessage {
+        exchange,
+        routing_key,
+        content: Content { properties, body },
+        unattended_deaths,
+        record_key: record.key.clone(),
+    }
 }
 
 /// Returns the size of a message, with which it counts towards quotas: the body and the headers.

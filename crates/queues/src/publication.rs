@@ -55,7 +55,13 @@ impl Publication {
 
     fn as_published(&self) -> PublishedMessage {
         let (exchange, routing_key) = (self.exchange.clone(), self.routing_key.clone());
-        PublishedMessage { exchange, routing_key, content: (*self.content).clone(), unattended_deaths: 0 }
+        PublishedMessage {
+            exchange,
+            routing_key,
+            content: (*self.content).clone(),
+            unattended_deaths: 0,
+            record_key: None,
+        }
     }
 }
 

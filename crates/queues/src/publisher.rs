@@ -63,12 +63,12 @@ impl Publisher {
 
 impl PublishSlot<'_> {
     /// Appends messages to a queue, after all earlier ones. The queue stores either all of them or none.
-    pub(crate) fn publish(self, id: u64, queue: &QueueTopic, records: Vec<v1::Record>) {
+    pub(crate) fn publish(self, id: u64, queue: &QueueTopic, data: v1::produce_request::Data) {
         let request = v1::ProduceRequest {
             topic: queue.name.to_string(),
             topic_id: queue.id.to_string(),
             partition: queue.partition.0,
-            data: Some(v1::produce_request::Data::Records(v1::RecordList { records })),
+            data: Some(data),
             ..v1::ProduceRequest::default()
         };
         self.0.send(Request { correlation_id: id, request: Some(request) });

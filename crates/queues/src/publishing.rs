@@ -88,6 +88,10 @@ impl Publishing {
             let published = self.next().await?;
             self.on_published(published)?;
         }
+        if queue.is_ordered && !self.unsent.has_producer(&queue) {
+            let producer = Box::pin(self.engine.new_producer()).await?;
+            self.unsent.add_producer(&queue, producer, self.open == 0);
+        }
         self.open += 1;
         self.unsent.add(queue, message, |queue| self.engine.batch_bytes_max(queue));
         Ok(())
@@ -99,7 +103,11 @@ impl Publishing {
             let (publisher, _) = self.stream.get_or_insert_with(|| self.engine.publisher(&self.rights));
             let Some(slot) = publisher.try_reserve() else { return };
             let Some(batch) = self.unsent.take(id) else { return };
-            slot.publish(id, &batch.queue, batch.records());
+            let Ok(data) = batch.data(|| self.engine.0.broker.clock().now()) else {
+                // `next` reports the error.
+                return self.unsent.put_back(id, batch);
+            };
+            slot.publish(id, &batch.queue, data);
             self.in_flight.insert(id, batch);
         }
     }
@@ -118,8 +126,10 @@ impl Publishing {
             slot = publisher.reserve(), if next.is_some() => {
                 let slot = slot?;
                 if let Some((id, batch)) = next.and_then(|id| Some((id, self.unsent.take(id)?))) {
-                    slot.publish(id, &batch.queue, batch.records());
+                    let data = batch.data(|| self.engine.0.broker.clock().now());
+                    let result = data.map(|data| slot.publish(id, &batch.queue, data));
                     self.in_flight.insert(id, batch);
+                    return Ok(result.is_err().then_some(Published { id, result }));
                 }
             }
             Some(()) = async { sleep_until(resume_at?).await; Some(()) } => self.unsent.resume(),
@@ -149,15 +159,16 @@ impl Publishing {
     /// Handles what [`Publishing::next`] has returned.
     pub fn on_published(&mut self, published: Option<Published>) -> Result<(), BrokerError> {
         let Some(Published { id, result }) = published else { return Ok(()) };
-        let Some(batch) = self.in_flight.remove(&id) else { return Ok(()) };
+        let Some(mut batch) = self.in_flight.remove(&id) else { return Ok(()) };
         let (is_stored, mut untold) = (result.is_ok(), None);
         if let Err(error) = result {
+            let is_out_of_turn = self.unsent.note_failure(id, &mut batch, error.code);
             let blocking = self.blocking.as_ref().filter(|_| error.code == ErrorCode::NoSpace);
             if let Some(blocking) = blocking.filter(|blocking| !blocking.lost.is_cancelled()) {
                 self.unsent.put_back_blocked(id, batch, blocking.block());
                 return Ok(());
             }
-            if error.code.is_retriable() && batch.can_retry() && blocking.is_none() {
+            if is_out_of_turn || (error.code.is_retriable() && batch.can_retry() && blocking.is_none()) {
                 self.unsent.put_back(id, batch);
                 return Ok(());
             }

@@ -250,7 +250,10 @@ impl Reader {
         let group = GroupName::new(self.source.queue.name.as_str())?;
         if self
             .calls
-            .settle(partition, ShareSettle { group, consumer: upkeep_member(), outcomes })
+            .settle(
+                partition,
+                ShareSettle { group, consumer: upkeep_member(), outcomes, deliveries: Vec::new() },
+            )
             .await
             .is_ok()
         {
@@ -474,13 +477,31 @@ pub(crate) async fn append_records(
     records: Vec<v1::Record>,
     timeout: Duration,
 ) -> Result<Offset, BrokerError> {
+    append_data(
+        broker,
+        forwarding,
+        topic,
+        v1::produce_request::Data::Records(v1::RecordList { records }),
+        timeout,
+    )
+    .await
+}
+
+/// Like [`append_records`], also for a batch that is already built.
+pub(crate) async fn append_data(
+    broker: &Arc<Broker>,
+    forwarding: &Forwarding,
+    topic: &QueueTopic,
+    data: v1::produce_request::Data,
+    timeout: Duration,
+) -> Result<Offset, BrokerError> {
     topic.check_writable()?;
     let request = v1::ProduceRequest {
         topic: topic.name.to_string(),
         topic_id: topic.id.to_string(),
         partition: topic.partition.0,
         timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
-        data: Some(v1::produce_request::Data::Records(v1::RecordList { records })),
+        data: Some(data),
         ..Default::default()
     };
     Ok(Offset(produce(broker, forwarding, Origin::ThisNode, request).await?.base_offset))

@@ -25,6 +25,8 @@ pub(crate) struct QueueTopic {
     /// The partition with the messages: the only one of a queue's topic, the one that a stream reads, or a level
     /// of the delayed messages.
     pub(crate) partition: PartitionIndex,
+    /// Whether the queue is ordered by key.
+    pub(crate) is_ordered: bool,
     /// `Some` if the queue is a stream, which has no share group.
     pub(crate) stream: Option<Arc<StreamName>>,
 }

@@ -181,6 +181,8 @@ pub(crate) struct Settler {
     pub(crate) takes_one: bool,
     /// Whether the consumer requests messages before its client has a place for them.
     pub(crate) reads_ahead: bool,
+    /// Whether the queue is ordered by key. The next message of a key then waits for each outcome (K4).
+    pub(crate) is_ordered: bool,
     /// Receives the deliveries in the responses. Closed when the consumer needs no more.
     pub(crate) taken: mpsc::Sender<Taken>,
     pub(crate) outcomes: mpsc::UnboundedReceiver<Settled>,
@@ -198,7 +200,7 @@ impl Settler {
             if self.outcomes.recv_many(&mut settled, SHARE_REPORTED_OUTCOMES_MAX).await == 0 {
                 break;
             }
-            if is_fast && ahead > 0 && !settled.iter().any(Settled::is_awaited) {
+            if is_fast && ahead > 0 && !self.is_ordered && !settled.iter().any(Settled::is_awaited) {
                 self.collect(&mut settled).await;
             }
             ahead = if is_fast && self.reads_ahead { read_ahead(&settled, ahead) } else { 0 };
@@ -247,9 +249,18 @@ impl Settler {
         // the response to the first part could contain messages that follow the second part.
         add_arrived(&mut self.outcomes, settled);
         let outcomes = merge(self.partition, settled);
+        let mut deliveries = Vec::new();
+        if self.is_ordered {
+            deliveries.extend(settled.iter().map(|settled| settled.number));
+            deliveries.sort_unstable();
+        }
+        let request =
+            ShareSettle { group: self.group.clone(), consumer: self.consumer.clone(), outcomes, deliveries };
         loop {
-            let reported = self.settle(outcomes.clone(), ahead).await;
-            if reported.as_ref().is_err_and(may_retry) && Instant::now() <= deadline {
+            let reported = self.settle(request.clone(), ahead).await;
+            // In an ordered queue, a message without an outcome would block its key for as long as the consumer stays.
+            let has_time = Instant::now() <= deadline || (self.is_ordered && !self.taken.is_closed());
+            if reported.as_ref().is_err_and(may_retry) && has_time {
                 drop(reporting);
                 sleep(RETRY_INTERVAL).await;
                 if reported.is_err_and(|error| error.code == ErrorCode::UnknownMember) {
@@ -270,8 +281,7 @@ impl Settler {
     }
 
     /// Reports outcomes. If the consumer needs more deliveries, passes on those in the response.
-    async fn settle(&self, outcomes: Vec<(DeliveredRecords, Outcome)>, ahead: u32) -> Result<(), BrokerError> {
-        let settle = ShareSettle { group: self.group.clone(), consumer: self.consumer.clone(), outcomes };
+    async fn settle(&self, settle: ShareSettle, ahead: u32) -> Result<(), BrokerError> {
         // If the client is slow, the consumer has not looked at the last responses yet. The next one would repeat them.
         // Without a capacity, it needs no deliveries, and only it knows whether it has ended or paused.
         let capacity = self.known_capacity.load(Relaxed);

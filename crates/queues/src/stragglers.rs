@@ -86,7 +86,7 @@ fn copies_topic(broker: &Broker) -> Result<QueueTopic, BrokerError> {
         || BrokerError::new(ErrorCode::Unavailable, format!("this node does not know {STRAGGLERS_TOPIC} yet"));
     let id = broker.queues().stragglers_topic().ok_or_else(unknown)?;
     let name = TopicName::new(STRAGGLERS_TOPIC).expect("a valid name");
-    Ok(QueueTopic { id, name, partition: PartitionIndex(0), stream: None })
+    Ok(QueueTopic { id, name, partition: PartitionIndex(0), is_ordered: false, stream: None })
 }
 
 /// Appends copies. Returns their offsets once they are durable.

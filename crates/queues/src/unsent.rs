@@ -3,16 +3,24 @@
 //!
 //! Invariant: each queue gets its batches in the order in which they were created. If it fails to store one of them, all
 //! that were not sent yet wait until this one is sent again.
+//!
+//! Batches that were in flight by then can still overtake it. Those for an ordered queue therefore have a [`Stamp`]. A
+//! batch that may have been stored never gets another one, because it could then be stored twice.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_broker::BrokerError;
 use highwater_proto::v1;
+use highwater_proto::v1::produce_request::Data;
+use highwater_types::limits::PRODUCER_WINDOW_BATCHES;
+use highwater_types::{ErrorCode, TimestampMs, TopicId};
 use tokio::time::Instant;
 
 use crate::QueueTopic;
 use crate::blocking::Blocked;
+use crate::ordered::{Producer, Stamp};
 use crate::publishing::Outgoing;
 
 /// Maximum number of messages in a batch.
@@ -33,6 +41,9 @@ const NO_SPACE_INTERVAL: Duration = Duration::from_millis(500);
 /// Time after which a batch is not sent again, unless it waits for room on a disk.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Number of producers above which an idle publisher forgets them. Their queues may be gone.
+const IDLE_PRODUCERS_MAX: usize = 1024;
+
 /// Messages for one queue, which are stored together.
 pub(crate) struct Batch {
     pub(crate) queue: QueueTopic,
@@ -44,12 +55,30 @@ pub(crate) struct Batch {
     is_closed: bool,
     /// Set once the batch has found a disk full.
     _blocked: Option<Blocked>,
+    /// Set once the batch was sent to an ordered queue.
+    sent: Option<Sent>,
+}
+
+/// What is known about the attempts to store a batch in an ordered queue.
+#[derive(Clone, Copy)]
+struct Sent {
+    stamp: Stamp,
+    is_repeated: bool,
+    may_be_stored: bool,
 }
 
 impl Batch {
     /// Returns a copy of the messages, as the queue stores them.
-    pub(crate) fn records(&self) -> Vec<v1::Record> {
+    fn records(&self) -> Vec<v1::Record> {
         self.messages.iter().map(|message| message.record.clone()).collect()
+    }
+
+    /// Returns the messages as a request contains them.
+    pub(crate) fn data(&self, now: impl FnOnce() -> TimestampMs) -> Result<Data, BrokerError> {
+        match self.sent {
+            Some(sent) => sent.stamp.batch(self.records(), now()),
+            None => Ok(Data::Records(v1::RecordList { records: self.records() })),
+        }
     }
 
     /// Returns whether the batch can be sent again after a failure.
@@ -73,6 +102,8 @@ pub(crate) struct UnsentBatches {
     bytes: usize,
     /// Queues that failed to store a batch, with the time at which they get messages again.
     paused: BTreeMap<QueueTopic, Instant>,
+    /// One for each ordered queue.
+    producers: BTreeMap<TopicId, Producer>,
 }
 
 impl UnsentBatches {
@@ -101,7 +132,16 @@ impl UnsentBatches {
         }
         let (bytes_max, give_up_at) = (log_bytes_max(&queue).min(BYTES_MAX), Instant::now() + RETRY_TIMEOUT);
         let messages = vec![message];
-        self.insert(Batch { queue, messages, bytes, bytes_max, give_up_at, is_closed: false, _blocked: None });
+        self.insert(Batch {
+            queue,
+            messages,
+            bytes,
+            bytes_max,
+            give_up_at,
+            is_closed: false,
+            _blocked: None,
+            sent: None,
+        });
     }
 
     /// Returns the id of the next batch to send, if there is one. `in_flight` contains the batches without a result.
@@ -110,10 +150,24 @@ impl UnsentBatches {
             in_flight.len() >= IN_FLIGHT_MAX
                 && in_flight.values().filter(|batch| batch.queue == *queue).count() >= IN_FLIGHT_MAX
         };
+        // The leader recognizes only a producer's last few batches, so nothing follows a repeated one before its result.
+        let is_window_closed = |queue: &QueueTopic| {
+            let is_repeated = |batch: &Batch| batch.sent.is_some_and(|sent| sent.is_repeated);
+            let mut flying = in_flight.values().filter(|batch| batch.queue == *queue);
+            match flying.clone().count() {
+                0 => false,
+                PRODUCER_WINDOW_BATCHES.. => true,
+                _ => {
+                    flying.any(is_repeated)
+                        || self.batches.values().any(|batch| batch.queue == *queue && batch.sent.is_some())
+                }
+            }
+        };
         let can_be_sent = |batch: &Batch| {
             // Only the last batch of a queue can be small, so none overtakes it.
             let is_small = !batch.is_closed && batch.messages.len() < MESSAGES_LARGE;
-            let has_to_wait = is_small && is_busy(&batch.queue);
+            let has_to_wait = (is_small && is_busy(&batch.queue))
+                || (self.has_producer(&batch.queue) && is_window_closed(&batch.queue));
             !has_to_wait && !self.paused.contains_key(&batch.queue)
         };
         self.batches.iter().find(|&(_, batch)| can_be_sent(batch)).map(|(id, _)| *id)
@@ -121,7 +175,19 @@ impl UnsentBatches {
 
     /// Removes a batch, because it is sent now.
     pub(crate) fn take(&mut self, id: u64) -> Option<Batch> {
-        let batch = self.batches.remove(&id)?;
+        let mut batch = self.batches.remove(&id)?;
+        if let Some(producer) = self.producers.get_mut(&batch.queue.id) {
+            batch.sent = Some(match batch.sent {
+                Some(sent) if sent.may_be_stored || producer.is_current(sent.stamp) => {
+                    Sent { is_repeated: true, ..sent }
+                }
+                _ => Sent {
+                    stamp: producer.stamp(batch.messages.len()),
+                    is_repeated: false,
+                    may_be_stored: false,
+                },
+            });
+        }
         debug_assert!(
             self.batches.range(..id).all(|(_, earlier)| earlier.queue != batch.queue),
             "batch {id} overtakes an earlier one for queue '{}'",
@@ -129,6 +195,38 @@ impl UnsentBatches {
         );
         self.bytes -= batch.bytes;
         Some(batch)
+    }
+
+    pub(crate) fn has_producer(&self, queue: &QueueTopic) -> bool {
+        self.producers.contains_key(&queue.id)
+    }
+
+    /// Stamps the batches of a queue from now on. `is_idle` says that no message is unsent or in flight.
+    pub(crate) fn add_producer(&mut self, queue: &QueueTopic, producer: Producer, is_idle: bool) {
+        if is_idle && self.producers.len() >= IDLE_PRODUCERS_MAX {
+            self.producers.clear();
+        }
+        self.producers.insert(queue.id, producer);
+    }
+
+    /// Notes why a batch has failed. Returns whether it was only out of turn, and must be sent again.
+    pub(crate) fn note_failure(&mut self, id: u64, batch: &mut Batch, code: ErrorCode) -> bool {
+        let Some((sent, producer)) = batch.sent.as_mut().zip(self.producers.get_mut(&batch.queue.id)) else {
+            return false;
+        };
+        sent.may_be_stored |= code == ErrorCode::Timeout;
+        if !matches!(
+            code,
+            ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch
+        ) {
+            return false;
+        }
+        // Results arrive in order, so an earlier batch that has failed is here again.
+        if self.batches.range(..id).any(|(_, earlier)| earlier.queue == batch.queue) {
+            return true;
+        }
+        // An earlier batch was given up, or the leader has forgotten the producer.
+        !sent.may_be_stored && (!producer.is_current(sent.stamp) || producer.restart())
     }
 
     /// Returns a batch that its queue failed to store. Pauses the queue.
@@ -159,7 +257,16 @@ impl UnsentBatches {
             self.bytes += bytes;
             self.batches.insert(
                 id,
-                Batch { queue, messages, bytes, bytes_max, give_up_at, is_closed: true, _blocked: None },
+                Batch {
+                    queue,
+                    messages,
+                    bytes,
+                    bytes_max,
+                    give_up_at,
+                    is_closed: true,
+                    _blocked: None,
+                    sent: None,
+                },
             );
         }
     }
@@ -295,6 +402,47 @@ mod tests {
         assert_eq!(unsent.take(other).unwrap().queue.name.as_str(), "b");
         in_flight.pop_first();
         assert!(unsent.next_id(&in_flight).is_some());
+    }
+
+    /// Sends a batch for each of these errors to an ordered queue, and lets them fail. Gives up one that is too large.
+    /// Returns the epochs and sequences with which the others and one further batch are sent afterwards.
+    async fn stamps_after(errors: &[ErrorCode]) -> Vec<(i16, i32)> {
+        let (mut unsent, mut in_flight) = (UnsentBatches::default(), BTreeMap::new());
+        unsent.add_producer(&queue("a"), Producer::new(highwater_types::ProducerId(1)), true);
+        for _ in errors {
+            add(&mut unsent, "a", "1");
+            let id = unsent.next_id(&in_flight).unwrap();
+            in_flight.insert(id, unsent.take(id).unwrap());
+        }
+        add(&mut unsent, "a", "2");
+        assert_eq!(unsent.next_id(&in_flight).is_none(), errors.len() == PRODUCER_WINDOW_BATCHES);
+        for code in errors {
+            let (id, mut batch) = in_flight.pop_first().unwrap();
+            if unsent.note_failure(id, &mut batch, *code) || code.is_retriable() {
+                unsent.put_back(id, batch);
+                advance(RETRY_INTERVAL).await;
+                unsent.resume();
+                assert_eq!(
+                    unsent.next_id(&in_flight).is_some(),
+                    in_flight.is_empty(),
+                    "a repeated batch flies alone"
+                );
+            }
+        }
+        let stamps = std::iter::from_fn(|| Some(send(&mut unsent)?.1.sent?.stamp));
+        stamps.map(|stamp| (stamp.epoch.0, stamp.sequence.0)).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_batch_for_an_ordered_queue_gets_a_new_stamp_only_if_it_is_certainly_not_stored() {
+        use ErrorCode::{MessageTooLarge, NotLeader, OutOfOrderSequence, Timeout, UnknownProducerId};
+        let failover = [Timeout, NotLeader, OutOfOrderSequence, UnknownProducerId, Timeout];
+        assert_eq!(stamps_after(&failover).await, [0, 1, 2, 3, 4, 5].map(|sequence| (0, sequence)));
+        assert_eq!(
+            stamps_after(&[MessageTooLarge, OutOfOrderSequence, OutOfOrderSequence]).await,
+            [(1, 0), (1, 1), (1, 2)]
+        );
+        assert_eq!(stamps_after(&[UnknownProducerId, Timeout]).await, [(1, 0), (0, 1), (1, 1)]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -29,6 +29,7 @@ use crate::dead_letters::DeadLetters;
 use crate::expiry::expires_at;
 use crate::gap_check::GapCheck;
 use crate::message::{read_record, read_stored};
+use crate::ordered::read_keys;
 use crate::when_to_dead_letter::death_of_withdrawn;
 use crate::{MessageSizes, OldestMessage, QueueEngine, QueueTopic, Withdrawal};
 
@@ -148,6 +149,10 @@ impl QueueUpkeep {
 
     /// Maintains the queue until it is deleted or another node coordinates it.
     async fn run(mut self, changes: watch::Receiver<Arc<Queue>>) {
+        let _key_reader = self.queue.properties.options.order_by.clone().map(|order_by| {
+            let reading = read_keys(self.engine.clone(), self.topic.clone(), self.group.clone(), order_by);
+            AbortOnDropHandle::new(tokio::spawn(reading))
+        });
         if let Err(error) = self.watch(changes).await {
             tracing::debug!(queue = %self.queue.name, %error, "the upkeep of a queue ends");
         }
@@ -157,7 +162,7 @@ impl QueueUpkeep {
         let mut dead_letters = DeadLetters::new(Arc::clone(&self.broker), self.engine.clone());
         loop {
             // Both futures are boxed, so that the task of an idle queue does not reserve memory for them.
-            let woken = Box::pin(self.broker.groups().wait_for_upkeep(&self.group)).await?;
+            let woken = Box::pin(self.broker.groups().wait_for_upkeep(&self.group, upkeep_member())).await?;
             let (wait, empty_at) = match Box::pin(self.look(&mut dead_letters)).await? {
                 NextLook::AtOnce => continue,
                 NextLook::After(wait) => (wait, None),
@@ -257,7 +262,7 @@ impl QueueUpkeep {
     /// Like [`QueueUpkeep::rank`], but continues until the future is dropped. Retries after an error.
     async fn keep_ranking(&self) {
         loop {
-            let woken = self.broker.groups().wait_for_upkeep(&self.group).await;
+            let woken = self.broker.groups().wait_for_upkeep(&self.group, upkeep_member()).await;
             match (woken, self.rank().await) {
                 (Ok(woken), Ok(())) => woken.woken().await,
                 _ => sleep(RETRY_INTERVAL).await,

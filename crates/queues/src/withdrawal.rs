@@ -57,6 +57,7 @@ impl Withdrawal {
             known_capacity: Arc::default(),
             takes_one: false,
             reads_ahead: false,
+            is_ordered: false,
             // Closed, because the queue's upkeep receives no deliveries.
             taken: mpsc::channel(1).0,
             outcomes: settled,

@@ -248,6 +248,7 @@ impl Script {
                     has_dead_letters: words.has("dead"),
                     has_single_consumer: words.has("single"),
                     has_priorities: words.has("ranked"),
+                    is_ordered: false,
                 });
                 Vec::new()
             }

@@ -23,7 +23,11 @@ impl QueueSession {
             self.prepare_dead_letter_queue(&request.name, &request.dead_letter_queue).await?;
             let (created, is_new) =
                 self.declare_checked(&request.name, properties).await.map_err(broker_error)?;
-            Ok(v1::CreateQueueResponse { is_new, topic: created.topic_name.to_string() })
+            Ok(v1::CreateQueueResponse {
+                is_new,
+                topic: created.topic_name.to_string(),
+                is_ordered: !request.order_by.is_empty(),
+            })
         })
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use highwater_broker::{BrokerError, QueueOnTopic};
-use highwater_consumer_groups::share::ShareDescription;
+use highwater_consumer_groups::share::{CrowdingKey, ShareDescription};
 use highwater_gateway::convert::broker_error::detail;
 use highwater_gateway::convert::bytes_or;
 use highwater_gateway::to;
@@ -18,7 +18,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{broker_error, settings};
 use crate::api_messages::last_removal;
-use crate::{Inspected, QueueSession, QueueTopic, read_records};
+use crate::ordered::key_of;
+use crate::{Inspected, QueueSession, QueueTopic, read_records, stored};
 
 /// Maximum time to wait for the leader and the coordinator of a queue. Their data is then missing.
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -29,6 +30,8 @@ const DEAD_LETTERS_MAX: usize = 20;
 /// Maximum size of the messages that are read at a time to find dead letters, and maximum number of such reads.
 const READ_BYTES: u32 = 256 << 10;
 const READS_MAX: usize = 8;
+/// The key of a record can be as large as the record.
+const SHOWN_KEY_BYTES_MAX: usize = 255;
 
 impl QueueSession {
     /// Returns a page of the queues that the client may see.
@@ -100,6 +103,9 @@ impl QueueSession {
             let Some(inspected) = inspected.filter(|_| request.include_messages) else { return Ok(answer) };
             let described = self.engine.describe(&QueueTopic::from(found.clone()), &inspected).await?;
             answer.dead_letters = self.dead_letters(&found, &described).await?;
+            if let Some(crowding) = described.crowding_key {
+                answer.crowding_key = Some(self.name_key(&found, crowding).await);
+            }
             let ShareDescription { consumers, held, returned, .. } = described;
             let consumers = consumers.into_iter().map(|found| v1::QueueConsumer {
                 consumer_id: found.consumer.as_str().to_owned(),
@@ -179,6 +185,21 @@ impl QueueSession {
                 inspected => return inspected,
             }
         }
+    }
+
+    /// The coordinator knows only a hash, so this reads the key from its oldest message.
+    async fn name_key(&self, found: &QueueOnTopic, crowding: CrowdingKey) -> v1::CrowdingKey {
+        let read = self.engine.read_at_most(&QueueTopic::from(found.clone()), crowding.head, 1).await;
+        let record = read
+            .into_iter()
+            .flatten()
+            .next()
+            .filter(|_| self.check_queue(to::Consume, &found.queue.name).is_ok());
+        let key = record
+            .and_then(|record| key_of(found.queue.properties.options.order_by.as_ref()?, &stored(record)))
+            .unwrap_or_default();
+        let key = String::from_utf8_lossy(&key[..key.len().min(SHOWN_KEY_BYTES_MAX)]).into_owned();
+        v1::CrowdingKey { key, offset: crowding.head.0, messages: crowding.records }
     }
 
     /// Returns the visible queues that receive the dead letters of a queue.

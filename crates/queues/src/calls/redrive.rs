@@ -10,6 +10,7 @@ use highwater_gateway::convert::record_format::structured;
 use highwater_gateway::to;
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
+use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
 
@@ -74,7 +75,8 @@ impl QueueSession {
                     messages.push(next?);
                 }
                 left = left.saturating_sub(messages.len() as u64);
-                let moves = messages.into_iter().map(|message| self.move_back(message));
+                let turn = Mutex::new(());
+                let moves = messages.into_iter().map(|message| self.move_back(message, &turn));
                 for moved in join_all(moves).await {
                     match moved {
                         Ok((mut held, true)) => {
@@ -99,7 +101,9 @@ impl QueueSession {
     }
 
     /// Puts a dead letter back into the queue that it came from. Returns whether this queue exists and accepts it.
-    async fn move_back(&self, message: Message) -> Result<(Held, bool), BrokerError> {
+    /// Messages for ordered queues are stored one after the other, in the order in which they wait for `turn`.
+    async fn move_back(&self, message: Message, turn: &Mutex<()>) -> Result<(Held, bool), BrokerError> {
+        let turn = turn.lock().await;
         let Message { record, held, .. } = message;
         let record = structured(record);
         let Some(removal) = last_removal(&record) else { return Ok((held, false)) };
@@ -111,6 +115,7 @@ impl QueueSession {
         };
         let (record, has_upkeep) = (&restored(record, &removal), has_upkeep(&origin.queue));
         let topic = &QueueTopic::from(origin);
+        let _turn = topic.is_ordered.then_some(turn);
         match retry(STORE_TIMEOUT, move || self.engine.append(topic, vec![record.clone()], STORE_TIMEOUT)).await
         {
             Err(error) if is_fault_of_message(&error) => {

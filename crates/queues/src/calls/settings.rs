@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use highwater_broker::BrokerError;
 use highwater_proto::v1;
-use highwater_routing::{DEFAULT_EXCHANGE, Overflow, QueueOptions};
+use highwater_routing::{DEFAULT_EXCHANGE, OrderBy, Overflow, QueueOptions};
 
 /// Returns the settings of a new queue.
 ///
@@ -19,8 +19,11 @@ pub(super) fn of_new(request: &v1::CreateQueueRequest) -> Result<QueueOptions, B
     if request.expires_ms == Some(0) {
         return Err(BrokerError::invalid_request("expires_ms must be greater than 0"));
     }
+    let order_by =
+        Some(request.order_by.as_str()).filter(|text| !text.is_empty()).map(OrderBy::parse).transpose();
     let mut settings = QueueOptions {
         priority_max,
+        order_by: order_by.map_err(|error| BrokerError::invalid_request(error.to_string()))?,
         expires_ms: request.expires_ms,
         delivery_limit: request.delivery_limit,
         message_ttl_ms: request.message_ttl_ms,
@@ -87,6 +90,7 @@ pub(super) fn describe(settings: &QueueOptions, queue: &mut v1::Queue) {
     queue.max_bytes = settings.bytes_max;
     queue.max_priority = settings.priority_max.map(u32::from);
     queue.expires_ms = settings.expires_ms;
+    queue.order_by = settings.order_by.as_ref().map(OrderBy::to_string).unwrap_or_default();
     queue.overflow = describe_overflow(settings.overflow).into();
 }
 

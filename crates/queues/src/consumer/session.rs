@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::{BATCH_BYTES_MAX, BATCH_MESSAGES_MAX, Batch, ConsumerOptions, Message};
 use crate::coordinator_calls::CoordinatorCalls;
+use crate::ordered::Tenure;
 use crate::places::Places;
 use crate::queue_log::QueueLog;
 use crate::settler::{Held, HeldMessages, Outcomes, Reporting, Settler, Taken};
@@ -34,6 +35,8 @@ const TAKE_WAIT: Duration = Duration::from_secs(3);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before a failed request is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// The first retries of a join are quick, because reading the keys of new messages takes only milliseconds.
+const JOIN_RETRY_INTERVAL_MIN: Duration = Duration::from_millis(2);
 /// Time after which a consumer fails if its group has no coordinator.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time after which a cancelled consumer tells the coordinator that it wants no more messages, unless its client waits for
@@ -63,6 +66,12 @@ pub(super) struct Session {
     received: Arc<AtomicU64>,
     /// The capacity last sent to the coordinator.
     known_capacity: Arc<AtomicU32>,
+    /// Only in an ordered queue.
+    tenure: Option<Tenure>,
+    /// When the latest request was sent.
+    asked_at: Instant,
+    /// When the tenure was last renewed. The responses to reported outcomes do not renew it.
+    renewed_at: Instant,
     has_joined: bool,
     has_sent_large: bool,
     /// Time of the next heartbeat if the consumer requests no messages before.
@@ -98,6 +107,9 @@ impl Session {
             consumer: id,
             partition: log.ends().partition,
             calls: calls.clone(),
+            tenure: log.queue().is_ordered.then(|| Tenure::new(&calls.broker)),
+            asked_at: Instant::now(),
+            renewed_at: Instant::now(),
             log,
             options,
             capacity,
@@ -127,6 +139,7 @@ impl Session {
             known_capacity: Arc::clone(&session.known_capacity),
             takes_one: session.options.takes_one,
             reads_ahead: session.options.reads_ahead,
+            is_ordered: session.tenure.is_some(),
             taken,
             outcomes: settled,
         };
@@ -145,6 +158,7 @@ impl Session {
                 return self.end(is_idle).await;
             }
             let outcome = match (self.waiting.is_empty(), self.places_left()) {
+                (false, 1..) if self.is_renewal_due() => self.take(None).await,
                 (false, 1..) => self.deliver().await,
                 (true, 1..) if self.places.is_in_line() => self.use_turn().await,
                 // A place may have been freed before the consumer stood in line, so look again.
@@ -278,7 +292,13 @@ impl Session {
             && let Some((delivery, held)) = self.hold_next(Arc::clone(outcomes))
         {
             bytes += record.value.as_ref().map_or(0, Bytes::len);
-            batch.push(Message { record, delivery, log: Some(Arc::clone(&self.log)), held });
+            batch.push(Message {
+                record,
+                delivery,
+                log: Some(Arc::clone(&self.log)),
+                held,
+                tenure: self.tenure.clone(),
+            });
             let has_room = batch.len() < messages_max && bytes < BATCH_BYTES_MAX;
             next = self.waiting.front().filter(|_| has_room).and_then(|(next, _)| self.log.find(next));
         }
@@ -319,6 +339,9 @@ impl Session {
         let taken = tokio::select! {
             taken = response(&mut request) => {
                 request = None;
+                if taken.is_ok() {
+                    self.renew();
+                }
                 Some(taken)
             }
             Some(taken) = self.taken.recv() => Some(taken),
@@ -356,7 +379,10 @@ impl Session {
             () = self.batches.closed() => return Ok(()),
         };
         match taken {
-            Ok(deliveries) => self.add(deliveries),
+            Ok(deliveries) => {
+                self.renew();
+                self.add(deliveries);
+            }
             Err(error) => {
                 drop(reporting);
                 return self.take(Some(error)).await;
@@ -377,6 +403,7 @@ impl Session {
     fn next_request(&mut self) -> ShareTake {
         self.request = None;
         self.capacity.mark_unchanged();
+        self.asked_at = Instant::now();
         let capacity = self.capacity();
         self.known_capacity.store(capacity, Relaxed);
         ShareTake {
@@ -386,6 +413,24 @@ impl Session {
             is_paused: capacity == 0 && self.places.is_in_line(),
             received: self.received.load(Relaxed),
         }
+    }
+
+    fn is_renewal_due(&self) -> bool {
+        self.tenure.as_ref().is_some_and(|tenure| self.renewed_at.elapsed() > tenure.renewal_interval())
+    }
+
+    /// Notes that the latest request has succeeded. After a break, only its response tells what the consumer still has.
+    fn renew(&mut self) {
+        let Some(tenure) = &mut self.tenure else { return };
+        self.renewed_at = Instant::now();
+        if !tenure.renew(self.asked_at) {
+            self.forget_deliveries();
+        }
+    }
+
+    fn forget_deliveries(&mut self) {
+        while self.taken.try_recv().is_ok() {}
+        self.waiting.clear();
     }
 
     /// Adds the deliveries in a response. A response repeats those that were not passed to the client when it was requested.
@@ -427,7 +472,9 @@ impl Session {
                     sleep(RETRY_INTERVAL).await;
                 }
                 taken => {
-                    self.add(taken?);
+                    let deliveries = taken?;
+                    self.renew();
+                    self.add(deliveries);
                     return Ok(());
                 }
             }
@@ -437,7 +484,9 @@ impl Session {
     /// Joins the group. Reports the start and end of the log, and the messages that the consumer already holds.
     pub(super) async fn join(&mut self, reported: PartitionLog) -> Result<(), BrokerError> {
         let deadline = Instant::now() + COORDINATOR_TIMEOUT;
+        let mut pause = JOIN_RETRY_INTERVAL_MIN;
         loop {
+            self.asked_at = Instant::now();
             let capacity = self.capacity();
             self.known_capacity.store(capacity, Relaxed);
             let request = ShareJoin {
@@ -454,16 +503,20 @@ impl Session {
             };
             match self.calls.join(request).await {
                 Err(error) if error.code.is_retriable() && Instant::now() < deadline => {
-                    sleep(RETRY_INTERVAL).await;
+                    sleep(pause).await;
+                    pause = RETRY_INTERVAL.min(pause * 2);
                 }
                 joined => {
                     // Everything that the consumer does not hold will be delivered again, so earlier deliveries no longer
                     // count. No report is in flight whose response could contain further ones.
                     let joined = joined?;
                     self.request = None;
-                    while self.taken.try_recv().is_ok() {}
-                    self.waiting.clear();
-                    self.received.store(0, Relaxed);
+                    self.forget_deliveries();
+                    match self.tenure {
+                        // The numbers go on, and the response repeats the deliveries that the client has.
+                        Some(_) => self.renew(),
+                        None => self.received.store(0, Relaxed),
+                    }
                     self.add(joined);
                     self.has_joined = true;
                     // If the log has grown since `reported` was read, report the new end. The coordinator may have

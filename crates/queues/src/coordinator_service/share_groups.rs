@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::{
-    DeliveredRecords, Gaps, HeldRecord, Outcome, PartitionLog, RecordCopy, ReturnedRecord, ShareConsumer,
-    ShareCopies, ShareDelivery, ShareDescription, ShareJoin, ShareSettle, ShareTake, Unfinished,
+    CrowdingKey, DeliveredRecords, Gaps, HeldRecord, Outcome, PartitionLog, RecordCopy, ReturnedRecord,
+    ShareConsumer, ShareCopies, ShareDelivery, ShareDescription, ShareJoin, ShareSettle, ShareTake, Unfinished,
 };
 use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_proto::internal::v1;
@@ -57,7 +57,7 @@ fn read_range(range: v1::RecordRange) -> Result<Range<Offset>, BrokerError> {
     Ok(Offset(range.first)..Offset(end))
 }
 
-pub(crate) fn write_join(request: ShareJoin) -> v1::JoinRequest {
+pub(crate) fn write_join(request: ShareJoin, ordered: bool) -> v1::JoinRequest {
     v1::JoinRequest {
         group: request.group.as_str().to_owned(),
         consumer: request.consumer.as_str().to_owned(),
@@ -67,6 +67,7 @@ pub(crate) fn write_join(request: ShareJoin) -> v1::JoinRequest {
         takes_one: request.takes_one,
         keeps_queue: request.keeps_queue,
         worker: request.is_worker,
+        ordered,
         log: request.logs.first().copied().map(write_log),
         held: request.held.iter().map(write_delivered).collect(),
     }
@@ -117,6 +118,7 @@ pub(crate) fn write_settle(partition: PartitionId, settle: &ShareSettle) -> v1::
         consumer: settle.consumer.as_str().to_owned(),
         topic_id: partition.topic.0.as_bytes().to_vec().into(),
         partition: partition.index.0,
+        deliveries: settle.deliveries.clone(),
         ..v1::SettleRequest::default()
     };
     for (records, outcome) in &settle.outcomes {
@@ -144,6 +146,7 @@ pub(crate) fn read_settle(request: v1::SettleRequest) -> Result<ShareSettle, Bro
     Ok(ShareSettle {
         group: GroupName::new(&request.group)?,
         consumer: MemberId::new(&request.consumer)?,
+        deliveries: request.deliveries,
         outcomes: finished.chain(unseen).chain(returned).collect::<Result<_, BrokerError>>()?,
     })
 }
@@ -189,7 +192,7 @@ pub(crate) fn read_deliveries(
 }
 
 pub(crate) fn write_description(described: ShareDescription) -> v1::DescribeResponse {
-    let ShareDescription { consumers, held, returned, newest } = described;
+    let ShareDescription { consumers, held, returned, newest, crowding_key } = described;
     let consumer = |found: ShareConsumer| v1::ShareConsumer {
         consumer: found.consumer.as_str().to_owned(),
         capacity: found.capacity,
@@ -210,12 +213,17 @@ pub(crate) fn write_description(described: ShareDescription) -> v1::DescribeResp
         consumers: consumers.into_iter().map(consumer).collect(),
         held: held.collect(),
         returned: returned.collect(),
+        crowding_key: crowding_key.map(|key| v1::RecordRange {
+            first: key.head.0,
+            count: key.records,
+            epoch: None,
+        }),
         newest: newest.iter().map(write_range).collect(),
     }
 }
 
 pub(crate) fn read_description(described: v1::DescribeResponse) -> Result<ShareDescription, BrokerError> {
-    let v1::DescribeResponse { consumers, held, returned, newest } = described;
+    let v1::DescribeResponse { consumers, held, returned, newest, crowding_key } = described;
     let consumers = consumers.into_iter().map(|found| {
         let consumer = MemberId::new(&found.consumer)?;
         Ok(ShareConsumer { consumer, capacity: found.capacity, held: found.held })
@@ -237,6 +245,7 @@ pub(crate) fn read_description(described: v1::DescribeResponse) -> Result<ShareD
         consumers: consumers.collect::<Result<_, BrokerError>>()?,
         held: held.collect::<Result<_, BrokerError>>()?,
         returned: returned.collect(),
+        crowding_key: crowding_key.map(|key| CrowdingKey { head: Offset(key.first), records: key.count }),
         newest: newest.into_iter().map(read_range).collect::<Result<_, _>>()?,
     })
 }

@@ -28,6 +28,7 @@ use super::offset_runs::runs;
 use super::{AcknowledgeError, ShareContext};
 use crate::death_header::Death;
 use crate::offset_gaps::gaps;
+use crate::ordered::{Tenure, is_ordered_for};
 use crate::when_to_dead_letter::death_by_group_limit;
 use crate::{RulesByOffset, read_straggler, stored};
 
@@ -82,6 +83,8 @@ impl Acquired {
 /// A record that was delivered and not sent to the client yet.
 #[derive(Debug, Clone, Copy, Default)]
 struct WaitingRecord {
+    /// [`ShareDelivery::number`] of the record.
+    number: u64,
     /// Number of times that the record was returned.
     returns: u32,
     /// [`ShareDelivery::epoch`] of the record.
@@ -91,6 +94,7 @@ struct WaitingRecord {
 /// A record that the client has received and not acknowledged yet.
 #[derive(Debug, Clone, Copy)]
 struct HeldRecord {
+    number: u64,
     returns: u32,
     epoch: Option<LeaderEpoch>,
     locked_until: Instant,
@@ -118,6 +122,10 @@ pub(super) struct SharedPartition {
     waiting: BTreeMap<Offset, WaitingRecord>,
     held: BTreeMap<Offset, HeldRecord>,
     called_at: Instant,
+    /// Only in an ordered queue.
+    tenure: Option<Tenure>,
+    /// Whether other consumers may have got waiting records, because the answer to their return or the session was lost.
+    is_in_doubt: bool,
     /// The partition's share of the node's budget for sessions.
     _place: OwnedSemaphorePermit,
 }
@@ -142,6 +150,8 @@ impl SharedPartition {
             waiting: BTreeMap::new(),
             held: BTreeMap::new(),
             called_at: Instant::now(),
+            tenure: None,
+            is_in_doubt: false,
             _place: place,
         }
     }
@@ -193,11 +203,17 @@ impl SharedPartition {
         wanted.truncate(read);
         wanted.retain(|offset| self.waiting.contains_key(offset));
         self.remove_undeliverable(context, &batches, &mut wanted).await;
+        if !wanted.is_empty() && self.tenure.as_ref().is_some_and(|tenure| self.is_in_doubt || tenure.is_over())
+        {
+            // Ignore the error: the next request tries again.
+            let _ = self.pause(context).await;
+            return Ok(Acquired::default());
+        }
         let locked_until = Instant::now() + context.lock_duration();
         let mut acquired = Vec::with_capacity(read);
         for offset in wanted {
-            let WaitingRecord { returns, epoch } = self.waiting.remove(&offset).unwrap_or_default();
-            self.held.insert(offset, HeldRecord { returns, epoch, locked_until });
+            let WaitingRecord { number, returns, epoch } = self.waiting.remove(&offset).unwrap_or_default();
+            self.held.insert(offset, HeldRecord { number, returns, epoch, locked_until });
             acquired.push((offset, returns));
         }
         Ok(Acquired { batches, records: runs(acquired) })
@@ -322,7 +338,12 @@ impl SharedPartition {
             held: owned.collect(),
         };
         let joined = context.calls.join(request).await?;
-        (self.received, self.has_joined) = (0, true);
+        let is_ordered = is_ordered_for(&context.broker, partition.topic, &context.group);
+        // In an ordered queue, the numbers go on, and the response repeats the deliveries that the consumer has.
+        if !is_ordered || self.tenure.is_none() {
+            (self.received, self.tenure) = (0, is_ordered.then(|| Tenure::new(&context.broker)));
+        }
+        self.has_joined = true;
         // The coordinator may be a new one, which does not know the log's end yet.
         context.engine.0.reported.forget(&context.group, self.log.partition);
         self.add(joined);
@@ -330,9 +351,19 @@ impl SharedPartition {
     }
 
     fn add(&mut self, deliveries: Vec<ShareDelivery>) {
+        if self.tenure.as_mut().is_some_and(|tenure| !tenure.renew(self.called_at)) {
+            self.is_in_doubt = !self.waiting.is_empty();
+        }
         for ShareDelivery { number, offset, returns, epoch, .. } in deliveries {
+            if self.tenure.is_some() {
+                if number <= self.received {
+                    continue;
+                }
+                // The earlier delivery has ended, so its acknowledgement must not end this one.
+                self.held.remove(&offset);
+            }
             self.received = self.received.max(number);
-            self.waiting.insert(offset, WaitingRecord { returns, epoch });
+            self.waiting.insert(offset, WaitingRecord { number, returns, epoch });
         }
     }
 
@@ -494,12 +525,18 @@ impl SharedPartition {
         if outcomes.is_empty() {
             return Ok(());
         }
+        let mut deliveries = Vec::new();
+        for (offsets, _) in outcomes.iter().filter(|_| self.tenure.is_some()) {
+            deliveries.extend(self.held.range(offsets.clone()).map(|(_, record)| record.number));
+            deliveries.extend(self.waiting.range(offsets.clone()).map(|(_, record)| record.number));
+        }
+        deliveries.sort_unstable();
         let partition = self.log.partition;
         let outcomes = outcomes
             .into_iter()
             .map(|(offsets, (epoch, outcome))| (DeliveredRecords { partition, offsets, epoch }, outcome));
         let (group, consumer) = (context.group.clone(), self.consumer.clone());
-        let settle = ShareSettle { group, consumer, outcomes: outcomes.collect() };
+        let settle = ShareSettle { group, consumer, outcomes: outcomes.collect(), deliveries };
         context.calls.settle(partition, settle).await
     }
 
@@ -509,9 +546,11 @@ impl SharedPartition {
         if self.offered > 0 {
             self.take(context, 0, Duration::ZERO).await?;
         }
+        self.is_in_doubt = true;
         let unseen = self.waiting.iter().map(|(offset, record)| (*offset, (record.epoch, Outcome::Unseen)));
         self.settle(context, runs(unseen)).await?;
         self.waiting.clear();
+        self.is_in_doubt = false;
         Ok(())
     }
 

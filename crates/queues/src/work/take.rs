@@ -280,7 +280,7 @@ impl Take {
             return Ok(());
         }
         let (group, consumer) = (self.queue.group.clone(), self.worker.clone());
-        let mut request = ShareSettle { group, consumer, outcomes: Vec::new() };
+        let mut request = ShareSettle { group, consumer, outcomes: Vec::new(), deliveries: Vec::new() };
         for (ShareDelivery { partition, offset, epoch, .. }, outcome) in outcomes.drain(..) {
             request
                 .outcomes
