@@ -2,6 +2,7 @@
 //! injected, and read everything back at the end.
 
 mod administrator;
+mod amqp_connection;
 mod backups;
 pub(crate) mod classic_member;
 mod committed_offsets;

@@ -21,7 +21,7 @@ use tokio::sync::Notify;
 
 use crate::certificates::NodeCertificate;
 use crate::clock::MachineClock;
-use crate::network::{self, GRPC_PORT, Identity, KAFKA_PORT, PEER_PORT, SimNetwork, SimStream};
+use crate::network::{self, AMQP_PORT, GRPC_PORT, Identity, KAFKA_PORT, PEER_PORT, SimNetwork, SimStream};
 use crate::seeded_random::SeededRandom;
 use crate::trace::Trace;
 
@@ -282,7 +282,7 @@ impl Machine {
             ),
             peer: listen(PEER_PORT, Application::Peer).await?,
             kafka: Some(listen(KAFKA_PORT, Application::Kafka).await?),
-            amqp: None,
+            amqp: Some(listen(AMQP_PORT, Application::Kafka).await?),
             dialer: Arc::new(self.network.clone()),
             dial: self.network.dial(),
             tls: tls.clone(),

@@ -26,6 +26,8 @@ use crate::seeded_random::SeededRandom;
 pub(crate) const GRPC_PORT: u16 = 7400;
 /// Kafka port on every machine.
 pub(crate) const KAFKA_PORT: u16 = 9092;
+/// Port for RabbitMQ's clients. Their TLS is like that of Kafka's.
+pub(crate) const AMQP_PORT: u16 = 5672;
 /// Peer port on every machine.
 pub(crate) const PEER_PORT: u16 = 7401;
 

@@ -9,6 +9,7 @@ mod checks;
 mod kafka_client;
 mod model;
 mod stale_worker;
+mod stream_consumers;
 pub(crate) mod stubs;
 
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use tokio::time::{Instant, sleep, timeout};
 use self::actions::Action;
 use self::kafka_client::{KafkaClient, Producer};
 use self::model::{Kind, Log, Model, Outcome, TRANSACTIONAL_WRITERS, Writer};
+use self::stream_consumers::StreamConsumers;
 use super::{CALL_TIMEOUT, FINISH_TIMEOUT, Phase, REPLICAS, Shared};
 use crate::seeded_random::SeededRandom;
 
@@ -56,6 +58,7 @@ struct Calls<'a> {
     shared: &'a Shared,
     client: Client,
     kafka: KafkaClient,
+    streams: StreamConsumers,
     last_problem: Mutex<Problem>,
 }
 
@@ -154,7 +157,7 @@ impl<'a> Calls<'a> {
         let network = shared.network(Arc::new(shared.chance(&format!("{name} over Kafka"))));
         let kafka = KafkaClient::new(network, shared.load.nodes);
         let last_problem = Mutex::new(Problem::unavailable(format!("the {name} did not end")));
-        Self { shared, client: shared.client(name), kafka, last_problem }
+        Self { shared, client: shared.client(name), kafka, streams: StreamConsumers::new(shared), last_problem }
     }
 
     /// Runs a load, and reports its last problem if it does not end soon after the faults.

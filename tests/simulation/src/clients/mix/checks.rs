@@ -25,6 +25,11 @@ impl Calls<'_> {
             self.compare(log, "Kafka", &self.kafka.read_committed(log, start).await?).await
         };
         self.until_ok(over_kafka).await;
+        // The topic of a queue is not open to streams. A stream's consumer is slow, so it may miss a tombstone.
+        if !matches!(log.kind, Kind::Queue { .. }) {
+            self.until_ok(|| async { self.compare_offsets(log, "AMQP", &self.streams.read(log).await?).await })
+                .await;
+        }
         // The cluster does not tell an offset that a transaction may still change.
         if !model.open.contains(&Writer::Processor) {
             self.until_ok(|| self.check_group_offset(log)).await;
@@ -55,6 +60,13 @@ impl Calls<'_> {
     }
 
     async fn compare(&self, log: &Log, protocol: &str, read: &[Offset]) -> Result<(), Problem> {
+        let compared = self.compare_offsets(log, protocol, read).await;
+        let Some(offset) = log.resurrected(read) else { return compared };
+        let what = format!("a reader of {log} over {protocol} got offset {offset} without its tombstone");
+        Err(Problem(Violation::KeyReturned, what))
+    }
+
+    async fn compare_offsets(&self, log: &Log, protocol: &str, read: &[Offset]) -> Result<(), Problem> {
         let (reader, readable) = (format!("a reader of {log} over {protocol}"), log.readable());
         // Waiting cannot mend these two.
         if let Some(offset) = read.iter().find(|offset| !readable.contains(offset)) {
@@ -62,12 +74,6 @@ impl Calls<'_> {
         }
         if !read.is_sorted_by(|before, after| before < after) {
             self.shared.add(Violation::ReaderWentBack, format!("{reader} got {read:?}"));
-        }
-        if let Some(offset) = log.resurrected(read) {
-            return Err(Problem(
-                Violation::KeyReturned,
-                format!("{reader} got offset {offset} without its tombstone"),
-            ));
         }
         let start =
             if log.kind == Kind::Window { self.offset(log, OffsetPlace::Earliest).await? } else { log.start };
