@@ -12,6 +12,7 @@ from harness import page, wait_for
 
 from backup.bucket_clusters import KEYS, Directory
 from backup.clients import TIERED, channel, consumer, producer, read, read_with_kafka, values, wait_until_cold, write
+from rabbitmq.subscription import Subscription
 
 
 def test_every_protocol_reads_cold_records_and_a_new_replica_copies_none(bucket, start):
@@ -30,6 +31,10 @@ def test_every_protocol_reads_cold_records_and_a_new_replica_copies_none(bucket,
     admin, partition = AdminClient({"bootstrap.servers": nodes.addresses("kafka")}), TopicPartition("t", 0)
     for wanted, offset in [(OffsetSpec.for_timestamp(began + 777), 777), (OffsetSpec.max_timestamp(), 1999), (OffsetSpec.earliest(), 0)]:
         assert admin.list_offsets({partition: wanted})[partition].result().offset == offset
+    amqp = channel(nodes)
+    amqp.queue_declare("replay", durable=True, arguments={"x-queue-type": "stream", "x-topic": "t", "x-partition": 0})
+    assert Subscription(amqp, "replay", {"x-stream-offset": "1h"}).until(sent[-1].encode()).offsets == list(range(2000))
+    amqp.queue_delete("replay")
     nodes.run("queue create t")
     assert channel(nodes).basic_get("t")[2].decode() == sent[0]
 
