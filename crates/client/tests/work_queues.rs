@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use highwater_client::v1::QueuePolicy;
+use highwater_client::v1::{QueuePolicy, SetDefinitionRequest};
 use highwater_client::{
     Client, ClientError, ErrorCode, Header, MessageHandler, NewMessage, NewQueue, QueueMessage,
     QueueWorkerConfig,
@@ -213,6 +213,26 @@ async fn messages_with_a_higher_priority_come_first_and_expired_ones_never() {
         let held = in_time(consumer.next()).await.expect("a message");
         assert_eq!(held.message.text(), expected);
         in_time(held.finish()).await.expect("stored");
+    }
+}
+
+#[tokio::test]
+async fn calls_and_events_stay_in_the_virtual_host_of_their_client() {
+    let (_node, client) = node().await;
+    let missing = in_time(client.in_virtual_host("Zürich")).await.expect_err("no such host");
+    assert_eq!(missing.code(), Some(ErrorCode::UnknownQueue));
+    let host =
+        SetDefinitionRequest { kind: "vhosts".to_owned(), definition: r#"{"name": "Zürich"}"#.to_owned() };
+    in_time(client.admin().set_definition(&host)).await.expect("created");
+    let hosted = in_time(client.in_virtual_host("Zürich")).await.expect("the host exists");
+    assert!(in_time(hosted.admin().create_queue(NewQueue::new("emails"))).await.expect("created"));
+
+    let _worker = hosted.queue("emails").answer(async |_: QueueMessage| Ok::<_, String>("sent"));
+    assert_eq!(in_time(hosted.queue("emails").call("ada")).await.expect("a result").text(), "sent");
+    let ignore = async |_: QueueMessage| Ok::<_, String>(());
+    let _handler = in_time(hosted.event_bus("shop").on("#", ignore)).await.expect("subscribed");
+    for (sender, handlers) in [(client, 0), (hosted, 1)] {
+        assert_eq!(in_time(sender.event_bus("shop").emit("paid", "")).await, Ok(handlers));
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod actions;
 mod checks;
+mod hosts;
 mod kafka_client;
 mod model;
 mod stale_worker;
@@ -125,7 +126,10 @@ async fn create(calls: &Calls<'_>, chance: &SeededRandom, log: &Log, partitions:
 
 pub(super) async fn run(shared: Arc<Shared>) {
     let calls = Calls::new(&shared, "mix");
-    calls.finish_in_time(play(&calls)).await;
+    let load = async {
+        futures_util::future::join(play(&calls), Box::pin(hosts::play(&calls))).await;
+    };
+    calls.finish_in_time(load).await;
 }
 
 async fn play(calls: &Calls<'_>) {
