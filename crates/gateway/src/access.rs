@@ -43,7 +43,7 @@ pub use self::principal::{CertificateLogin, PasswordLogin, Principal};
 pub use self::rights::{HostPermissions, Rights};
 
 /// Log target for failed logins, denied operations and administrative requests.
-const AUDIT: &str = "highwater::audit";
+pub const AUDIT: &str = "highwater::audit";
 /// Maximum number of concurrent password checks. Each check deliberately uses several milliseconds of CPU time
 /// to slow down guessing. The limit leaves CPU time for other work.
 const PASSWORD_CHECKS_MAX: usize = 2;

@@ -1,103 +1,191 @@
-//! The rights to queues and exchanges. Access rules name the topic of a queue, and treat an exchange like a topic.
+//! The rights to queues and exchanges. A client needs an access rule, or a permission of its account.
+//!
+//! Access rules name the topic of a queue, and treat an exchange like a queue of the same name.
+//!
+//! Invariants:
+//! - A permission covers only the exchanges of its host, and the queues there that own their topic.
+//! - A deny rule wins over every permission and tag.
 
-use std::time::Duration;
+mod messages;
+mod topology;
 
-use highwater_amqp_wire::Properties;
-use highwater_broker::{Broker, BrokerError, QueueError, QueueOnTopic, REPLY_ADDRESS_PREFIX, Routes};
-use highwater_gateway::access::Rights;
+use std::borrow::Cow;
+
+use highwater_access::{HostRight, Role};
+use highwater_broker::{BrokerError, QueueOnTopic};
 use highwater_gateway::{Action, to};
-use highwater_routing::{DEFAULT_EXCHANGE, message_delay, topic_names_of_queue};
+use highwater_routing::{topic_names_in_host, topic_names_of_queue};
 use highwater_types::TopicId;
+use highwater_types::limits::NAME_KEPT_BYTES_MAX;
 
-use crate::message::header;
+pub(crate) use self::messages::remove_forbidden;
+use crate::QueueSession;
 
-/// Checks that a client may perform an action on a queue. The error names only the queue: it is the same whether or not
-/// the queue exists, while the name of its topic can differ.
-pub(crate) fn check_queue(
-    rights: &Rights,
-    broker: &Broker,
-    action: impl Action,
-    queue: &str,
-) -> Result<(), BrokerError> {
-    rights.require_hidden(action, &topic_of_queue(broker, queue), &format_args!("the topic of queue {queue}"))
+/// What permissions call the exchange without a name.
+const DEFAULT_EXCHANGE_NAME: &str = "amq.default";
+const NO_TOPIC: TopicId = TopicId(uuid::Uuid::nil());
+
+/// A queue or an exchange, under the names that permissions and access rules have for it.
+struct Target<'a> {
+    /// `None` if no permission covers it.
+    named: Option<Named<'a>>,
+    topic: Cow<'a, str>,
 }
 
-/// Checks that a client may perform an action on a queue that was found by its name. [`check_queue`] is not enough: in the
-/// meantime, the queue may have been deleted, and the name may belong to another queue on another topic.
-pub(crate) fn check_found_queue(
-    rights: &Rights,
-    action: impl Action,
-    found: &QueueOnTopic,
-) -> Result<(), BrokerError> {
-    let topic = found.topic_name.as_str();
-    // `check_queue` has already added an entry to the audit log.
-    if rights.may(action, topic) {
-        return Ok(());
+#[derive(Clone, Copy)]
+struct Named<'a> {
+    kind: &'static str,
+    name: &'a str,
+}
+
+impl<'a> Named<'a> {
+    fn queue(name: &'a str) -> Self {
+        Self { kind: "queue", name }
     }
-    rights.require_hidden(action, topic, &format_args!("the topic of queue {}", found.queue.name))
-}
 
-/// Returns the name of a queue's topic. If this node does not know the queue, returns the name that the topic normally
-/// gets.
-pub(crate) fn topic_of_queue(broker: &Broker, queue: &str) -> String {
-    let known = broker.queues().route(DEFAULT_EXCHANGE, [queue], &|_| None).unwrap_or_default();
-    let known = known.queues.into_iter().map(|queue| queue.topic_name);
-    let usual = topic_names_of_queue(queue, TopicId(uuid::Uuid::nil()));
-    known.chain(usual).next().map(|name| name.to_string()).unwrap_or_default()
-}
-
-/// Checks that a client may send a message along its routes. Returns the time for which the exchanges in
-/// `routes.delayed` delay it.
-///
-/// The queues behind such an exchange are known only when the delay is over. The client therefore needs the right to
-/// write to the exchange, and to all queues that it would choose now.
-///
-/// # Errors
-/// Returns an error if a right is missing, or if the delay is invalid.
-pub(crate) fn check_routes<'a>(
-    rights: &Rights,
-    broker: &Broker,
-    exchange: &str,
-    routing_keys: impl Iterator<Item = &'a String> + Clone,
-    properties: &Properties,
-    routes: &Routes,
-) -> Result<Duration, QueueError> {
-    check_queues(rights, broker, exchange, routing_keys.clone(), &routes.queues)?;
-    if routes.delayed.is_empty() {
-        return Ok(Duration::ZERO);
+    fn exchange(name: &'a str) -> Self {
+        Self { kind: "exchange", name: if name.is_empty() { DEFAULT_EXCHANGE_NAME } else { name } }
     }
-    let header = |name: &str| header(properties, name);
-    for delaying in &routes.delayed {
-        rights.require(to::Produce, delaying)?;
-        let reached = broker.queues().route_after_delay(delaying, routing_keys.clone(), &header);
-        check_queues(rights, broker, delaying, routing_keys.clone(), &reached)?;
+
+    /// In RabbitMQ, sending to a queue by its name needs a right to the default exchange.
+    fn for_action<A: Action>(queue: &'a str) -> Self {
+        if A::PERMISSION == Some(HostRight::Write) { Self::exchange("") } else { Self::queue(queue) }
     }
-    Ok(message_delay(&header)?.unwrap_or_default())
 }
 
-/// Checks that the client may write to the queues that its message reaches. The error is the same whether or not a
-/// queue exists.
-fn check_queues<'a>(
-    rights: &Rights,
-    broker: &Broker,
-    exchange: &str,
-    routing_keys: impl Iterator<Item = &'a String> + Clone,
-    queues: &[QueueOnTopic],
-) -> Result<(), BrokerError> {
-    if exchange.is_empty() {
-        let may_write = |queue: &QueueOnTopic| rights.may(to::Produce, queue.topic_name.as_str());
-        if queues.len() >= routing_keys.clone().count() && queues.iter().all(may_write) {
+impl QueueSession {
+    /// Returns a session in which the tag `administrator` counts as all permissions, as in RabbitMQ's import.
+    #[must_use]
+    pub fn for_import(&self) -> Self {
+        Self { session: self.session.for_import(), ..self.clone() }
+    }
+
+    /// Checks that the client may perform an action on a queue, whether or not it exists. The error names only the queue,
+    /// because the name of its topic can differ.
+    pub fn check_queue<A: Action>(&self, action: A, name: &str) -> Result<(), BrokerError> {
+        let found = self.queues().known_queue(name);
+        self.require(action, &self.queue_target::<A>(name, found.as_ref()), Some(name))
+    }
+
+    /// Checks that the client may perform an action on a queue that was found by its name. [`Self::check_queue`] is not
+    /// enough: in the meantime, the name may have passed to a queue on another topic.
+    pub fn check_found_queue<A: Action>(&self, action: A, found: &QueueOnTopic) -> Result<(), BrokerError> {
+        // `check_queue` has already added an entry to the audit log.
+        if self.may_queue(action, found) {
             return Ok(());
         }
-        // The client has named the queues itself. One is missing or forbidden, so check all names in the client's order.
-        for key in routing_keys.filter(|key| !key.starts_with(REPLY_ADDRESS_PREFIX)) {
-            check_queue(rights, broker, to::Produce, key)?;
+        self.require(action, &self.queue_target::<A>(&found.queue.name, Some(found)), Some(&found.queue.name))
+    }
+
+    /// Checks that the client may perform an action on an exchange, whether or not it exists.
+    pub fn check_exchange(&self, action: impl Action, name: &str) -> Result<(), BrokerError> {
+        self.require(action, &self.exchange_target(name), None)
+    }
+
+    /// Returns whether the client may perform an action on a queue of the session's host. Logs nothing.
+    pub fn may_queue<A: Action>(&self, action: A, found: &QueueOnTopic) -> bool {
+        self.may(action, &self.queue_target::<A>(&found.queue.name, Some(found)))
+    }
+
+    /// Returns whether the client sees this queue in a list. Logs nothing.
+    pub fn lists_queue(&self, name: &str) -> bool {
+        let found = self.queues().known_queue(name);
+        self.may(to::DescribeTopic, &self.queue_target::<to::DescribeTopic>(name, found.as_ref()))
+    }
+
+    /// Returns whether the client sees this exchange in a list. Logs nothing.
+    pub fn lists_exchange(&self, name: &str) -> bool {
+        self.may(to::DescribeTopic, &self.exchange_target(name))
+    }
+
+    /// Returns whether a new queue of the client may adopt the topic of the same name.
+    pub(crate) fn may_adopt(&self, queue: &str) -> bool {
+        self.rights().may(to::CreateTopic, &self.usual_topic(queue))
+    }
+
+    fn may<A: Action>(&self, action: A, target: &Target<'_>) -> bool {
+        self.rights().may(action, &target.topic) || self.is_permitted::<A>(target)
+    }
+
+    /// Returns whether the client's account allows an action.
+    fn is_permitted<A: Action>(&self, target: &Target<'_>) -> bool {
+        let (rights, Some(Named { name, .. })) = (self.rights(), target.named) else { return false };
+        match rights.permissions_in(self.host()) {
+            Some(permissions) => {
+                A::PERMISSION.is_none_or(|right| permissions.allows(right, name))
+                    && !permissions.is_denied(A::OPERATION, &target.topic)
+            }
+            None => {
+                A::PERMISSION.is_none()
+                    && rights.account().is_some_and(|account| account.has_role(Role::Monitoring))
+                    && !rights.is_denied(A::OPERATION, &target.topic)
+            }
         }
     }
-    // Also check this for named queues, because a name may have lost its queue since the message was routed.
-    for queue in queues {
-        let (topic, shown) = (queue.topic_name.as_str(), "the topics of all queues that the message reaches");
-        rights.require_hidden(to::Produce, topic, &shown)?;
+
+    /// Checks an action, and writes a denial or a change to the audit log. `queue` is `None` for an exchange.
+    fn require<A: Action>(
+        &self,
+        action: A,
+        target: &Target<'_>,
+        queue: Option<&str>,
+    ) -> Result<(), BrokerError> {
+        let (rights, topic) = (self.rights(), &*target.topic);
+        if let Some(named @ Named { kind, name }) = target.named.filter(|_| !rights.may(action, topic)) {
+            if self.is_permitted::<A>(target) {
+                if A::OPERATION.is_administrative() {
+                    let verb =
+                        if A::PERMISSION == Some(HostRight::Read) { "purge" } else { A::OPERATION.name() };
+                    rights.log_change(&format_args!(
+                        "{verb} {kind} {name:?} in vhost {:?}",
+                        self.host().as_str()
+                    ));
+                }
+                return Ok(());
+            }
+            if rights.is_account() && !rights.is_denied(A::OPERATION, topic) {
+                return Err(self.refuse(A::PERMISSION.unwrap_or(HostRight::Read), named));
+            }
+        }
+        match queue {
+            Some(queue) => rights.require_hidden(action, topic, &format_args!("the topic of queue {queue}")),
+            None => rights.require(action, topic),
+        }
     }
-    Ok(())
+
+    fn refuse(&self, right: HostRight, Named { kind, name }: Named<'_>) -> BrokerError {
+        let name = &name[..name.floor_char_boundary(NAME_KEPT_BYTES_MAX)];
+        self.rights().refuse(&format_args!("{right} access to {kind} '{name}' in vhost '{}'", self.host()))
+    }
+
+    fn queue_target<'a, A: Action>(&self, name: &'a str, found: Option<&'a QueueOnTopic>) -> Target<'a> {
+        // Declaring or deleting a read-only stream leaves its topic alone, so it is enough to see that topic.
+        let is_only_a_name = |found: &QueueOnTopic| {
+            A::PERMISSION == Some(HostRight::Configure)
+                && found.queue.is_read_only()
+                && self.rights().lists_topic(found.topic_name.as_str())
+        };
+        let named = Named::for_action::<A>(name);
+        match found.filter(|found| !is_only_a_name(found)) {
+            Some(QueueOnTopic { queue, topic_name }) => {
+                let is_covered = queue.owns_topic && queue.host == *self.host();
+                Target { named: is_covered.then_some(named), topic: topic_name.as_str().into() }
+            }
+            None => Target { named: Some(named), topic: self.usual_topic(name).into() },
+        }
+    }
+
+    fn exchange_target<'a>(&self, name: &'a str) -> Target<'a> {
+        let topic = if self.host().is_default() { name.into() } else { self.usual_topic(name).into() };
+        Target { named: Some(Named::exchange(name)), topic }
+    }
+
+    /// Returns the name that the topic of a queue normally gets.
+    fn usual_topic(&self, queue: &str) -> String {
+        let name = match self.host().is_default() {
+            true => topic_names_of_queue(queue, NO_TOPIC).next(),
+            false => topic_names_in_host(self.host(), queue, NO_TOPIC).next(),
+        };
+        name.map(|name| name.to_string()).unwrap_or_default()
+    }
 }

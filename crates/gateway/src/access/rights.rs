@@ -267,7 +267,7 @@ impl Rights {
 
     /// Returns whether the client's requests need neither checks nor entries in the audit log: it is a node, or the
     /// cluster has no logins and no rule restricts the client.
-    pub(crate) fn is_unrestricted(&self) -> bool {
+    pub fn is_unrestricted(&self) -> bool {
         let Some(limited) = &self.0 else { return true };
         limited.is_anonymous()
             && !limited.records().rules.restricts_anonymous(self.claimed_user(), limited.host)

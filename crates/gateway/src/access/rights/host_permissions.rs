@@ -98,6 +98,14 @@ impl HostPermissions<'_> {
         self.records.rules.denies(self.user, self.limited.host, operation, Resource::topic(topic))
     }
 
+    /// Returns whether a rule denies the client anything on any topic.
+    pub fn has_denials(&self) -> bool {
+        self.records
+            .rules
+            .below(self.user.into(), self.limited.host, "")
+            .any(|rule| rule.permission == Permission::Deny)
+    }
+
     fn has_all(&self) -> bool {
         self.limited.is_importing && self.account.has_role(Role::Administrator)
     }
