@@ -17,9 +17,10 @@ use prost::Message as _;
 use crate::carbon_copies::visible_copy_keys;
 use crate::copies::{MessageCopy, copies};
 use crate::death_header::{Death, add_death, is_cycle};
-use crate::message::{PublishedMessage, header, write_unattended_deaths};
+use crate::message::{PublishedMessage, header, write_sender, write_unattended_deaths};
 use crate::ordered::keep_key;
 use crate::publishing::{Outgoing, Publishing};
+use crate::rights::remove_forbidden;
 use crate::schema_check::check_schemas;
 use crate::{Confirmation, Held, Published, QueueEngine, Reservation};
 
@@ -82,14 +83,14 @@ impl Drop for Original {
 
 /// Returns the dead letters for a message: the copies that the dead-letter exchange routes, with the reason for the
 /// message's removal in their headers. There are none if the exchange does not exist: the message is then dropped, as in
-/// RabbitMQ.
+/// RabbitMQ. Returns `None` if they would reach only queues that are closed to the message's sender.
 fn dead_letters(
     broker: &Broker,
     queue: &Queue,
     exchange: &str,
     mut message: PublishedMessage,
     death: Death,
-) -> Vec<MessageCopy> {
+) -> Option<Vec<MessageCopy>> {
     let new_key = &queue.properties.options.dead_letter_routing_key;
     let mut routing_keys = vec![new_key.as_deref().unwrap_or(&message.routing_key).to_owned()];
     if let Some(order_by) = &queue.properties.options.order_by {
@@ -101,19 +102,23 @@ fn dead_letters(
         routing_keys.extend(visible_copy_keys(headers));
     }
     let queues = broker.queues();
-    let Some(host) = queues.hosts().get(&queue.host).map(|host| host.id) else { return Vec::new() };
+    let Some(host) = queues.hosts().get(&queue.host).map(|host| host.id) else { return Some(Vec::new()) };
     let found = queues.in_host(&queue.host).route(exchange, &routing_keys, &|name| header(properties, name));
     if !queue.host.is_default() && queues.queue_of_topic(queue.topic).is_none() {
         // The queue may have been deleted with its host, whose name now belongs to another one.
-        return Vec::new();
+        return Some(Vec::new());
     }
     let mut routes = found.unwrap_or_default();
     routes.queues.retain(|target| !is_cycle(&message, &target.queue.name));
+    if remove_forbidden(broker, message.sender.as_deref(), &mut routes.queues) && routes.is_empty() {
+        return None;
+    }
     let mut letters = copies(broker, host, routes, exchange, &routing_keys, &message.content);
-    letters
-        .iter_mut()
-        .for_each(|letter| write_unattended_deaths(&mut letter.record, message.unattended_deaths));
-    letters
+    for letter in &mut letters {
+        write_unattended_deaths(&mut letter.record, message.unattended_deaths);
+        write_sender(&mut letter.record, message.sender.clone());
+    }
+    Some(letters)
 }
 
 /// Publishes dead letters. Uses the node's rights, because a client may have no access to the queues that receive its
@@ -152,9 +157,14 @@ impl DeadLetters {
         confirmation: Option<Confirmation>,
     ) -> BoxFuture<'a, Result<(), BrokerError>> {
         Box::pin(async move {
-            let mut letters = match &queue.properties.options.dead_letter_exchange {
+            let letters = match &queue.properties.options.dead_letter_exchange {
                 Some(exchange) => dead_letters(&self.broker, queue, exchange, message, death),
-                None => Vec::new(),
+                None => Some(Vec::new()),
+            };
+            let Some(mut letters) = letters else {
+                // The message stays in its queue until a rule or a binding lets it through.
+                drop(Original { held, confirmation, missing: AtomicUsize::new(1) });
+                return Ok(());
             };
             let original = Arc::new(Original { held, confirmation, missing: AtomicUsize::new(letters.len()) });
             // If one queue refuses its copy, the original returns, and the others would get one more each time.

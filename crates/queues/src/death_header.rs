@@ -43,7 +43,7 @@ impl Death {
 /// Adds an entry to the header, or increments the count of the existing entry for this queue and reason. The newest
 /// entry comes first.
 pub(crate) fn add_death(message: &mut PublishedMessage, queue: &str, death: Death, now: TimestampMs) {
-    let PublishedMessage { exchange, routing_key, content, unattended_deaths } = message;
+    let PublishedMessage { exchange, routing_key, content, unattended_deaths, .. } = message;
     let (exchange, queue, properties) = (name_of_text(exchange), name_of_text(queue), &mut content.properties);
     let headers = properties.headers.take().unwrap_or_default();
     let deaths = deaths(&headers);

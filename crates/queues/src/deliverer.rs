@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use highwater_access::Transfer;
-use highwater_broker::{BrokerError, QueueOnTopic};
+use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::ShareDelivery;
 use highwater_gateway::quotas::Meter;
 use highwater_gateway::to;
@@ -62,8 +62,8 @@ impl Deliverer {
         message: Message,
         has_waited: bool,
     ) -> Result<Option<Delivery>, BrokerError> {
-        let QueueOnTopic { queue, topic_name } = &queue.found;
-        self.queues.rights().require(to::Consume, topic_name.as_str())?;
+        self.queues.check_found_queue(to::Consume, &queue.found)?;
+        let queue = queue.queue();
         if message.tenure.as_ref().is_some_and(Tenure::is_over) {
             // Dropping it returns it to the queue, unless another consumer has it by now.
             return Ok(None);

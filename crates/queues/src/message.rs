@@ -16,6 +16,7 @@ const EXCHANGE: &str = "amqp.exchange";
 pub(crate) const ROUTING_KEY: &str = "amqp.routing-key";
 pub(crate) const PROPERTIES: &str = "amqp.properties";
 const UNATTENDED_DEATHS: &str = "amqp.unattended-deaths";
+const SENDER: &str = "amqp.sender";
 
 /// A message as delivered to consumers.
 pub struct PublishedMessage {
@@ -28,6 +29,8 @@ pub struct PublishedMessage {
     /// Number of entries at the start of the `x-death` header that the cluster has written since a client last
     /// published or rejected the message. Only these can show a cycle.
     pub(crate) unattended_deaths: usize,
+    /// Name of the account that has published the message. Its rights limit where the cluster sends the message later.
+    pub(crate) sender: Option<Bytes>,
     /// The key that a producer has given the record.
     pub(crate) record_key: Option<Bytes>,
 }
@@ -58,6 +61,14 @@ pub(crate) fn write_unattended_deaths(record: &mut v1::Record, count: usize) {
     }
 }
 
+/// Stores [`PublishedMessage::sender`] in a record, in place of a header of that name from the client.
+pub(crate) fn write_sender(record: &mut v1::Record, sender: Option<Bytes>) {
+    if sender.is_some() {
+        record.headers.retain(|header| header.key != SENDER);
+        record.headers.push(v1::Header { key: SENDER.to_owned(), value: sender });
+    }
+}
+
 /// Converts a record to a message. If the record was not published by an AMQP client, the routing key is the
 /// queue's name.
 pub fn read_record(record: v1::Record, queue: &str) -> PublishedMessage {
@@ -67,12 +78,14 @@ pub fn read_record(record: v1::Record, queue: &str) -> PublishedMessage {
     let properties = properties.unwrap_or_else(|| properties_of(&record));
     let (exchange, routing_key) = (text(EXCHANGE), text(ROUTING_KEY));
     let unattended_deaths = text(UNATTENDED_DEATHS).and_then(|count| count.parse().ok()).unwrap_or_default();
+    let sender = find(SENDER).cloned();
     let body = record.value.filter(|value| !value.is_empty()).into_iter().collect();
     PublishedMessage {
         exchange: exchange.unwrap_or_default(),
         routing_key: routing_key.unwrap_or_else(|| queue.to_owned()),
         content: Content { properties, body },
         unattended_deaths,
+        sender,
         record_key: record.key,
     }
 }
@@ -130,17 +143,14 @@ pub fn routing_key_of(record: &v1::Record) -> String {
 /// Returns the properties for a record that was not published by an AMQP client: the record's headers, and its
 /// timestamp in seconds.
 pub(crate) fn properties_of(record: &v1::Record) -> Properties {
-    let fields = record.headers.iter().map(|header| {
+    let shown = record.headers.iter().filter(|header| header.key != SENDER);
+    let fields = shown.clone().map(|header| {
         let value = header.value.as_ref().map_or(Value::Void, |value| Value::LongString(value));
         (header.key.as_str(), value)
     });
     let headers: Table = fields.collect();
     let seconds = record.timestamp_ms.and_then(|timestamp| u64::try_from(timestamp / 1000).ok());
-    Properties {
-        headers: (!record.headers.is_empty()).then_some(headers),
-        timestamp: seconds,
-        ..Properties::default()
-    }
+    Properties { headers: (shown.count() > 0).then_some(headers), timestamp: seconds, ..Properties::default() }
 }
 
 /// Returns a header or a property by which an exchange routes a message.

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_amqp_wire::Content;
 use highwater_broker::{BrokerError, QueueError, REPLY_ADDRESS_PREFIX, Routes};
+use highwater_gateway::access::Rights;
 use highwater_gateway::quotas::Counted;
 use highwater_routing::{HostId, Overflow, Queue, RoutingError};
 
@@ -13,7 +15,7 @@ use crate::copies::{MessageCopy, delayed_copies};
 use crate::dead_letters::DeadLetters;
 use crate::death_header::Death;
 use crate::expiry::needs_upkeep;
-use crate::message::{PublishedMessage, header, write_record};
+use crate::message::{PublishedMessage, header, write_record, write_sender};
 use crate::publishing::{Outgoing, Publishing};
 use crate::{QueueSession, QueueTopic, Reservation};
 
@@ -29,6 +31,8 @@ pub struct Publication {
     /// Time for which the exchanges in `routes.delayed` delay the message.
     delay: Duration,
     host: HostId,
+    /// See [`PublishedMessage::sender`].
+    pub(crate) sender: Option<Bytes>,
     /// Whether the message is a direct reply to a client of the same virtual host.
     is_reply_in_host: bool,
 }
@@ -60,6 +64,7 @@ impl Publication {
             routing_key,
             content: (*self.content).clone(),
             unattended_deaths: 0,
+            sender: self.sender.clone(),
             record_key: None,
         }
     }
@@ -68,7 +73,9 @@ impl Publication {
 impl QueueSession {
     /// Returns a publisher that stores the client's messages in order. It tells `blocking` about a full disk.
     pub fn publishing(&self, blocking: Arc<Blocking>) -> Publishing {
-        Publishing::new(self.engine.clone(), self.rights().clone(), Some(blocking))
+        // The produce stream knows only access rules. `route` checks each message against the permissions.
+        let rights = if self.rights().account().is_some() { Rights::of_node() } else { self.rights().clone() };
+        Publishing::new(self.engine.clone(), rights, Some(blocking))
     }
 
     /// Finds the queues of a message, and checks that the client may write to them. Stores nothing yet.
@@ -110,6 +117,7 @@ impl QueueSession {
             Publication::is_reply(&exchange, &routing_key) && queues.owns_reply_address(&routing_key);
         Ok(Publication {
             host: self.host_id,
+            sender: self.sender(),
             is_reply_in_host,
             exchange,
             routing_key,
@@ -133,7 +141,8 @@ impl Publishing {
         let Publication { exchange, routing_key, copy_keys, content, delay, .. } = &message;
         let copies = queues.len() + delayed.len();
         let tag = self.confirms.as_mut().map(|confirms| confirms.add(copies));
-        let record = write_record(exchange, routing_key, content);
+        let mut record = write_record(exchange, routing_key, content);
+        write_sender(&mut record, message.sender.clone());
         let is_delivered =
             message.is_reply_in_host && self.engine.reply(routing_key, Some(record.clone())).await;
         if copies == 0 {

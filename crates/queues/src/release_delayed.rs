@@ -22,8 +22,9 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::expiry::needs_upkeep;
-use crate::message::{header, read_record, write_record, write_unattended_deaths};
+use crate::message::{header, read_record, write_record, write_sender, write_unattended_deaths};
 use crate::publishing::is_fault_of_message;
+use crate::rights::remove_forbidden;
 use crate::{Delay, QueueEngine, QueueTopic, may_wait_until};
 
 /// Interval between checks for levels that this node leads now. The creation of the levels is noticed immediately.
@@ -195,11 +196,13 @@ impl Level {
             // Keep the key until the queue has stored the message.
             record = v1::Record { key: record.key, ..changed };
             write_unattended_deaths(&mut record, message.unattended_deaths);
+            write_sender(&mut record, message.sender.clone());
         }
         let properties = &message.content.properties;
         // Read this before the queues, because the metadata can change in between.
         let known_version = self.broker.cluster().version();
-        let targets = self.targets(&delay, properties).unwrap_or_default();
+        let mut targets = self.targets(&delay, properties).unwrap_or_default();
+        let is_refused = remove_forbidden(&self.broker, message.sender.as_deref(), &mut targets);
         let is_routed = !targets.is_empty();
         for target in targets {
             let queue = Arc::clone(&target.queue);
@@ -208,7 +211,7 @@ impl Level {
             batch.queue = Some(queue);
             batch.records.push(record.clone());
         }
-        if !is_routed && delay.metadata_version > known_version {
+        if !is_routed && (is_refused || delay.metadata_version > known_version) {
             let (level, record) = self.delay_again(record, delay, now);
             batches.entry(level).or_default().records.push(record);
         }

@@ -103,6 +103,10 @@ impl QueueSession {
         self.rights().may(to::CreateTopic, &self.usual_topic(queue))
     }
 
+    fn has_permissions(&self) -> bool {
+        self.rights().permissions_in(self.host()).is_some()
+    }
+
     fn may<A: Action>(&self, action: A, target: &Target<'_>) -> bool {
         self.rights().may(action, &target.topic) || self.is_permitted::<A>(target)
     }

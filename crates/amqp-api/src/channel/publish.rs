@@ -87,7 +87,7 @@ impl Channel {
     /// Checks that the property `user_id`, if the client has set it, is the name with which the client has logged in.
     fn check_user_id(&self, properties: &Properties) -> Result<(), Exception> {
         let (Some(user_id), Some(user)) = (&properties.user_id, &self.context.user) else { return Ok(()) };
-        if user_id.0 == user.as_bytes() {
+        if user_id.0 == user.as_bytes() || self.context.queues.rights().may_impersonate() {
             return Ok(());
         }
         let user_id = String::from_utf8_lossy(&user_id.0);

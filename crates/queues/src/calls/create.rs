@@ -4,7 +4,7 @@ use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, QueueError};
 use highwater_gateway::to;
 use highwater_proto::v1;
-use highwater_routing::{QueueOptions, QueueProperties, RoutingError};
+use highwater_routing::{DEFAULT_EXCHANGE, QueueOptions, QueueProperties, RoutingError};
 
 use super::broker_error;
 use super::settings::{self, SettingsChange};
@@ -18,7 +18,7 @@ impl QueueSession {
     ) -> BoxFuture<'_, Result<v1::CreateQueueResponse, BrokerError>> {
         Box::pin(async move {
             self.check_queue(to::CreateTopic, &request.name)?;
-            self.check_dead_letter_queue(&request.dead_letter_queue)?;
+            self.check_dead_letter_queue(&request.name, &request.dead_letter_queue)?;
             let properties = durable(settings::of_new(&request)?);
             self.prepare_dead_letter_queue(&request.name, &request.dead_letter_queue).await?;
             let (created, is_new) =
@@ -36,7 +36,7 @@ impl QueueSession {
         Box::pin(async move {
             let found = self.find(to::AlterTopicSettings, &request.name).await.map_err(broker_error)?;
             let dead_letter_queue = request.dead_letter_queue.clone().unwrap_or_default();
-            self.check_dead_letter_queue(&dead_letter_queue)?;
+            self.check_dead_letter_queue(&request.name, &dead_letter_queue)?;
             let change = SettingsChange::new(request)?;
             self.prepare_dead_letter_queue(&found.queue().name, &dead_letter_queue).await?;
             let altered =
@@ -45,8 +45,8 @@ impl QueueSession {
         })
     }
 
-    fn check_dead_letter_queue(&self, name: &str) -> Result<(), BrokerError> {
-        if name.is_empty() { Ok(()) } else { self.check_queue(to::Produce, name) }
+    fn check_dead_letter_queue(&self, queue: &str, name: &str) -> Result<(), BrokerError> {
+        if name.is_empty() { Ok(()) } else { self.check_dead_letters(queue, DEFAULT_EXCHANGE, Some(name)) }
     }
 
     /// Creates the queue that receives the dead letters of another one. If it exists, checks that the client may write to it.

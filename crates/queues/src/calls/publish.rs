@@ -13,6 +13,7 @@ use highwater_types::ErrorCode;
 use super::{broker_error, full_queue};
 use crate::api_messages::new_content;
 use crate::copies::{MessageCopy, copies};
+use crate::message::write_sender;
 use crate::schema_check::check_schemas;
 use crate::{MissingExchange, Publication, QueueSession, QueueTopic, Reservation, retry};
 
@@ -69,7 +70,7 @@ impl QueueSession {
         batches: &mut BTreeMap<QueueTopic, Batch>,
     ) -> Result<(), BrokerError> {
         let bytes = message.body_bytes() as u64;
-        let Publication { exchange, routing_key, content, routes, .. } = message;
+        let Publication { exchange, routing_key, content, routes, sender, .. } = message;
         for target in &routes.queues {
             let (topic, options) = (QueueTopic::from(target.clone()), &target.queue.properties.options);
             let place = self.engine.reserve(&topic, options, bytes).await?;
@@ -77,7 +78,8 @@ impl QueueSession {
             batches.entry(topic).or_default().places.push(place);
         }
         for copy in copies(&self.broker, self.host_id, routes, &exchange, &[routing_key], &content) {
-            let MessageCopy { topic, record, needs_upkeep } = copy;
+            let MessageCopy { topic, mut record, needs_upkeep } = copy;
+            write_sender(&mut record, sender.clone());
             let batch = batches.entry(topic).or_default();
             batch.records.push(record);
             batch.needs_upkeep |= needs_upkeep;
@@ -108,7 +110,11 @@ impl QueueSession {
             let v1::SubscribeQueueRequest { queue, exchange, routing_keys, .. } = request;
             let queues = self.queues();
             self.check_exchange(to::Consume, &exchange)?;
-            let found = self.find(to::Produce, &queue).await.map_err(broker_error)?;
+            routing_keys.iter().try_for_each(|key| self.check_source(&exchange, key))?;
+            self.check_bound_queue(&queue)?;
+            let found = self.find(to::DescribeTopic, &queue).await.map_err(broker_error)?;
+            // This node may have learnt of the queue and its topic only now.
+            self.check_bound_queue(&queue)?;
             match queues.exchange(&exchange).await.map_err(broker_error) {
                 Err(missing) if missing.code == ErrorCode::UnknownQueue => {
                     if routing_keys.is_empty() {

@@ -12,6 +12,7 @@ use highwater_types::limits::{AMQP_MESSAGE_BYTES_MAX, DELAY_MS_MAX, PRODUCE_TIME
 
 use super::{broker_error, full_queue};
 use crate::api_messages::{has_upkeep, new_record};
+use crate::message::write_sender;
 use crate::schema_check::check_schemas;
 use crate::{Delay, QueueSession, QueueTopic};
 
@@ -48,7 +49,8 @@ impl QueueSession {
                 places.push(place.ok_or_else(|| full_queue(&request.queue))?);
             }
             let expires = request.messages.iter().any(|message| message.ttl_ms.is_some());
-            let records = request.messages.into_iter().map(|message| new_record(&request.queue, message));
+            let records =
+                request.messages.into_iter().map(|message| self.signed_record(&request.queue, message));
             let records = records.collect::<Result<_, _>>()?;
             self.engine.append(&topic, records, Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT)).await?;
             if expires || has_upkeep(&queue.queue) {
@@ -80,12 +82,18 @@ impl QueueSession {
         let delay = Delay::new(now, delay, self.host_id, DEFAULT_EXCHANGE, routing_keys, version);
         let (level, key) = (QueueTopic::of_level(&self.broker, delay.level(now)), delay.key());
         let record = |message| {
-            let record = new_record(&request.queue, message)?;
+            let record = self.signed_record(&request.queue, message)?;
             Ok(v1::Record { key: Some(key.clone()), ..record })
         };
         let records = request.messages.into_iter().map(record).collect::<Result<Vec<_>, BrokerError>>()?;
         check_schemas(&self.broker, queue.queue.topic, &records).await?;
         self.engine.append(&level, records, Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT)).await
+    }
+
+    fn signed_record(&self, queue: &str, message: v1::NewQueueMessage) -> Result<v1::Record, BrokerError> {
+        let mut record = new_record(queue, message)?;
+        write_sender(&mut record, self.sender());
+        Ok(record)
     }
 
     /// Sends replies to the client that waits for them.

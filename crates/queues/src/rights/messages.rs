@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_access::{HostRight, Operation, Requester, Resource};
 use highwater_amqp_wire::Properties;
 use highwater_broker::{Broker, BrokerError, QueueError, QueueOnTopic, REPLY_ADDRESS_PREFIX, Routes};
@@ -17,9 +18,12 @@ use crate::QueueSession;
 use crate::message::header;
 
 impl QueueSession {
-    /// Returns the name that the client's messages carry, if it has permissions in this host.
-    pub(crate) fn sender(&self) -> Option<&str> {
-        self.rights().permissions_in(self.host()).and(self.rights().user())
+    /// Returns the name that the client's messages carry, if it is an account or has permissions in this host.
+    pub(crate) fn sender(&self) -> Option<Bytes> {
+        self.rights()
+            .user()
+            .filter(|_| self.rights().is_account() || self.has_permissions())
+            .map(|user| Bytes::copy_from_slice(user.as_bytes()))
     }
 
     /// Checks that the client may use an exchange, before it learns whether the exchange exists.
@@ -152,8 +156,8 @@ impl QueueSession {
 }
 
 /// Removes the queues that a dead letter or a delayed message of an account must not reach. Returns whether there were any.
-pub(crate) fn remove_forbidden(broker: &Broker, sender: Option<&str>, queues: &mut Vec<QueueOnTopic>) -> bool {
-    let Some(user) = sender else { return false };
+pub(crate) fn remove_forbidden(broker: &Broker, sender: Option<&[u8]>, queues: &mut Vec<QueueOnTopic>) -> bool {
+    let Some(user) = sender.and_then(|name| str::from_utf8(name).ok()) else { return false };
     let (records, before) = (broker.cluster().access(), queues.len());
     let requester = Requester { name: user, is_account: !records.users.contains_key(user) };
     queues.retain(|target| {

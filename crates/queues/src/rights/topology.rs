@@ -18,7 +18,7 @@ impl QueueSession {
         }
         match &options.dead_letter_exchange {
             // As in RabbitMQ, an account needs no further permission to repeat a declaration.
-            Some(_) if self.sender().is_some() && self.queues().known_queue(name).is_some() => Ok(()),
+            Some(_) if self.has_permissions() && self.queues().known_queue(name).is_some() => Ok(()),
             Some(exchange) => {
                 self.check_dead_letters(name, exchange, options.dead_letter_routing_key.as_deref())
             }
@@ -33,7 +33,7 @@ impl QueueSession {
         exchange: &str,
         routing_key: Option<&str>,
     ) -> Result<(), BrokerError> {
-        if self.sender().is_some() {
+        if self.has_permissions() {
             self.check_queue(to::Consume, queue)?;
         }
         self.check_next_exchange(exchange, routing_key)
@@ -47,7 +47,7 @@ impl QueueSession {
     ) -> Result<(), BrokerError> {
         self.check_exchange(to::CreateTopic, name)?;
         let Some(alternate) = &properties.alternate else { return Ok(()) };
-        if self.sender().is_some() {
+        if self.has_permissions() {
             if self
                 .broker
                 .queues()

@@ -156,7 +156,7 @@ impl Take {
             return Ok(Some(v1::TakeResponse::default()));
         }
         // The client may have lost its right while it waited.
-        self.queue.queues.rights().require(to::Consume, self.queue.topic.name.as_str())?;
+        self.queue.queues.check_found_queue(to::Consume, &self.queue.grant.found)?;
         let read_until = Instant::now() + READ_TIMEOUT;
         let admitted = timeout_at(read_until, self.memory.admit(self.bytes_max.min(RESPONSE_BYTES)));
         let reserved = admitted.await.map_err(|_| read_timed_out())?;
