@@ -70,6 +70,8 @@ pub struct NodeConfig {
     pub broker_ids_from_zero: bool,
     /// Whether Kafka clients may send a password or token over a connection without TLS.
     pub allows_plaintext_passwords: bool,
+    /// Whether RabbitMQ's clients and tools may connect and log in without TLS, although the node has certificates.
+    pub amqp_allows_plaintext_passwords: bool,
     /// Rack of this machine. The replicas of a partition are spread across racks.
     pub rack: Option<String>,
     /// gRPC addresses of nodes in the cluster to join, as host:port.
@@ -183,6 +185,7 @@ impl NodeConfig {
             auto_create_topics: false,
             broker_ids_from_zero: false,
             allows_plaintext_passwords: false,
+            amqp_allows_plaintext_passwords: false,
             rack: None,
             seeds: Vec::new(),
             first_voters: Vec::new(),

@@ -346,6 +346,16 @@ pub(crate) const SETTINGS: &[Setting] = &[
         store: |config, value| config.node.allows_plaintext_passwords = value.switch(),
     },
     Setting {
+        name: "amqp.allow_plaintext_passwords",
+        kind: Kind::Switch,
+        default: Is("false"),
+        example: "true",
+        documentation: "On a node with certificates, the AMQP port and the management port also accept clients \
+                        without TLS. They must still log in. Anyone on the network path can then read their \
+                        passwords and messages.",
+        store: |config, value| config.node.amqp_allows_plaintext_passwords = value.switch(),
+    },
+    Setting {
         name: "http.api",
         kind: Kind::Switch,
         default: Is("false"),

@@ -126,8 +126,9 @@ impl NodeEnvironment {
             usual.external =
                 Some(Box::new(bind("the external Kafka listener", address, Application::Kafka, plain).await?));
         }
+        let plain_amqp = if config.amqp_allows_plaintext_passwords { PlainClients::Allowed } else { plain };
         let amqp = match config.amqp {
-            Some(address) => Some(bind("AMQP", address, Application::Kafka, plain).await?),
+            Some(address) => Some(bind("AMQP", address, Application::Kafka, plain_amqp).await?),
             None => None,
         };
         let grpc = bind("gRPC", config.grpc, Application::Grpc, plain).await?;
