@@ -1,0 +1,143 @@
+//! Writes a definitions file that RabbitMQ 4.2 accepts. Highwater also stores what only RabbitMQ 3 accepts, so some
+//! arguments are left out, each with a note.
+
+use highwater_routing::{Destination, HostName, Queue, QueueType, VirtualHosts};
+use serde_json::{Value, json};
+
+use crate::key::{Key, Kind};
+use crate::object::Object;
+
+/// The version whose format the file has.
+const FORMAT_VERSION: &str = "4.2.0";
+/// RabbitMQ refuses these arguments for queues of any other type.
+const TYPED_ARGUMENTS: [(QueueType, &[&str]); 3] = [
+    (QueueType::Classic, &["x-max-priority", "x-queue-mode", "x-queue-version", "x-queue-master-locator"]),
+    (
+        QueueType::Quorum,
+        &[
+            "x-delivery-limit",
+            "x-dead-letter-strategy",
+            "x-quorum-initial-group-size",
+            "x-max-in-memory-length",
+            "x-max-in-memory-bytes",
+        ],
+    ),
+    (QueueType::Stream, &["x-max-age", "x-stream-max-segment-size-bytes", "x-initial-cluster-size"]),
+];
+
+/// A definitions file.
+pub struct Export {
+    /// Contains the hashes of passwords.
+    pub definitions: Value,
+    /// What the file cannot express.
+    pub notes: Vec<String>,
+}
+
+impl Export {
+    /// Writes objects of `hosts`. The file for `only` one host does not name it in its entries.
+    pub fn new(objects: &[Object], hosts: &VirtualHosts, only: Option<&HostName>) -> Self {
+        let definitions = json!({ "rabbit_version": FORMAT_VERSION, "rabbitmq_version": FORMAT_VERSION });
+        let mut export = Self { definitions, notes: Vec::new() };
+        for kind in Kind::ALL.into_iter().filter(|kind| only.is_none() || kind.is_in_host_file()) {
+            export.definitions[kind.section()] = json!([]);
+        }
+        if let Some(host) = only.and_then(|name| hosts.get(name)) {
+            export.definitions["original_vhost_name"] = host.name.as_str().into();
+            export.definitions["metadata"] = Object::of_host(host).to_json()["metadata"].take();
+        }
+        for object in objects {
+            let key = object.key();
+            let Some(mut entry) = export.entry(object, &key, hosts) else { continue };
+            if only.is_some() {
+                remove(&mut entry, &|field| field == "vhost");
+            }
+            if let Some(Value::Array(section)) = export.definitions.get_mut(key.kind.section()) {
+                section.push(entry);
+            }
+        }
+        export
+    }
+
+    /// Returns `None` for the objects that always exist, or that end with a connection.
+    fn entry(&mut self, object: &Object, key: &Key, hosts: &VirtualHosts) -> Option<Value> {
+        let routing = &hosts.get(&key.host)?.routing;
+        let lasting = |name: &str| {
+            routing.queue(name).filter(|queue| {
+                queue.properties.exclusive_to.is_none() && !name.starts_with(Queue::GENERATED_PREFIX)
+            })
+        };
+        let mut entry = object.to_json();
+        match object {
+            Object::Host(_) => {
+                _ = remove(&mut entry, &|field| !["name", "description", "tags", "metadata"].contains(&field))
+            }
+            Object::HostLimits(..) => entry = parameter(key, "limits", &entry["value"]),
+            Object::Policy(..) => {
+                self.adapt_policy(key, &mut entry["definition"]);
+                if key.kind == Kind::OperatorPolicy {
+                    remove(&mut entry, &|field| ["vhost", "name"].contains(&field));
+                    entry = parameter(key, &key.name, &entry);
+                }
+            }
+            Object::Exchange(_, name, _) if routing.exchange(name)?.is_predeclared() => return None,
+            Object::Exchange(_, _, properties) if properties.type_name().starts_with("x-") => {
+                self.notes.push(format!("{key} needs RabbitMQ's plugin for {}", properties.type_name()));
+            }
+            Object::Queue(queue) => self.adapt_queue(key, lasting(&queue.name)?, &mut entry),
+            Object::Binding(_, binding) if let Destination::Queue(name) = &binding.destination => {
+                _ = lasting(name)?
+            }
+            _ => {}
+        }
+        Some(entry)
+    }
+
+    fn adapt_policy(&mut self, key: &Key, definition: &mut Value) {
+        self.leave_out(key, definition, &|name| name.starts_with("ha-"));
+        // RabbitMQ refuses an empty policy, and without this one, another could apply. Version 2 is its default.
+        if *definition == json!({}) {
+            definition["queue-version"] = 2.into();
+        }
+    }
+
+    fn adapt_queue(&mut self, key: &Key, queue: &Queue, entry: &mut Value) {
+        let (properties, options) = (&queue.properties, &queue.properties.options);
+        let is_foreign = |name: &str| {
+            TYPED_ARGUMENTS.iter().any(|(owner, names)| *owner != options.queue_type && names.contains(&name))
+        };
+        self.leave_out(key, &mut entry["arguments"], &is_foreign);
+        if options.queue_type != QueueType::Classic && (!properties.is_durable || properties.is_auto_delete) {
+            (entry["durable"], entry["auto_delete"]) = (true.into(), false.into());
+            self.notes
+                .push(format!("{key} is written as durable and without auto-delete, as RabbitMQ requires"));
+        }
+        if options.order_by.is_some() {
+            self.notes.push(format!("{key}: RabbitMQ ignores x-order-by"));
+        }
+        if !queue.owns_topic {
+            self.notes.push(format!("{key} reads a topic, which the file does not contain"));
+        }
+    }
+
+    fn leave_out(&mut self, key: &Key, fields: &mut Value, is_refused: &dyn Fn(&str) -> bool) {
+        let removed = remove(fields, is_refused);
+        if !removed.is_empty() {
+            self.notes.push(format!(
+                "{key} is written without {}, which RabbitMQ 4 refuses there",
+                removed.join(", ")
+            ));
+        }
+    }
+}
+
+fn parameter(key: &Key, name: &str, value: &Value) -> Value {
+    json!({ "vhost": key.host.as_str(), "component": key.kind.component(), "name": name, "value": value })
+}
+
+/// Returns the names of the removed fields.
+fn remove(object: &mut Value, is_removed: &dyn Fn(&str) -> bool) -> Vec<String> {
+    let Value::Object(fields) = object else { return Vec::new() };
+    let names: Vec<String> = fields.keys().filter(|name| is_removed(name)).cloned().collect();
+    fields.retain(|name, _| !names.contains(name));
+    names
+}
