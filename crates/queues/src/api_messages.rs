@@ -11,7 +11,9 @@ use highwater_types::limits::ROUTING_NAME_BYTES_MAX;
 
 use crate::death_header::{FIRST_DEATH, LAST_DEATH, X_DEATH};
 use crate::expiry::needs_upkeep;
-use crate::message::{PROPERTIES, PublishedMessage, properties_of, read_record, write_record};
+use crate::message::{
+    PROPERTIES, PublishedMessage, SENDER, properties_of, read_record, write_record, write_sender,
+};
 use crate::ordered::KEY_HEADER;
 
 /// Header with the error that a consumer reported when it rejected the message.
@@ -98,8 +100,9 @@ pub(crate) fn new_record(queue: &str, message: v1::NewQueueMessage) -> Result<v1
 
 /// Returns the content and the headers of a message. The properties of a RabbitMQ client become headers with their AMQP
 /// names. Omits tables and arrays.
-pub fn content(record: v1::Record) -> (Bytes, Vec<v1::Header>) {
+pub fn content(mut record: v1::Record) -> (Bytes, Vec<v1::Header>) {
     if !record.headers.iter().any(|header| header.key == PROPERTIES) {
+        record.headers.retain(|header| header.key != SENDER);
         return (record.value.unwrap_or_default(), record.headers);
     }
     let PublishedMessage { content: Content { properties, body }, .. } = read_record(record, "");

@@ -4,7 +4,7 @@ use futures_util::future::BoxFuture;
 use highwater_broker::{QueueError, QueueOnTopic};
 use highwater_gateway::to;
 use highwater_routing::{
-    Arguments, Binding, DEFAULT_EXCHANGE, ExchangeProperties, QUORUM_DELIVERY_LIMIT, QueueOptions,
+    Arguments, Binding, DEFAULT_EXCHANGE, Destination, ExchangeProperties, QUORUM_DELIVERY_LIMIT, QueueOptions,
     QueueProperties, RoutingError,
 };
 
@@ -60,6 +60,12 @@ impl QueueSession {
     pub fn bind(&self, binding: Binding) -> BoxFuture<'_, Result<(), QueueError>> {
         Box::pin(async move {
             self.check_binding(&binding)?;
+            // This node may not have known the queue yet, nor whether it owns its topic.
+            if let Destination::Queue(name) = &binding.destination
+                && self.queues().any_queue(name).await.is_ok()
+            {
+                self.check_bound_queue(name)?;
+            }
             self.queues().bind(binding, self.connection_or_new()).await
         })
     }

@@ -16,7 +16,7 @@ const EXCHANGE: &str = "amqp.exchange";
 pub(crate) const ROUTING_KEY: &str = "amqp.routing-key";
 pub(crate) const PROPERTIES: &str = "amqp.properties";
 const UNATTENDED_DEATHS: &str = "amqp.unattended-deaths";
-const SENDER: &str = "amqp.sender";
+pub(crate) const SENDER: &str = "amqp.sender";
 
 /// A message as delivered to consumers.
 pub struct PublishedMessage {

@@ -30,6 +30,14 @@ struct Target<'a> {
     /// `None` if no permission covers it.
     named: Option<Named<'a>>,
     topic: Cow<'a, str>,
+    /// A further name for deny rules; see [`denied_names`].
+    alias: Option<Cow<'a, str>>,
+}
+
+impl Target<'_> {
+    fn denied_names(&self) -> impl Iterator<Item = &str> {
+        [&*self.topic].into_iter().chain(self.alias.as_deref())
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -117,12 +125,12 @@ impl QueueSession {
         match rights.permissions_in(self.host()) {
             Some(permissions) => {
                 A::PERMISSION.is_none_or(|right| permissions.allows(right, name))
-                    && !permissions.is_denied(A::OPERATION, &target.topic)
+                    && !target.denied_names().any(|name| permissions.is_denied(A::OPERATION, name))
             }
             None => {
                 A::PERMISSION.is_none()
                     && rights.account().is_some_and(|account| account.has_role(Role::Monitoring))
-                    && !rights.is_denied(A::OPERATION, &target.topic)
+                    && !target.denied_names().any(|name| rights.is_denied(A::OPERATION, name))
             }
         }
     }
@@ -147,7 +155,7 @@ impl QueueSession {
                 }
                 return Ok(());
             }
-            if rights.is_account() && !rights.is_denied(A::OPERATION, topic) {
+            if rights.is_account() && !target.denied_names().any(|name| rights.is_denied(A::OPERATION, name)) {
                 return Err(self.refuse(A::PERMISSION.unwrap_or(HostRight::Read), named));
             }
         }
@@ -171,17 +179,26 @@ impl QueueSession {
         };
         let named = Named::for_action::<A>(name);
         match found.filter(|found| !is_only_a_name(found)) {
-            Some(QueueOnTopic { queue, topic_name }) => {
+            Some(found @ QueueOnTopic { queue, topic_name }) => {
                 let is_covered = queue.owns_topic && queue.host == *self.host();
-                Target { named: is_covered.then_some(named), topic: topic_name.as_str().into() }
+                Target {
+                    named: is_covered.then_some(named),
+                    topic: topic_name.as_str().into(),
+                    alias: denied_names(found).nth(1).map(Cow::from),
+                }
             }
-            None => Target { named: Some(named), topic: self.usual_topic(name).into() },
+            None => {
+                let alias = topic_names_in_host(self.host(), name, NO_TOPIC)
+                    .next()
+                    .map(|topic| topic.to_string().into());
+                Target { named: Some(named), topic: self.usual_topic(name).into(), alias }
+            }
         }
     }
 
     fn exchange_target<'a>(&self, name: &'a str) -> Target<'a> {
         let topic = if self.host().is_default() { name.into() } else { self.usual_topic(name).into() };
-        Target { named: Some(Named::exchange(name)), topic }
+        Target { named: Some(Named::exchange(name)), topic, alias: None }
     }
 
     /// Returns the name that the topic of a queue normally gets.
@@ -192,4 +209,10 @@ impl QueueSession {
         };
         name.map(|name| name.to_string()).unwrap_or_default()
     }
+}
+
+/// Returns the names under which a deny rule closes a queue to accounts. In `/`, the queue's own name counts too, because
+/// the name of its topic depends on who has declared it.
+fn denied_names(found: &QueueOnTopic) -> impl Iterator<Item = &str> {
+    [found.topic_name.as_str()].into_iter().chain(found.queue.host.is_default().then_some(&*found.queue.name))
 }

@@ -85,6 +85,27 @@ impl Routing {
         self.follow(first, routing_keys, header, &|| false).queues
     }
 
+    /// Returns the names of the queues that some message could reach from an exchange, now or after a delay. Without a
+    /// routing key, every binding counts, and the default exchange leads nowhere.
+    pub fn queues_behind<'a>(&'a self, exchange: &'a str, routing_key: Option<&'a str>) -> BTreeSet<&'a str> {
+        let (mut queues, mut seen, mut next) = (BTreeSet::new(), BTreeSet::new(), vec![exchange]);
+        while let Some(name) = next.pop() {
+            queues.extend(routing_key.filter(|_| name == DEFAULT_EXCHANGE));
+            let Some(exchange) = self.exchange(name).filter(|_| seen.insert(name)) else { continue };
+            next.extend(exchange.alternate());
+            let mut found = |binding: &'a Arc<Binding>| match &binding.destination {
+                Destination::Queue(name) => drop(queues.insert(&**name)),
+                Destination::Exchange(name) => next.push(name),
+            };
+            match (exchange.properties.kind, routing_key) {
+                (ExchangeKind::Direct, Some(key)) => exchange.bindings.equal(key, &mut found),
+                (ExchangeKind::Topic, Some(key)) => exchange.bindings.matching(key, &mut found),
+                _ => exchange.bindings.all(&mut found),
+            }
+        }
+        queues
+    }
+
     /// Follows the bindings from an exchange. `has_delay` returns whether delayed exchanges delay the message.
     fn follow(
         &self,

@@ -13,7 +13,7 @@ use highwater_gateway::access::{AUDIT, HostPermissions};
 use highwater_gateway::to;
 use highwater_routing::{ExchangeKind, message_delay};
 
-use super::Named;
+use super::{Named, denied_names};
 use crate::QueueSession;
 use crate::message::header;
 
@@ -114,10 +114,12 @@ impl QueueSession {
         permissions: Option<&HostPermissions<'_>>,
         queues: &[QueueOnTopic],
     ) -> Result<(), BrokerError> {
-        for QueueOnTopic { queue, topic_name } in queues {
+        for found @ QueueOnTopic { queue, topic_name } in queues {
             let topic = topic_name.as_str();
             if !queue.owns_topic
-                || permissions.is_none_or(|permissions| permissions.is_denied(Operation::Write, topic))
+                || permissions.is_none_or(|permissions| {
+                    denied_names(found).any(|name| permissions.is_denied(Operation::Write, name))
+                })
             {
                 self.rights().require_hidden(
                     to::Produce,
@@ -162,7 +164,7 @@ pub(crate) fn remove_forbidden(broker: &Broker, sender: Option<&[u8]>, queues: &
     let requester = Requester { name: user, is_account: !records.users.contains_key(user) };
     queues.retain(|target| {
         let topic = Resource::topic(target.topic_name.as_str());
-        let is_allowed = !records.rules.denies(user, None, Operation::Write, topic)
+        let is_allowed = !denied_names(target).any(|name| records.rules.denies(user, None, Operation::Write, Resource::topic(name)))
             && (target.queue.owns_topic || records.rules.allows(requester, None, Operation::Write, topic));
         if !is_allowed {
             tracing::info!(target: AUDIT, user, to = %format_args!("write {topic}"), "access denied for a dead letter or a delayed message");

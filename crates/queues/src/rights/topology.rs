@@ -5,7 +5,7 @@ use highwater_broker::BrokerError;
 use highwater_gateway::to;
 use highwater_routing::{Binding, DEFAULT_EXCHANGE, Destination, ExchangeProperties, Policy, QueueProperties};
 
-use super::Named;
+use super::{Named, denied_names};
 use crate::QueueSession;
 
 impl QueueSession {
@@ -156,7 +156,9 @@ impl QueueSession {
             .filter_map(|name| self.queues().known_queue(name))
         {
             let topic = found.topic_name.as_str();
-            if !found.queue.owns_topic || rights.is_denied(Operation::Write, topic) {
+            if !found.queue.owns_topic
+                || denied_names(&found).any(|name| rights.is_denied(Operation::Write, name))
+            {
                 rights.require_hidden(
                     to::Produce,
                     topic,
