@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use highwater_broker::{Broker, BrokerError};
 use highwater_consumer_groups::share::Outcome;
 use highwater_gateway::access::Rights;
-use highwater_routing::Queue;
+use highwater_routing::{Queue, RoutingError};
 use prost::Message as _;
 
 use crate::carbon_copies::visible_copy_keys;
@@ -83,7 +83,8 @@ impl Drop for Original {
 
 /// Returns the dead letters for a message: the copies that the dead-letter exchange routes, with the reason for the
 /// message's removal in their headers. There are none if the exchange does not exist: the message is then dropped, as in
-/// RabbitMQ. Returns `None` if they would reach only queues that are closed to the message's sender.
+/// RabbitMQ. Returns `None` if they would reach only queues that are closed to the message's sender, or a read-only
+/// stream.
 fn dead_letters(
     broker: &Broker,
     queue: &Queue,
@@ -107,6 +108,10 @@ fn dead_letters(
     if !queue.host.is_default() && queues.queue_of_topic(queue.topic).is_none() {
         // The queue may have been deleted with its host, whose name now belongs to another one.
         return Some(Vec::new());
+    }
+    if let Err(error @ RoutingError::ReadOnly { .. }) = &found {
+        tracing::warn!(queue = %queue.name, %error, "a dead letter stays in its queue");
+        return None;
     }
     let mut routes = found.unwrap_or_default();
     routes.queues.retain(|target| !is_cycle(&message, &target.queue.name));

@@ -8,6 +8,7 @@ use highwater_types::TimestampMs;
 use serde::Serialize;
 
 const DEFAULT_HOST: &str = "/";
+const STREAM: &str = "stream";
 
 /// A queue, as printed by `queue list --output json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -38,6 +39,11 @@ pub(crate) struct QueueSummaryView {
     pub(crate) max_priority: Option<u32>,
     /// Time after which the queue is deleted if nobody uses it.
     pub(crate) expires_ms: Option<u64>,
+    /// `classic`, `quorum` or `stream`.
+    pub(crate) queue_type: Option<String>,
+    /// Time for which a stream keeps its messages.
+    pub(crate) max_age_ms: Option<u64>,
+    pub(crate) consumer_timeout_ms: Option<u64>,
     /// Policy that applies to the queue.
     pub(crate) policy: Option<String>,
     pub(crate) is_exclusive: bool,
@@ -111,6 +117,12 @@ impl QueueSummaryView {
             v1::QueueOverflow::RejectNew => Some("reject-new".to_owned()),
             v1::QueueOverflow::DeadLetterNew => Some("dead-letter-new".to_owned()),
         };
+        let queue_type = match queue.queue_type() {
+            v1::QueueType::Unspecified => None,
+            v1::QueueType::Classic => Some("classic".to_owned()),
+            v1::QueueType::Quorum => Some("quorum".to_owned()),
+            v1::QueueType::Stream => Some(STREAM.to_owned()),
+        };
         Self {
             queue: queue.name,
             vhost: if queue.virtual_host.is_empty() { DEFAULT_HOST.to_owned() } else { queue.virtual_host },
@@ -129,6 +141,9 @@ impl QueueSummaryView {
             overflow,
             max_priority: queue.max_priority,
             expires_ms: queue.expires_ms,
+            queue_type,
+            max_age_ms: queue.max_age_ms,
+            consumer_timeout_ms: queue.consumer_timeout_ms,
             policy: Some(queue.policy).filter(|policy| !policy.is_empty()),
             is_exclusive: queue.is_exclusive,
             error: queue.error.map(|error| error.message),
@@ -218,7 +233,15 @@ impl QueueView {
         let fact = |name, text: &str| format!("{name:<17}{}\n", escaped(text));
         let summary = &self.summary;
         let mut text = fact("queue", &summary.queue) + &fact("messages", &summary.length());
-        text += &fact("failed messages", &summary.dead_letters());
+        text += &match summary.queue_type.as_deref() {
+            Some(STREAM) => fact("type", "stream: consumers remove no messages"),
+            _ => fact("failed messages", &summary.dead_letters()),
+        };
+        for (name, limit) in
+            [("maximum age", summary.max_age_ms), ("consumer timeout", summary.consumer_timeout_ms)]
+        {
+            text.extend(limit.map(|_| fact(name, &age(limit))));
+        }
         if let Some(limit) = summary.delivery_limit {
             text += &fact("delivery limit", &counted(limit.into(), "return"));
         }

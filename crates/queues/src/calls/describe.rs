@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::{broker_error, settings};
 use crate::api_messages::last_removal;
 use crate::ordered::key_of;
-use crate::{Inspected, QueueSession, QueueTopic, read_records, stored};
+use crate::{Inspected, QueueSession, QueueTopic, consumer_timeout, read_records, stored};
 
 /// Maximum time to wait for the leader and the coordinator of a queue. Their data is then missing.
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -153,6 +153,8 @@ impl QueueSession {
             ..v1::Queue::default()
         };
         settings::describe(options, &mut queue);
+        queue.consumer_timeout_ms =
+            consumer_timeout(&found.queue, None).and_then(|timeout| timeout.as_millis().try_into().ok());
         queue.policy = found.queue.policy().map(|policy| policy.name.to_string()).unwrap_or_default();
         match inspected {
             Ok(inspected) => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use highwater_broker::BrokerError;
 use highwater_proto::v1;
-use highwater_routing::{DEFAULT_EXCHANGE, OrderBy, Overflow, QueueOptions};
+use highwater_routing::{DEFAULT_EXCHANGE, OrderBy, Overflow, QueueOptions, QueueType};
 
 /// Returns the settings of a new queue.
 ///
@@ -90,6 +90,12 @@ pub(super) fn describe(settings: &QueueOptions, queue: &mut v1::Queue) {
     queue.max_bytes = settings.bytes_max;
     queue.max_priority = settings.priority_max.map(u32::from);
     queue.expires_ms = settings.expires_ms;
+    queue.max_age_ms = settings.max_age_ms;
+    queue.set_queue_type(match settings.queue_type {
+        QueueType::Classic => v1::QueueType::Classic,
+        QueueType::Quorum => v1::QueueType::Quorum,
+        QueueType::Stream => v1::QueueType::Stream,
+    });
     queue.order_by = settings.order_by.as_ref().map(OrderBy::to_string).unwrap_or_default();
     queue.overflow = describe_overflow(settings.overflow).into();
 }
