@@ -11884,6 +11884,15 @@ pub struct Queue {
     /// What the queue is ordered by: "routing-key" or "header:NAME". Empty if it has no order per key.
     #[prost(string, tag = "22")]
     pub order_by: ::prost::alloc::string::String,
+    /// Type with which the queue was declared. All messages of a stream count as waiting.
+    #[prost(enumeration = "QueueType", tag = "23")]
+    pub queue_type: i32,
+    /// Time for which a stream keeps its messages, in milliseconds. Absent if the stream itself sets no limit.
+    #[prost(uint64, optional, tag = "24")]
+    pub max_age_ms: ::core::option::Option<u64>,
+    /// Time within which a consumer must report the outcome of a message, in milliseconds. Absent for no limit.
+    #[prost(uint64, optional, tag = "25")]
+    pub consumer_timeout_ms: ::core::option::Option<u64>,
 }
 /// A queue to describe.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12620,6 +12629,43 @@ impl QueueLimit {
             "QUEUE_LIMIT_MESSAGE_TTL" => Some(Self::MessageTtl),
             "QUEUE_LIMIT_MESSAGES" => Some(Self::Messages),
             "QUEUE_LIMIT_BYTES" => Some(Self::Bytes),
+            _ => None,
+        }
+    }
+}
+/// RabbitMQ's types of queues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum QueueType {
+    /// The node runs a version without streams.
+    Unspecified = 0,
+    /// Each message goes to one consumer, which removes it.
+    Classic = 1,
+    /// Behaves like a classic queue, because every queue is replicated.
+    Quorum = 2,
+    /// A log that each AMQP consumer reads from a position of its own. Messages cannot be taken or purged.
+    Stream = 3,
+}
+impl QueueType {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "QUEUE_TYPE_UNSPECIFIED",
+            Self::Classic => "QUEUE_TYPE_CLASSIC",
+            Self::Quorum => "QUEUE_TYPE_QUORUM",
+            Self::Stream => "QUEUE_TYPE_STREAM",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "QUEUE_TYPE_UNSPECIFIED" => Some(Self::Unspecified),
+            "QUEUE_TYPE_CLASSIC" => Some(Self::Classic),
+            "QUEUE_TYPE_QUORUM" => Some(Self::Quorum),
+            "QUEUE_TYPE_STREAM" => Some(Self::Stream),
             _ => None,
         }
     }
