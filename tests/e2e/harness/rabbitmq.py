@@ -2,7 +2,7 @@
 
 import os
 import shutil
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Self
 
@@ -26,7 +26,7 @@ def installation() -> Path:
 class RabbitMq:
     """One node with the user `guest`. It runs during a `with` block."""
 
-    def __init__(self, folder: Path, ports: Sequence[int] = (), plugins: Sequence[str] = ()) -> None:
+    def __init__(self, folder: Path, ports: Sequence[int] = (), plugins: Sequence[str] = (), settings: Mapping[str, object] = {}) -> None:
         """`ports` are those of AMQP and of the management API."""
         folder.mkdir(parents=True, exist_ok=True)
         self.amqp_port, self.http_port = ports or free_ports(2)
@@ -34,6 +34,7 @@ class RabbitMq:
         (folder / "plugins").write_text(f"[{','.join(['rabbitmq_management', *plugins])}].")
         (folder / "rabbitmq.conf").write_text(
             f"listeners.tcp.1 = 127.0.0.1:{self.amqp_port}\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = {self.http_port}\n"
+            + "".join(f"{name} = {value}\n" for name, value in settings.items())
         )
         # `rabbitmqctl` needs these too.
         self.environment = {

@@ -5,25 +5,22 @@ from __future__ import annotations
 import json
 import os
 import tomllib
-import urllib.request
-from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness import BINARY, Cluster, Failure, Programs, install, wait_for
+from harness import BINARY, Cluster, Failure, install
+from harness.rabbitmq import RabbitMq
 
 from .nodes import FIRST_PORT
 
-AMQP = "127.0.0.1:5672"
-MANAGEMENT = "127.0.0.1:15672"
+AMQP_PORT, MANAGEMENT_PORT = 5672, 15672
+AMQP, MANAGEMENT = f"127.0.0.1:{AMQP_PORT}", f"127.0.0.1:{MANAGEMENT_PORT}"
 USER = "guest"
-# The path of `rabbitmq-server`, if RabbitMQ takes the place of Highwater.
-RABBITMQ_SERVER = os.environ.get("RABBITMQ_SERVER")
-PLUGINS = "[rabbitmq_management,rabbitmq_shovel_management,rabbitmq_federation_management]."
-# RabbitMQ loads hundreds of modules.
-START_SECONDS_MAX = 300
+# A variable, because the process in the suite's namespaces must know it too.
+USES_RABBITMQ = os.environ.get("BROKER") == "rabbitmq"
+PLUGINS = ["rabbitmq_shovel_management", "rabbitmq_federation_management"]
 
 
 @dataclass(frozen=True)
@@ -47,7 +44,7 @@ class ManagedBroker:
                 for user in self.tags_by_user for host in self.hosts
             ],
         }))
-        with rabbitmq(Path(RABBITMQ_SERVER), definitions) if RABBITMQ_SERVER else highwater(definitions):
+        with rabbitmq(definitions) if USES_RABBITMQ else highwater(definitions):
             yield
 
 
@@ -71,30 +68,7 @@ def highwater(definitions: Path) -> Iterator[None]:
         raise Failure(f"the node in {folder} has panicked")
 
 
-@contextmanager
-def rabbitmq(server: Path, definitions: Path) -> Iterator[None]:
-    folder = definitions.parent
-    (folder / "plugins").write_text(PLUGINS)
+def rabbitmq(definitions: Path) -> RabbitMq:
     # The tests wait only a few seconds for statistics.
-    (folder / "rabbitmq.conf").write_text(f"load_definitions = {definitions}\ncollect_statistics_interval = 500\n")
-    environment = {
-        "PATH": f"{server.parent}:{os.environ['PATH']}", "HOME": folder, "RABBITMQ_NODENAME": "rabbit@localhost",
-        "RABBITMQ_CONFIG_FILE": folder / "rabbitmq.conf", "RABBITMQ_ENABLED_PLUGINS_FILE": folder / "plugins",
-        "RABBITMQ_MNESIA_BASE": folder / "data", "RABBITMQ_LOG_BASE": folder,
-        # Erlang's idle threads would spin on the cores that the tests need.
-        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "+sbwt none +sbwtdcpu none +sbwtdio none",
-    }
-    with Programs(folder) as programs:
-        programs.start("rabbitmq", [server], environment=environment, forks=True)
-        wait_for("RabbitMQ is ready", serves_amqp, START_SECONDS_MAX, watching=programs)
-        yield
-
-
-def serves_amqp() -> bool:
-    login = {"Authorization": "Basic " + b64encode(f"{USER}:{USER}".encode()).decode()}
-    request = urllib.request.Request(f"http://{MANAGEMENT}/api/health/checks/protocol-listener/amqp", headers=login)
-    try:
-        with urllib.request.urlopen(request, timeout=START_SECONDS_MAX):
-            return True
-    except OSError:
-        return False
+    settings = {"load_definitions": definitions, "collect_statistics_interval": 500}
+    return RabbitMq(definitions.parent, [AMQP_PORT, MANAGEMENT_PORT], PLUGINS, settings)
