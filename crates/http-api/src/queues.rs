@@ -34,8 +34,8 @@ pub(crate) async fn put_one(
     caller: &Caller,
     request: v1::EnqueueMessageRequest,
 ) -> Result<v1::PutMessagesResponse, Failure> {
-    let v1::EnqueueMessageRequest { queue, delay_ms, body, virtual_host } = request;
-    let messages = vec![v1::HttpMessage { body_base64: Some(body), ..Default::default() }];
+    let v1::EnqueueMessageRequest { queue, delay_ms, body, key, virtual_host } = request;
+    let messages = vec![v1::HttpMessage { body_base64: Some(body), key, ..Default::default() }];
     put(caller, v1::EnqueueMessagesRequest { queue, messages, delay_ms, virtual_host }).await
 }
 
@@ -197,10 +197,10 @@ fn not_held(queue: &str) -> Failure {
 
 fn messages_from_json(messages: Vec<v1::HttpMessage>) -> Result<Vec<v1::NewQueueMessage>, Failure> {
     let convert =
-        |v1::HttpMessage { body, body_base64, headers, priority, ttl_ms, reply_to, correlation_id }| {
+        |v1::HttpMessage { body, body_base64, headers, priority, ttl_ms, reply_to, correlation_id, key }| {
             let (body, headers) =
                 (from_json("body", body, body_base64)?.unwrap_or_default(), headers_from_json(headers)?);
-            Ok(v1::NewQueueMessage { body, headers, priority, ttl_ms, reply_to, correlation_id })
+            Ok(v1::NewQueueMessage { body, headers, priority, ttl_ms, reply_to, correlation_id, key })
         };
     messages.into_iter().map(convert).collect()
 }

@@ -46,7 +46,13 @@ impl From<QueueOnTopic> for QueueTopic {
             let (host, name) = (queue.host.clone(), Arc::clone(&queue.name));
             Arc::new(StreamName { host, name, is_read_only: queue.is_read_only() })
         });
-        Self { id: queue.topic, name: topic_name, partition: queue.partition().index, stream }
+        Self {
+            id: queue.topic,
+            name: topic_name,
+            partition: queue.partition().index,
+            stream,
+            is_ordered: queue.properties.options.order_by.is_some(),
+        }
     }
 }
 

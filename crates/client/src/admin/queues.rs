@@ -13,6 +13,9 @@ use highwater_types::ErrorCode;
 use parking_lot::Mutex;
 
 use super::Admin;
+use highwater_proto::v1::ErrorDetail;
+use highwater_types::ErrorCode;
+
 use crate::connections::Server;
 use crate::error::ClientError;
 use crate::group::CoordinatorClient;
@@ -80,6 +83,13 @@ impl NewQueue {
     /// change later.
     pub fn max_priority(mut self, priority: u8) -> Self {
         self.request.max_priority = Some(priority.into());
+        self
+    }
+
+    /// Delivers the messages of each key one at a time, in order. `source` says what the key of a message without a
+    /// [key of its own](crate::NewMessage::key) is: `routing-key` or `header:NAME`. Excludes priorities. Cannot change later.
+    pub fn order_by(mut self, source: impl Into<String>) -> Self {
+        self.request.order_by = source.into();
         self
     }
 
@@ -197,7 +207,13 @@ impl Admin {
     pub async fn create_queue(&self, queue: impl Into<CreateQueueRequest>) -> Result<bool, ClientError> {
         let mut request: CreateQueueRequest = queue.into();
         request.virtual_host = self.host_for(&request.virtual_host).await?;
-        Ok(call!(self, create_queue, request)?.is_new)
+        let needs_order = !request.order_by.is_empty();
+        let created = call!(self, create_queue, request)?;
+        if needs_order && !created.is_ordered {
+            let message = "this node is too old for order per key: delete the queue, and create it again after the upgrade";
+            return Err(ErrorDetail::new(ErrorCode::Unsupported, message).into());
+        }
+        Ok(created.is_new)
     }
 
     /// Changes the settings of a queue. Its messages and consumers stay.

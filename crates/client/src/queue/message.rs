@@ -12,6 +12,7 @@ use highwater_types::{Offset, TimestampMs};
 pub(super) const REPLY_TO: &str = "reply-to";
 /// Header of received messages with the text that the reply must repeat.
 pub(super) const CORRELATION_ID: &str = "correlation-id";
+const ORDER_KEY: &str = "x-order-key";
 
 /// A message to put into a queue. Text and bytes convert to a message without headers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -43,6 +44,13 @@ impl NewMessage {
         self
     }
 
+    /// Sets the key for a queue with [order per key](crate::NewQueue::order_by). It becomes the header `x-order-key`.
+    #[must_use]
+    pub fn key(mut self, key: impl Into<Bytes>) -> Self {
+        self.headers.retain(|header| header.key != ORDER_KEY.as_bytes());
+        self.header(ORDER_KEY, key)
+    }
+
     /// Sets the priority.
     #[must_use]
     pub fn priority(self, priority: u8) -> Self {
@@ -64,6 +72,7 @@ impl NewMessage {
             ttl_ms: self.ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX)),
             reply_to: self.reply_to.unwrap_or_default(),
             correlation_id: self.correlation_id.unwrap_or_default(),
+            key: String::new(),
         }
     }
 }

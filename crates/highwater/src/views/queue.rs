@@ -37,6 +37,8 @@ pub(crate) struct QueueSummaryView {
     pub(crate) overflow: Option<String>,
     /// Highest priority of the messages.
     pub(crate) max_priority: Option<u32>,
+    /// `routing-key` or `header:NAME`, if the queue has order per key.
+    pub(crate) order_by: Option<String>,
     /// Time after which the queue is deleted if nobody uses it.
     pub(crate) expires_ms: Option<u64>,
     /// `classic`, `quorum` or `stream`.
@@ -61,6 +63,17 @@ pub(crate) struct QueueView {
     pub(crate) held_messages: Vec<HeldMessageView>,
     pub(crate) returned_messages: Vec<ReturnedMessageView>,
     pub(crate) dead_letters: Vec<DeadLetterView>,
+    pub(crate) crowding_key: Option<CrowdingKeyView>,
+}
+
+/// A key with so many messages that the queue cannot look further ahead.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(serde::Deserialize))]
+pub(crate) struct CrowdingKeyView {
+    pub(crate) key: String,
+    /// Its oldest message.
+    pub(crate) offset: i64,
+    pub(crate) messages: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -140,6 +153,7 @@ impl QueueSummaryView {
             max_bytes: queue.max_bytes,
             overflow,
             max_priority: queue.max_priority,
+            order_by: Some(queue.order_by).filter(|source| !source.is_empty()),
             expires_ms: queue.expires_ms,
             queue_type,
             max_age_ms: queue.max_age_ms,
@@ -226,6 +240,11 @@ impl QueueView {
             held_messages: described.held.into_iter().map(held).collect(),
             returned_messages: described.returned.into_iter().map(returned).collect(),
             dead_letters: described.dead_letters.into_iter().map(dead_letter).collect(),
+            crowding_key: described.crowding_key.map(|found| CrowdingKeyView {
+                key: found.key,
+                offset: found.offset,
+                messages: found.messages,
+            }),
         }
     }
 
@@ -253,6 +272,13 @@ impl QueueView {
         }
         if let Some(priority) = summary.max_priority {
             text += &fact("priorities", &format!("0 to {priority}"));
+        }
+        if let Some(source) = &summary.order_by {
+            text += &fact("ordered by", source);
+        }
+        if let Some(CrowdingKeyView { key, offset, messages }) = &self.crowding_key {
+            text +=
+                &fact("held up by", &format!("key '{key}', with {messages} messages from offset {offset} on"));
         }
         if let Some(unused) = summary.expires_ms {
             text += &fact("expires", &format!("after {} without use", age(Some(unused))));

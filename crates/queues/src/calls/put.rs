@@ -12,6 +12,7 @@ use highwater_types::limits::{AMQP_MESSAGE_BYTES_MAX, DELAY_MS_MAX, PRODUCE_TIME
 
 use super::{broker_error, full_queue};
 use crate::api_messages::{has_upkeep, new_record};
+use crate::message::ROUTING_KEY;
 use crate::message::write_sender;
 use crate::schema_check::check_schemas;
 use crate::{Delay, QueueSession, QueueTopic};
@@ -104,7 +105,7 @@ impl QueueSession {
             ));
         }
         for message in request.messages {
-            let record = new_record(&request.queue, message)?;
+            let record = record_for(&queue, message)?;
             if !self.queues().owns_reply_address(&request.queue)
                 || !self.engine.reply(&request.queue, Some(record)).await
             {
@@ -114,4 +115,13 @@ impl QueueSession {
         }
         Ok(())
     }
+}
+
+fn record_for(found: &QueueOnTopic, message: v1::NewQueueMessage) -> Result<v1::Record, BrokerError> {
+    let mut record = new_record(&found.queue.name, message)?;
+    if found.queue.properties.options.order_by.is_some() {
+        // Otherwise, all messages with properties would have the queue's name as their key.
+        record.headers.retain(|header| header.key != ROUTING_KEY);
+    }
+    Ok(record)
 }

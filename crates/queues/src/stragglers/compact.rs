@@ -92,8 +92,13 @@ async fn keep_needed(calls: &CoordinatorCalls, copies: Vec<v1::Record>) -> Resul
     }
     for (id, copies) in by_queue {
         if let Some(name) = calls.broker.cluster().topic_name(id) {
-            let queue =
-                QueueTopic { id, name: TopicName::new(&name)?, partition: PartitionIndex(0), stream: None };
+            let queue = QueueTopic {
+                id,
+                name: TopicName::new(&name)?,
+                partition: PartitionIndex(0),
+                is_ordered: false,
+                stream: None,
+            };
             staying.extend(keep_needed_by(calls, &queue, copies).await?);
         }
     }

@@ -42,6 +42,10 @@ pub(crate) struct CreateArgs {
     /// Deliver messages with a higher priority first. Priorities range from 0 to this number
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     max_priority: Option<u8>,
+    /// Deliver the messages of each key one at a time, in order. Unless a message has an explicit key, SOURCE says what it
+    /// is: routing-key or header:NAME
+    #[arg(long, value_name = "SOURCE", conflicts_with = "max_priority", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    order_by: Option<String>,
     /// Delete the queue if nobody uses it for this time (for example, 1d)
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     expires: Option<Duration>,
@@ -68,6 +72,9 @@ pub(super) async fn run(args: CreateArgs, client: &Client, format: OutputFormat)
     }
     if let Some(priority) = max_priority {
         new = new.max_priority(priority);
+    }
+    if let Some(source) = args.order_by {
+        new = new.order_by(source);
     }
     if let Some(unused) = expires {
         new = new.expires(unused);

@@ -38,16 +38,20 @@ pub(crate) struct PutArgs {
     /// Priority of the messages, if the queue was created with --max-priority
     #[arg(long, value_name = "N", default_value_t = 0)]
     priority: u8,
+    /// Key of the messages, if the queue was created with --order-by
+    #[arg(long)]
+    key: Option<String>,
     /// Time after which the messages expire (for example, 1h)
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     ttl: Option<Duration>,
 }
 
 pub(super) async fn run(args: PutArgs, client: &Client, format: OutputFormat) -> Result<(), CliError> {
-    let PutArgs { queue: name, messages, headers, delay, priority, ttl } = args;
+    let PutArgs { queue: name, messages, headers, delay, priority, key, ttl } = args;
     let (queue, delay) = (client.queue(&name), delay.unwrap_or_default());
     let message = |body: Vec<u8>| {
         let message = NewMessage { priority, ttl, ..NewMessage::new(body) };
+        let message = key.iter().cloned().fold(message, NewMessage::key);
         headers.iter().cloned().fold(message, |message, (name, value)| message.header(name, value))
     };
     let mut put = messages.len() as u64;
