@@ -10,6 +10,7 @@ mod large_subscriptions;
 mod leases;
 mod membership;
 mod model;
+mod order_model;
 mod queue_model;
 mod scenarios;
 mod share_model;

@@ -7,6 +7,9 @@
 mod cluster;
 #[path = "queue_model/model.rs"]
 mod model;
+#[path = "order_model/world.rs"]
+#[allow(dead_code, reason = "the exhaustive search uses the rest")]
+mod order;
 #[path = "support/topics.rs"]
 #[allow(dead_code, reason = "scenarios use the rest")]
 mod topics;
@@ -29,5 +32,16 @@ fn each_known_bug_is_found() {
         activate(bug);
         let is_found = |seed| std::panic::catch_unwind(|| World::new(seed).run()).is_err();
         assert!((0..20).any(is_found), "{bug:?} is not noticed");
+    }
+    for bug in [
+        Mutant::KeyOvertaken,
+        Mutant::AssignmentsForgotten,
+        Mutant::OutcomeUnfenced,
+        Mutant::LateFinishAccepted,
+        Mutant::DeletionFreesKey,
+    ] {
+        activate(bug);
+        let is_found = |seed| std::panic::catch_unwind(|| order::run_randomly(seed)).is_err();
+        assert!((0..200).any(is_found), "{bug:?} is not noticed");
     }
 }
