@@ -40,7 +40,7 @@ use std::time::Duration;
 use highwater_types::{LeaderEpoch, Offset, PartitionId};
 
 pub(crate) use dispatcher::Dispatcher;
-pub use dispatcher::{HeldRecord, QueueLength, ReturnedRecord, ShareConsumer, ShareDescription};
+pub use dispatcher::{HeldRecord, QueueLength, QueueState, ReturnedRecord, ShareConsumer, ShareDescription};
 pub use key_order::{CrowdingKey, KeyHash};
 pub use lease::{Lease, LeaseAction, LeaseGrant, LeaseId, LeaseUpdate};
 pub use ledger::{Assignment, EpochStart, Ledger, LedgerChange, RecordCopy, Returned, ShareGroup};

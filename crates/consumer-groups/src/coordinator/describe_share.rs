@@ -4,7 +4,7 @@ use highwater_types::{Offset, PartitionId};
 
 use super::Coordinator;
 use crate::ids::GroupName;
-use crate::share::{PartitionLog, QueueLength, ShareDescription};
+use crate::share::{PartitionLog, QueueLength, QueueState, ShareDescription};
 
 impl Coordinator {
     /// Describes the consumers of a share group, and its records in one partition.
@@ -13,6 +13,14 @@ impl Coordinator {
         match (self.shares.get(group), ledger) {
             (Some(dispatcher), Some(ledger)) => dispatcher.describe(log, ledger),
             _ => ShareDescription::of_unread(log),
+        }
+    }
+
+    /// Returns what the coordinator knows of a queue without a look at its log, or `None` if it needs that look.
+    pub fn queue_state(&self, group: &GroupName, partition: PartitionId) -> Option<QueueState> {
+        match self.state.share_group(group).and_then(|found| found.ledger(partition)) {
+            Some(ledger) => self.shares.get(group)?.queue_state(partition, ledger),
+            None => Some(QueueState::default()),
         }
     }
 

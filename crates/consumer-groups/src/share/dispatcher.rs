@@ -24,7 +24,7 @@ use super::{Assignment, DeliveredRecords, Gaps, PartitionLog, QueueRules, ShareD
 use crate::ids::MemberId;
 use crate::time::{Now, Uptime};
 
-pub use description::{HeldRecord, QueueLength, ReturnedRecord, ShareConsumer, ShareDescription};
+pub use description::{HeldRecord, QueueLength, QueueState, ReturnedRecord, ShareConsumer, ShareDescription};
 
 /// Consumers of one share group, and the records that they hold.
 #[derive(Debug, Clone, Default)]

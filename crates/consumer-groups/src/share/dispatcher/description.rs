@@ -35,6 +35,17 @@ pub struct QueueLength {
     pub consumers: u64,
 }
 
+/// The length of a queue, and the part of its log that this covers.
+#[derive(Debug, Default)]
+pub struct QueueState {
+    /// Messages within `counted`, and consumers.
+    pub length: QueueLength,
+    /// From the first unfinished message to the last known end. `None` if no message was ever read.
+    pub counted: Option<Range<Offset>>,
+    /// The single active consumer.
+    pub active: Option<MemberId>,
+}
+
 /// A consumer of a share group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareConsumer {
@@ -111,6 +122,12 @@ impl Dispatcher {
 }
 
 impl Dispatcher {
+    pub(crate) fn queue_state(&self, partition: PartitionId, ledger: &Ledger) -> Option<QueueState> {
+        let end = self.partitions.get(&partition)?.log_end.max(ledger.floor());
+        let length = self.length(partition, ledger, end);
+        Some(QueueState { length, counted: Some(ledger.floor()..end), active: self.active.clone() })
+    }
+
     /// Counts the messages and consumers of a queue. Uses the later of `log_end` and the end of the log that was last
     /// reported.
     pub(crate) fn length(&self, partition: PartitionId, ledger: &Ledger, log_end: Offset) -> QueueLength {
