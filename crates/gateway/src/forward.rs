@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_broker::{Broker, BrokerError, KnownNodes, LeaderHint, Location};
+use highwater_proto::internal::v1::activity_service_client::ActivityServiceClient;
 use highwater_proto::internal::v1::cluster_service_client::ClusterServiceClient;
 use highwater_proto::internal::v1::share_group_service_client::ShareGroupServiceClient;
 use highwater_proto::v1;
@@ -194,6 +195,17 @@ impl Forwarding {
         let (channel, slot) = self.pool.channel(&node.address)?;
         let client =
             MonitorServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
+        Ok(PooledClient { client, slot })
+    }
+
+    /// Returns a client for `ActivityService` calls.
+    pub fn activity(
+        &self,
+        node: &LeaderHint,
+    ) -> Result<PooledClient<ActivityServiceClient<Channel>>, BrokerError> {
+        let (channel, slot) = self.pool.channel(&node.address)?;
+        let client =
+            ActivityServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         Ok(PooledClient { client, slot })
     }
 

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -26,6 +26,7 @@ use tonic::transport::server::Connected;
 
 use self::join_data_frames::DataFrameJoiner;
 use self::page_cache_sender::{MappedSlice, PageCacheSender};
+use crate::amqp_listing::AmqpListing;
 use crate::open_connections::{Listing, OpenConnections};
 use crate::silent_clients::{SilenceWatch, machine_answers};
 
@@ -218,6 +219,8 @@ pub struct ConnectionInfo {
     pub logins: Logins,
     /// Port or socket on which the connection was accepted.
     pub entrance: Entrance,
+    /// Set once an AMQP client has opened its virtual host.
+    pub(crate) amqp: Arc<OnceLock<Weak<AmqpListing>>>,
     /// See [`Connection::pinged`].
     pub(crate) is_pinged: bool,
     client_name: Arc<OnceLock<String>>,
@@ -258,7 +261,7 @@ impl ConnectionInfo {
     }
 
     /// Returns the number of bytes that the socket has accepted. It wraps around.
-    pub(crate) fn sent_bytes(&self) -> usize {
+    pub fn sent_bytes(&self) -> usize {
         self.sent_bytes.load(Ordering::Relaxed)
     }
 
@@ -320,6 +323,7 @@ impl<IO: ClientStream> Connection<IO> {
             entrance: Entrance::Clients,
             is_pinged: false,
             client_name: Arc::default(),
+            amqp: Arc::default(),
             sent_bytes: Arc::default(),
             disconnected: disconnected.clone(),
         };
@@ -343,6 +347,11 @@ impl<IO: ClientStream> Connection<IO> {
     pub fn listed(mut self, list: &OpenConnections, protocol: &'static str) -> Self {
         self._listing = Some(list.add(protocol, self.info()));
         self
+    }
+
+    /// Returns the address at which the client has reached this node, if it uses TCP.
+    pub fn local_address(&mut self) -> Option<SocketAddr> {
+        self.io.tcp_socket()?.local_addr().ok()
     }
 
     /// Returns who is connected, and the means to close the connection.

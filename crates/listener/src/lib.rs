@@ -4,6 +4,7 @@
 //! others need the memory. This includes connections, requests being received, and responses that the client does not
 //! read.
 
+pub mod amqp_listing;
 pub mod connection;
 pub mod connection_limit;
 pub mod open_connections;

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_consumer_groups::share::QueueLength;
+use futures_util::future::join_all;
+use highwater_consumer_groups::share::{QueueLength, QueueState};
 use highwater_consumer_groups::{Coordinator, GroupName, GroupsError, TopicPartitions};
 use highwater_controller::FeatureLevel;
+use highwater_routing::{HostName, Queue};
 use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
 
 use super::ConsumerGroups;
@@ -37,6 +39,8 @@ pub struct ShareProgress {
 /// Metrics of a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueMetrics {
+    /// Virtual host of the queue.
+    pub host: HostName,
     /// Name of the queue.
     pub queue: Arc<str>,
     /// Topic with its messages.
@@ -51,7 +55,10 @@ impl ConsumerGroups {
     /// once.
     pub async fn queue_metrics(&self) -> Vec<QueueMetrics> {
         let image = self.cluster.image();
-        let shared = image.routing().queues().filter(|queue| queue.properties.exclusive_to.is_none());
+        let shared = image
+            .hosts()
+            .queues()
+            .filter(|queue| queue.properties.exclusive_to.is_none() && !queue.is_stream());
         let queues = shared.filter_map(|queue| {
             let group = GroupName::new(image.topic(queue.topic)?.name.as_str()).ok()?;
             // The topic of a queue has only one partition.
@@ -59,7 +66,7 @@ impl ConsumerGroups {
             // If this node has no replica, the coordinator knows the end of the log from the queue's upkeep.
             let replica = self.replicas.partition(partition);
             let log_end = replica.map_or(Offset::ZERO, |replica| replica.log_ends().readable_records_end());
-            Some((group, (Arc::clone(&queue.name), partition, log_end)))
+            Some((group, (Arc::clone(queue), partition, log_end)))
         });
         let queues: Arc<BTreeMap<_, _>> = Arc::new(queues.gather());
         let (mut measured, _) = self
@@ -68,13 +75,44 @@ impl ConsumerGroups {
                 let measure = |group: &GroupName| {
                     let (queue, partition, log_end) = queues.get(group)?;
                     let length = coordinator.queue_length(group, *partition, *log_end)?;
-                    Some(QueueMetrics { queue: Arc::clone(queue), topic: partition.topic, length })
+                    Some(QueueMetrics {
+                        host: queue.host.clone(),
+                        queue: Arc::clone(&queue.name),
+                        topic: partition.topic,
+                        length,
+                    })
                 };
                 groups.filter_map(measure).collect()
             })
             .await;
         measured.sort_by(|a, b| a.queue.cmp(&b.queue));
         measured
+    }
+
+    /// Returns the states of those queues that this node coordinates, by topic. Reads each shard once.
+    pub async fn queue_states(&self, queues: &[Arc<Queue>]) -> Vec<(TopicId, QueueState)> {
+        let (image, led) = (self.cluster.image(), self.coordinated_shards());
+        let mut by_shard: BTreeMap<PartitionId, Vec<(GroupName, PartitionId)>> = BTreeMap::new();
+        for queue in queues.iter().filter(|queue| !queue.is_stream()) {
+            if let Some(topic) = image.topic(queue.topic)
+                && let Ok(group) = GroupName::new(topic.name.as_str())
+                && let Some(shard) = self.shard_of(&group).filter(|shard| led.contains(shard))
+            {
+                by_shard.entry(shard).or_default().push((group, queue.partition()));
+            }
+        }
+        let mut reads = Vec::new();
+        for (id, shard) in self.replicas.shards() {
+            let Some(queues) = by_shard.remove(&id) else { continue };
+            let read = move |coordinator: &Coordinator| {
+                let state = |(group, log): (GroupName, PartitionId)| {
+                    Some((log.topic, coordinator.queue_state(&group, log)?))
+                };
+                Ok(queues.into_iter().filter_map(state).collect::<Vec<_>>())
+            };
+            reads.push(async move { shard.read_coordinator(read).await.unwrap_or_default() });
+        }
+        join_all(reads).await.into_iter().flatten().collect()
     }
 
     /// Lists the share groups that this node coordinates, sorted by name. Also returns the number of shards on

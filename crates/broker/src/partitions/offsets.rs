@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use highwater_controller::{MetadataImage, TopicRecord};
 use highwater_partition::{DeleteBefore, OffsetQuery};
-use highwater_types::{LogEnds, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, limits};
+use highwater_types::{LogEnds, NodeId, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId, limits};
 use tokio::time::Instant;
 
 use super::{Partitions, Route};
@@ -61,6 +61,23 @@ impl Partitions {
     /// Returns the ends of a partition's log according to this node's replica, like [`Partitions::log_start`].
     pub fn log_ends(&self, partition: PartitionId) -> Option<LogEnds> {
         self.replicas.partition(partition).map(|partition| partition.log_ends()).ok()
+    }
+
+    /// Returns the start and the ends of a partition's log, if this node serves it as its leader.
+    pub fn led_log(&self, partition: PartitionId) -> Option<(Offset, LogEnds)> {
+        let partition = self.replicas.partition(partition).ok()?;
+        let (start, _) = partition.list_offset(OffsetQuery::Earliest).ok()??;
+        Some((start, partition.log_ends()))
+    }
+
+    /// Returns how many records this node has stored as a leader, in the whole topic of one of its replicas.
+    pub fn records_in(&self, partition: PartitionId) -> u64 {
+        self.replicas.partition(partition).map_or(0, |partition| partition.traffic().counts().records_in)
+    }
+
+    /// Returns the nodes that are meant to have a replica of a partition.
+    pub fn replica_nodes(&self, partition: PartitionId) -> Vec<NodeId> {
+        self.cluster.image().partition(partition).map(|found| found.replicas.to_vec()).unwrap_or_default()
     }
 
     /// Estimates the total size of some records in this node's replica, in bytes. Returns 0 if it has no replica.
