@@ -22,6 +22,11 @@ pub(crate) fn amqp_headers(properties: &Properties) -> Vec<v1::Header> {
     named.chain(nested).map(|(key, value)| v1::Header { key, value: Some(value.into()) }).collect()
 }
 
+/// Shows a table to a person, as a JSON object. Unlike a definitions file, the result cannot be read back exactly.
+pub fn table_as_json(table: &Table) -> String {
+    json(Value::Table(table.fields()))
+}
+
 /// Keeps the order of a table, and names that repeat. Its decoder has limited the depth.
 fn json(value: Value<'_>) -> String {
     match value {

@@ -38,6 +38,11 @@ struct OpenConfirm {
 }
 
 impl Confirms {
+    /// Returns the number of messages that wait for one of their queues.
+    pub fn unconfirmed(&self) -> usize {
+        self.open.len()
+    }
+
     /// Adds a message that is routed to `queues` queues. Returns its tag.
     pub(crate) fn add(&mut self, queues: usize) -> u64 {
         self.last_tag += 1;

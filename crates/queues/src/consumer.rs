@@ -69,6 +69,7 @@ pub(crate) type Batch = Result<Vec<Message>, BrokerError>;
 
 /// A consumer of a queue. It leaves the share group once it has been dropped and holds no more messages.
 pub struct Consumer {
+    id: Option<MemberId>,
     batches: mpsc::Receiver<Batch>,
     /// The rest of the current batch.
     messages: std::vec::IntoIter<Message>,
@@ -96,7 +97,8 @@ impl Consumer {
     ) -> Result<Self, BrokerError> {
         let (batches, received_batches) = mpsc::channel(BATCHES_WAITING_MAX);
         let (capacity, capacities) = watch::channel(options.capacity);
-        let (mut session, settler, outcomes) = Session::new(calls, log, options, id, capacities, batches)?;
+        let (mut session, settler, outcomes) =
+            Session::new(calls, log, options, id.clone(), capacities, batches)?;
         session.join(ends).await?;
         let has_messages = session.has_messages();
         let (is_idle, idle) = oneshot::channel();
@@ -107,6 +109,7 @@ impl Consumer {
             drop((membership, is_member));
         });
         Ok(Self {
+            id: Some(id),
             batches: received_batches,
             messages: Vec::new().into_iter(),
             capacity,
@@ -115,6 +118,11 @@ impl Consumer {
             idle,
             _outcomes: outcomes,
         })
+    }
+
+    /// Returns the consumer's id in its share group. A stream has no such group.
+    pub fn id(&self) -> Option<&MemberId> {
+        self.id.as_ref()
     }
 
     /// Returns whether the queue had messages for the consumer when it joined.
@@ -148,7 +156,7 @@ impl Consumer {
     /// Ends the consumer. Waits until the coordinator no longer counts it, and the messages that the client has not received
     /// are back in the queue. As long as the client holds messages, the consumer stays a member of its group.
     pub async fn leave(self) {
-        let Self { batches, messages, capacity, has_messages: _, left, idle, _outcomes: outcomes } = self;
+        let Self { batches, messages, capacity, left, idle, _outcomes: outcomes, .. } = self;
         let unseen = outcomes.unseen.clone();
         unseen.close();
         drop((batches, messages, capacity, outcomes));

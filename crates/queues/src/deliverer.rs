@@ -78,6 +78,7 @@ impl Deliverer {
         if let Some(death) = death_before_delivery(queue, &record, &message.content.properties, attempt) {
             return self.dead_letters.add(queue, message, Some(held), death).await.map(|()| None);
         }
+        held.count_delivery(is_redelivered, || self.queues.engine.counters_of(queue));
         self.meter.count(content_bytes(&message.content));
         Ok(Some(Delivery { record, message, returns, is_redelivered, held, rejectable }))
     }

@@ -35,6 +35,7 @@ use crate::retry::retry;
 use crate::share_consumer::ReportedLogs;
 use crate::stragglers;
 use crate::stream::ConsumerCounts;
+use crate::traffic::Traffic;
 use crate::upkeep::maintain_queues;
 use crate::withdrawal::Withdrawal;
 use crate::{QueueTopic, cleanup};
@@ -73,6 +74,7 @@ pub(crate) struct Shared {
     length_limits: Mutex<BTreeMap<TopicId, Arc<LengthLimit>>>,
     growth: GrowthReports,
     oldest: OldestMessages,
+    pub(crate) traffic: Traffic,
     pub(crate) reported: ReportedLogs,
     pub(crate) idle_producers: Mutex<Vec<Producer>>,
     pub(crate) stream_consumers: ConsumerCounts,
@@ -106,6 +108,7 @@ impl QueueEngine {
             length_limits: Mutex::default(),
             growth: GrowthReports::default(),
             oldest: OldestMessages::default(),
+            traffic: Traffic::default(),
             stopping,
         });
         let reporting = Arc::clone(&shared);

@@ -1,7 +1,8 @@
 //! What administrators see of a queue: its length, its oldest message, and who holds what. Changes nothing.
 
-use highwater_broker::BrokerError;
-use highwater_consumer_groups::share::{PartitionLog, ShareBacklog, ShareDescription};
+use futures_util::future::BoxFuture;
+use highwater_broker::{BrokerError, QueueOnTopic};
+use highwater_consumer_groups::share::{PartitionLog, QueueLength, ShareBacklog, ShareDescription};
 use highwater_types::{ErrorCode, TimestampMs};
 
 use crate::{QueueEngine, QueueTopic};
@@ -16,6 +17,15 @@ pub(crate) struct Inspected {
 }
 
 impl QueueEngine {
+    /// Asks the leader and then the coordinator of a queue for its length. Makes one attempt, and checks no right.
+    pub fn ask_for_length(&self, queue: QueueOnTopic) -> BoxFuture<'_, Result<QueueLength, BrokerError>> {
+        Box::pin(async move {
+            let (_, ShareBacklog { waiting, held, consumers, .. }) =
+                self.measure_once(&queue.into(), None).await?;
+            Ok(QueueLength { waiting, held, consumers: consumers as u64 })
+        })
+    }
+
     /// Counts the messages of a queue, and finds the oldest one.
     ///
     /// # Errors

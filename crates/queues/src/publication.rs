@@ -140,6 +140,7 @@ impl Publishing {
         let Routes { queues, delayed } = std::mem::take(&mut message.routes);
         let Publication { exchange, routing_key, copy_keys, content, delay, .. } = &message;
         let copies = queues.len() + delayed.len();
+        self.exchanges.count(&self.engine, message.host, exchange, copies);
         let tag = self.confirms.as_mut().map(|confirms| confirms.add(copies));
         let mut record = write_record(exchange, routing_key, content);
         write_sender(&mut record, message.sender.clone());

@@ -19,6 +19,7 @@ use tokio::time::sleep_until;
 use crate::blocking::Blocking;
 use crate::confirms::Confirms;
 use crate::dead_letters::Original;
+use crate::traffic::RecentExchanges;
 use crate::unsent::{Batch, UnsentBatches};
 use crate::{PublishResults, Published, Publisher, QueueEngine, QueueTopic, Reservation};
 
@@ -38,6 +39,7 @@ pub struct Publishing {
     /// `None` if the client has not enabled publisher confirms.
     pub confirms: Option<Confirms>,
     unsent: UnsentBatches,
+    pub(crate) exchanges: RecentExchanges,
     /// Batches without a result, by id.
     in_flight: BTreeMap<u64, Batch>,
     /// Number of messages that are unsent or in flight.
@@ -66,6 +68,7 @@ impl Publishing {
             blocking,
             stream: None,
             confirms: None,
+            exchanges: RecentExchanges::default(),
             unsent: UnsentBatches::default(),
             in_flight: BTreeMap::new(),
             open: 0,

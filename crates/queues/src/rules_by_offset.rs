@@ -19,6 +19,7 @@ use crate::api_messages::add_error;
 use crate::dead_letters::{DeadLetters, RETRY_AFTER};
 use crate::death_header::Death;
 use crate::message::{read_record, read_stored};
+use crate::traffic::QueueCounters;
 use crate::when_to_dead_letter::{Attempt, death_before_delivery};
 use crate::{Confirmation, QueueEngine, QueueTopic};
 
@@ -51,6 +52,10 @@ impl RulesByOffset {
     /// Lets the dead letters keep the error with which a consumer has rejected their messages.
     pub(crate) fn with_error(self, error: String) -> Self {
         Self { error, ..self }
+    }
+
+    pub(crate) fn counters(&self) -> Arc<QueueCounters> {
+        self.engine.counters_of(&self.queue)
     }
 
     /// Returns whether the queue has a dead-letter exchange.

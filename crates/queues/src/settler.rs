@@ -2,9 +2,9 @@
 //! outcomes are collected for the next one. The response contains the consumer's next deliveries.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use highwater_broker::BrokerError;
@@ -21,6 +21,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::places::Places;
+use crate::traffic::QueueCounters;
 
 /// Delay before a failed report is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -59,11 +60,13 @@ pub(crate) struct Outcomes {
     places: Arc<Places>,
     /// Tracks the unreported outcomes of messages that no client has received. Closed while a client waits for them.
     pub(crate) unseen: TaskTracker,
+    /// Those of the queue, from the first delivery to a client on.
+    counters: OnceLock<Arc<QueueCounters>>,
 }
 
 impl Outcomes {
     pub(crate) fn new(settled: mpsc::UnboundedSender<Settled>, places: Arc<Places>) -> Arc<Self> {
-        Arc::new(Self { settled, places, unseen: TaskTracker::new() })
+        Arc::new(Self { settled, places, unseen: TaskTracker::new(), counters: OnceLock::new() })
     }
 }
 
@@ -118,6 +121,22 @@ impl Held {
     /// the coordinator.
     pub fn note_delivery(&mut self, unreported: &TaskTracker) {
         self.unreported = Some(unreported.clone());
+    }
+
+    /// Counts the message as delivered. Calls `counters` only for the consumer's first message.
+    pub(crate) fn count_delivery(&self, is_redelivered: bool, counters: impl FnOnce() -> Arc<QueueCounters>) {
+        if let Some(outcomes) = &self.outcomes {
+            outcomes.counters.get_or_init(counters).count_delivered(1, is_redelivered.into());
+        }
+    }
+
+    /// Counts the client's acknowledgement. A message is also finished without one, for example if it is rejected.
+    #[must_use]
+    pub fn acknowledged(self) -> Self {
+        if let Some(counters) = self.outcomes.as_ref().and_then(|outcomes| outcomes.counters.get()) {
+            counters.count_acknowledged(1);
+        }
+        self
     }
 
     /// Reports that the message is finished.

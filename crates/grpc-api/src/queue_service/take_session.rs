@@ -295,7 +295,7 @@ where
             Some(RequestMessage::Finish(v1::FinishMessages { delivery_ids })) => {
                 for id in delivery_ids {
                     let (Delivered { held, .. }, confirmation) = deliveries.take(id)?;
-                    held.settle_confirmed(Outcome::Finished, confirmation);
+                    held.acknowledged().settle_confirmed(Outcome::Finished, confirmation);
                 }
             }
             Some(RequestMessage::Requeue(v1::RequeueMessages { delivery_ids, delay_ms })) => {

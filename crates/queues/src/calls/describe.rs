@@ -99,7 +99,11 @@ impl QueueSession {
         Box::pin(async move {
             let found = self.find_any(to::DescribeTopic, &request.name).await.map_err(broker_error)?;
             let (queue, inspected) = self.summarize(&found).await;
-            let mut answer = v1::DescribeQueueResponse { queue: Some(queue), ..Default::default() };
+            let mut answer = v1::DescribeQueueResponse {
+                queue: Some(queue),
+                actions: self.actions_on(&found),
+                ..Default::default()
+            };
             let Some(inspected) = inspected.filter(|_| request.include_messages) else { return Ok(answer) };
             let described = self.engine.describe(&QueueTopic::from(found.clone()), &inspected).await?;
             answer.dead_letters = self.dead_letters(&found, &described).await?;
@@ -131,6 +135,16 @@ impl QueueSession {
         })
     }
 
+    fn actions_on(&self, found: &QueueOnTopic) -> Vec<String> {
+        let actions = [
+            ("Produce", self.may_queue(to::Produce, found)),
+            ("Consume", self.may_queue(to::Consume, found)),
+            ("DeleteRecords", self.may_queue(to::DeleteRecords, found)),
+            ("DeleteTopic", self.may_queue(to::DeleteTopic, found)),
+        ];
+        actions.into_iter().filter(|(_, is_allowed)| *is_allowed).map(|(action, _)| action.to_owned()).collect()
+    }
+
     /// Returns the settings and the length of a queue. If the length is unknown, the summary contains the error.
     async fn summarize(&self, found: &QueueOnTopic) -> (v1::Queue, Option<Inspected>) {
         let topic = QueueTopic::from(found.clone());
@@ -149,6 +163,9 @@ impl QueueSession {
                 .map(|to| to.queue.name.to_string())
                 .collect(),
             dead_letter_exchange: options.dead_letter_exchange.as_deref().map(shown),
+            queue_type: options.queue_type.to_string(),
+            source_partition: options.source.as_ref().map(|source| source.partition.0),
+            max_age_ms: options.max_age_ms,
             is_exclusive: properties.exclusive_to.is_some(),
             ..v1::Queue::default()
         };

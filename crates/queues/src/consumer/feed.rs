@@ -25,6 +25,7 @@ impl Consumer {
         let (capacity, capacities) = watch::channel(options.capacity);
         let (_is_member, left) = oneshot::channel();
         let consumer = Self {
+            id: None,
             batches,
             messages: Vec::new().into_iter(),
             capacity,

@@ -216,6 +216,12 @@ impl SharedPartition {
             self.held.insert(offset, HeldRecord { number, returns, epoch, locked_until });
             acquired.push((offset, returns));
         }
+        if !acquired.is_empty()
+            && let Some(queue) = self.queue(context)
+        {
+            let repeated = acquired.iter().filter(|(_, returns)| *returns > 0).count();
+            queue.counters().count_delivered(acquired.len(), repeated);
+        }
         Ok(Acquired { batches, records: runs(acquired) })
     }
 
@@ -499,7 +505,7 @@ impl SharedPartition {
                 }
             }
         }
-        if let Some(queue) = queue.filter(|_| !rejected.is_empty()) {
+        if let Some(queue) = queue.as_ref().filter(|_| !rejected.is_empty()) {
             let stored = rejected.iter().zip(queue.store_dead_letters(&rejected).await);
             outcomes.extend(stored.map(|((offset, _), outcome)| (*offset, (self.held[offset].epoch, outcome))));
             outcomes.sort_unstable_by_key(|(offset, _)| *offset);
@@ -510,6 +516,12 @@ impl SharedPartition {
                 return Err(AcknowledgeError::NotStored(error));
             }
             sleep(RETRY_INTERVAL).await;
+        }
+        if let Some(queue) = queue {
+            let finished = acknowledged.iter().filter(|(_, kind)| *kind == Acknowledgement::Finish);
+            queue
+                .counters()
+                .count_acknowledged(finished.map(|(range, _)| (range.start.0..range.end.0).count()).sum());
         }
         for (offset, _) in &outcomes {
             self.held.remove(offset);

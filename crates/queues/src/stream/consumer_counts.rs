@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use highwater_broker::{BrokerError, LeaderHint};
+use highwater_broker::{BrokerError, LeaderHint, QueueOnTopic};
 use highwater_gateway::forward::{CallKind, PooledClient, await_response, deadline_after};
 use highwater_proto::internal::v1::CountStreamConsumersRequest;
 use parking_lot::Mutex;
@@ -49,6 +49,11 @@ impl Drop for CountedConsumer {
 }
 
 impl QueueEngine {
+    /// Returns the number of consumers that a stream has on this node.
+    pub fn own_stream_consumers(&self, stream: QueueOnTopic) -> u32 {
+        self.0.stream_consumers.0.lock().get(&key(&stream.into())).copied().unwrap_or_default()
+    }
+
     /// Returns the number of consumers of each stream, and whether all nodes that count as alive have answered.
     pub(super) async fn count_stream_consumers(&self, streams: &[QueueTopic]) -> (Vec<u32>, bool) {
         if streams.is_empty() {

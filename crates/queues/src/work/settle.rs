@@ -54,7 +54,10 @@ impl QueueSession {
                     ));
                 }
                 Ok(v1::Outcome::Unspecified | v1::Outcome::Finish) => {
-                    queue.end(&leases, Outcome::Finished).await?
+                    let ended = queue.end(&leases, Outcome::Finished).await?;
+                    let finished = leases.len().saturating_sub(ended.len());
+                    self.engine.counters_of(queue.grant.queue()).count_acknowledged(finished);
+                    ended
                 }
                 Err(_) => {
                     return Err(BrokerError::invalid_request(format!("this version has no outcome {outcome}")));

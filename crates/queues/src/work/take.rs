@@ -169,6 +169,9 @@ impl Take {
         let leased = self.grant(&selection.chosen, secret).await?;
         let mut response = selection.response;
         response.messages.retain(|message| leased.contains(&Offset(message.offset)));
+        let repeated = response.messages.iter().filter(|message| message.is_redelivered).count();
+        let counters = self.queue.queues.engine.counters_of(self.queue.grant.queue());
+        counters.count_delivered(response.messages.len(), repeated);
         Ok(Some(response).filter(|response| !response.messages.is_empty() || !response.errors.is_empty()))
     }
 
