@@ -19,7 +19,10 @@ use highwater_amqp_wire::methods::{
 };
 use highwater_amqp_wire::{ChannelNumber, Command, Method, ReplyCode};
 use highwater_gateway::quotas::Counted;
+use highwater_listener::amqp_listing::ChannelListing;
+use highwater_proto::internal::v1::AmqpChannel;
 use highwater_queues::blocking::Blocking;
+use highwater_queues::confirms::Confirms;
 use highwater_queues::publishing::Publishing;
 use highwater_queues::{Deliverer, Publication, QueueSession};
 use tokio::sync::{mpsc, watch};
@@ -54,6 +57,7 @@ pub(crate) struct ChannelContext {
     /// Address of the client.
     pub(crate) peer: Option<SocketAddr>,
     pub(crate) number: ChannelNumber,
+    pub(crate) listing: Arc<ChannelListing>,
     /// Reports errors that close the connection.
     pub(crate) exceptions: mpsc::Sender<Exception>,
 }
@@ -155,6 +159,7 @@ impl Channel {
     async fn serve(&mut self, commands: &mut mpsc::Receiver<ReceivedCommand>) -> Result<bool, Exception> {
         let outbox = self.context.outbox.clone();
         loop {
+            self.update_listing();
             let is_paused = !self.deliverer.meter.is_ready();
             tokio::select! {
                 received = commands.recv() => {
@@ -178,6 +183,20 @@ impl Channel {
                 () = self.deadlines.due() => self.enforce_deadlines()?,
             }
         }
+    }
+
+    fn update_listing(&self) {
+        let confirms = self.publishing.confirms.as_ref();
+        self.context.listing.update(AmqpChannel {
+            number: self.context.number.0.into(),
+            prefetch: self.consumers.prefetch.into(),
+            shared_prefetch: self.consumers.shared_places.limit().unwrap_or_default(),
+            unacknowledged: self.unacknowledged.count() as u64,
+            confirms: confirms.is_some(),
+            unconfirmed: confirms.map_or(0, Confirms::unconfirmed) as u64,
+            is_transactional: self.transaction.is_some(),
+            consumers: Vec::new(),
+        });
     }
 
     /// Handles a command and those that arrived with it, so that their messages are stored together. Stops after a command

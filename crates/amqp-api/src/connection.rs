@@ -19,6 +19,7 @@ use highwater_gateway::BytesPermit;
 use highwater_gateway::forward::Origin;
 use highwater_gateway::quotas::{Counted, Meter};
 use highwater_listener::connection::{ClientStream, Connection, ConnectionInfo};
+use highwater_proto::internal::v1::AmqpConnection;
 use highwater_queues::QueueSession;
 use highwater_queues::blocking::Blocking;
 use highwater_queues::message::content_bytes;
@@ -36,7 +37,7 @@ use crate::frame_reader::{FrameReader, ReceiveError};
 use crate::handshake::{Agreement, HandshakeError, shake_hands, update_secret};
 use crate::occupancy::Seat;
 use crate::outbox::Outbox;
-use crate::{Services, out_of_touch};
+use crate::{Services, listing, out_of_touch};
 
 /// Maximum number of commands that can wait for a channel's task.
 const COMMANDS_WAITING_MAX: usize = 64;
@@ -75,7 +76,7 @@ pub(crate) struct ReceivedCommand {
 
 /// Serves a connection until the client closes it, the node shuts down, or an error occurs.
 pub(crate) async fn serve<IO: ClientStream>(
-    connection: Connection<IO>,
+    mut connection: Connection<IO>,
     services: Arc<Services>,
     stopping: CancellationToken,
 ) {
@@ -84,6 +85,7 @@ pub(crate) async fn serve<IO: ClientStream>(
         return;
     }
     let info = connection.info();
+    let endpoints = listing::endpoints(&info, connection.local_address());
     let (reader, mut writer) = split(connection);
     let mut frames = FrameReader::new(reader);
     // A client that has not opened its connection yet has nothing to lose when the node shuts down.
@@ -100,7 +102,7 @@ pub(crate) async fn serve<IO: ClientStream>(
         async move { outbox.write_to(writer).await }
     };
     let mut written = tokio::spawn(written);
-    let ended = open_and_run(frames, &outbox, services, &info, &mut written, stopping).await;
+    let ended = open_and_run(frames, &outbox, services, &info, endpoints, &mut written, stopping).await;
     outbox.close();
     match &ended {
         Ok(()) => {}
@@ -123,10 +125,11 @@ async fn open_and_run<R: AsyncRead + Unpin>(
     outbox: &Outbox,
     services: Arc<Services>,
     info: &ConnectionInfo,
+    endpoints: AmqpConnection,
     written: &mut JoinHandle<io::Result<()>>,
     stopping: CancellationToken,
 ) -> Result<(), ConnectionError> {
-    let handshake = shake_hands(&mut frames, outbox, &services, info);
+    let handshake = shake_hands(&mut frames, outbox, &services, info, endpoints);
     let Some(agreed) = stopping.run_until_cancelled(handshake).await else { return Ok(()) };
     let agreement = match agreed {
         Ok(agreement) => agreement,
@@ -195,11 +198,12 @@ impl<R: AsyncRead + Unpin> Session<R> {
         stopping: CancellationToken,
     ) -> Result<(), ConnectionError> {
         let (mut out_of_touch, mut is_sent_away) = (self.services.out_of_touch.clone(), false);
-        let queues = self.queues.clone();
+        let (queues, listing) = (self.queues.clone(), Arc::clone(&self.agreement.listing));
         let mut ended = tokio::select! {
             ended = self.receive() => ended,
             Some(exception) = thrown.recv() => Err(exception.into()),
             () = queues.host_deleted() => Err(Exception::host_deleted(queues.host()).into()),
+            reason = listing.close_requested() => Err(Exception::new(ReplyCode::ConnectionForced, reason).into()),
             Ok(Err(error)) = written => Err(ConnectionError::Write(error)),
             () = stopping.cancelled() => {
                 Err(Exception::new(ReplyCode::ConnectionForced, "the node is shutting down").into())
@@ -209,6 +213,7 @@ impl<R: AsyncRead + Unpin> Session<R> {
                 Err(Exception::new(ReplyCode::ConnectionForced, out_of_touch::REASON).into())
             }
         };
+        listing.close("the connection has ended");
         // End the channels' tasks. They still publish the messages already received.
         self.channels.clear();
         self.agreement.seats.clear();
@@ -363,6 +368,7 @@ impl<R: AsyncRead + Unpin> Session<R> {
             blocking: Arc::clone(&self.blocking),
             knows_cancelling: self.agreement.knows_cancelling,
             peer: self.peer,
+            listing: self.agreement.listing.add_channel(number.0),
             number,
             exceptions: self.exceptions.clone(),
         };

@@ -20,7 +20,9 @@ use highwater_amqp_wire::{
 use highwater_gateway::access::{Access, Login, Principal, Rights};
 use highwater_gateway::forward::Origin;
 use highwater_gateway::{BrokerError, QueueError};
+use highwater_listener::amqp_listing::AmqpListing;
 use highwater_listener::connection::ConnectionInfo;
+use highwater_proto::internal::v1::AmqpConnection;
 use highwater_queues::QueueSession;
 use highwater_types::ErrorCode;
 use tokio::io::AsyncRead;
@@ -28,6 +30,7 @@ use tokio::io::AsyncRead;
 use crate::Services;
 use crate::exception::Exception;
 use crate::frame_reader::{FrameReader, ReceiveError};
+use crate::listing::shown;
 use crate::occupancy::Seat;
 use crate::outbox::Outbox;
 
@@ -72,6 +75,7 @@ pub(crate) struct Agreement {
     /// The client's session in its virtual host.
     pub(crate) queues: QueueSession,
     pub(crate) seats: Vec<Seat>,
+    pub(crate) listing: Arc<AmqpListing>,
     /// Name of a user who has logged in with a password or token.
     pub(crate) password_user: Option<Arc<str>>,
     /// Heartbeat interval. `None` if the client has disabled heartbeats.
@@ -95,6 +99,7 @@ pub(crate) async fn shake_hands<R: AsyncRead + Unpin>(
     outbox: &Outbox,
     services: &Services,
     info: &ConnectionInfo,
+    endpoints: AmqpConnection,
 ) -> Result<Agreement, HandshakeError> {
     outbox.method(ChannelNumber::CONNECTION, start(info, services.gateway.access().login()));
     let Method::ConnectionStartOk(login) = next_method(frames).await? else { return Err(out_of_order()) };
@@ -117,6 +122,18 @@ pub(crate) async fn shake_hands<R: AsyncRead + Unpin>(
     {
         info.set_client_name(name);
     }
+    let listing = info.list_amqp(AmqpConnection {
+        virtual_host: queues.host().to_string(),
+        user: rights.user().or(password_user.as_deref()).unwrap_or_default().to_owned(),
+        mechanism: login.mechanism.clone(),
+        client_properties_json: shown(&login.client_properties),
+        is_encrypted: info.owner.is_encrypted(),
+        connected_ms: services.gateway.clock().now().0,
+        heartbeat_seconds: tuned.heartbeat.into(),
+        frame_bytes_max: limits.frame_bytes_max,
+        channels_max: limits.channel_max.into(),
+        ..endpoints
+    });
     outbox.method(ChannelNumber::CONNECTION, ConnectionOpenOk::default());
     let heartbeat = (tuned.heartbeat > 0).then(|| Duration::from_secs(tuned.heartbeat.into()));
     let knows = |capability: &str| match login.client_properties.get("capabilities") {
@@ -126,7 +143,7 @@ pub(crate) async fn shake_hands<R: AsyncRead + Unpin>(
         _ => false,
     };
     let (knows_blocking, knows_cancelling) = (knows("connection.blocked"), knows("consumer_cancel_notify"));
-    Ok(Agreement { rights, queues, seats, password_user, heartbeat, knows_blocking, knows_cancelling })
+    Ok(Agreement { rights, queues, seats, listing, password_user, heartbeat, knows_blocking, knows_cancelling })
 }
 
 async fn next_method<R: AsyncRead + Unpin>(frames: &mut FrameReader<R>) -> Result<Method, HandshakeError> {

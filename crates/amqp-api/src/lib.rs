@@ -13,6 +13,7 @@ mod connection;
 mod exception;
 mod frame_reader;
 mod handshake;
+mod listing;
 mod occupancy;
 mod out_of_touch;
 mod outbox;

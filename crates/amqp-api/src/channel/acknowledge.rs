@@ -55,6 +55,10 @@ impl Unacknowledged {
         self.last_tag
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.delivered.len()
+    }
+
     /// Adds a delivered message.
     pub(super) fn add(&mut self, tag: u64, delivered: Delivered) {
         self.delivered.insert(tag, delivered);
@@ -131,7 +135,8 @@ impl Channel {
                 };
                 self.deliverer.reject(&rejected, held, None, amend).await?;
             }
-            (Settlement::Finish, _) | (Settlement::Reject, None) => held.finish(),
+            (Settlement::Finish, _) => held.acknowledged().finish(),
+            (Settlement::Reject, None) => held.finish(),
         }
         Ok(())
     }

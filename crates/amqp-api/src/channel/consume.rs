@@ -12,8 +12,11 @@ use highwater_amqp_wire::methods::{
     BasicCancel, BasicCancelOk, BasicConsume, BasicConsumeOk, BasicDeliver, BasicGet, BasicGetEmpty, BasicGetOk,
 };
 use highwater_gateway::{BrokerError, to};
+use highwater_proto::internal::v1::AmqpConsumer;
 use highwater_queues::message::set_delivery_count;
-use highwater_queues::{Consumer, ConsumerOptions, Delivery, Message, QueueGrant, QueueSession, SharedPlaces};
+use highwater_queues::{
+    Consumer, ConsumerOptions, Delivery, Message, QueueGrant, QueueSession, SharedPlaces, consumer_timeout,
+};
 use highwater_types::ErrorCode;
 use highwater_types::limits::SHARE_WINDOW_RECORDS;
 use tokio::time::{Instant, sleep, timeout};
@@ -25,6 +28,7 @@ use super::stream::{refuse_stream, selection};
 use super::timeout::{Deadline, own_timeout_ms};
 use crate::arguments::consumer_priority;
 use crate::exception::Exception;
+use crate::listing::shown;
 use crate::outbox::Outbox;
 
 /// Maximum number of messages in flight to a consumer that uses no acknowledgements.
@@ -49,9 +53,9 @@ pub(super) struct ChannelConsumers {
     /// Number of the newest consumer.
     last_number: u64,
     /// Maximum number of unacknowledged messages of each new consumer. 0 means no limit.
-    prefetch: u16,
+    pub(super) prefetch: u16,
     /// Limits the unacknowledged messages of all the channel's consumers together.
-    shared_places: Arc<SharedPlaces>,
+    pub(super) shared_places: Arc<SharedPlaces>,
 }
 
 struct ChannelConsumer {
@@ -64,6 +68,7 @@ struct ChannelConsumer {
     number: u64,
     /// Replaces the queue's consumer timeout.
     timeout_ms: Option<u64>,
+    _listing: Arc<AmqpConsumer>,
 }
 
 impl ChannelConsumer {
@@ -165,6 +170,20 @@ impl Channel {
             self.join_queue(&queues, &grant, options).await?
         };
         self.consumers.last_number += 1;
+        let is_single = grant.queue().properties.options.has_single_active_consumer && consumer.id().is_some();
+        let time_limit = consumer_timeout(grant.queue(), timeout_ms).unwrap_or_default();
+        let _listing = self.context.listing.add_consumer(AmqpConsumer {
+            tag: tag.clone(),
+            queue: name,
+            prefetch: prefetch.into(),
+            is_acknowledging,
+            is_exclusive: consume.exclusive,
+            arguments_json: shown(&consume.arguments),
+            consumer_id: consumer.id().map(|id| id.as_str().to_owned()).unwrap_or_default(),
+            is_single,
+            is_active: (!is_single).then_some(true),
+            timeout_ms: time_limit.as_millis().try_into().unwrap_or(u64::MAX),
+        });
         self.reply_unless(consume.nowait, BasicConsumeOk { consumer_tag: tag.clone() });
         let consumer = ChannelConsumer {
             consumer,
@@ -174,6 +193,7 @@ impl Channel {
             prefetch,
             number: self.consumers.last_number,
             timeout_ms,
+            _listing,
         };
         self.consumers.by_tag.insert(tag, consumer);
         Ok(())
