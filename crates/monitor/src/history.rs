@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 
 use highwater_proto::v1::Metric;
+use highwater_routing::HostName;
 
 pub(crate) const TICK_MS: u32 = 5000;
 const RECENT_TICKS: usize = 120;
@@ -14,7 +15,7 @@ const SERIES_MAX: usize = 20_000;
 /// A longer gap between two samples means that the clock was set, or that the machine slept.
 const GAP_TICKS_MAX: usize = 720;
 
-/// A metric, with the name of its topic, group or queue. The cluster has the empty name.
+/// A metric, with the name of its topic or group, or with a [`queue_name`]. The cluster has the empty name.
 pub(crate) type SeriesId = (Metric, String);
 /// Has no entry for a value of 0.
 pub(crate) type Sample = HashMap<SeriesId, f32>;
@@ -124,6 +125,11 @@ impl Series {
         let is_first_tick = tick.is_multiple_of(TICKS_PER_DAY_STEP);
         *step = if is_first_tick { value } else { combine(metric, *step, value) };
     }
+}
+
+/// Returns the name of a queue's series. Both parts can contain any character.
+pub(crate) fn queue_name(host: &HostName, queue: &str) -> String {
+    format!("{}:{host}{queue}", host.as_str().len())
 }
 
 /// Combines the values of two nodes, topics or ticks.

@@ -1,15 +1,21 @@
-//! What the console shows of a cluster's activity: metrics of the last day, the lag of groups, and connections.
+//! What the console and RabbitMQ's tools see of a cluster's activity: metrics of the last day, the lag of groups, the
+//! lengths and rates of queues, and connections.
 //!
 //! ```text
 //! sampler ─▶ history ─▶ queries ◀─ other_nodes
+//!   rates ─▶ report ─▶ activity ◀─┘
 //! ```
 //!
 //! Each node samples only what it leads or coordinates. The node that a client asks adds up the parts, and applies the
-//! client's rights. Nothing is written to disk.
+//! client's rights. In `activity`, its caller applies them. Nothing is written to disk.
 
+mod activity;
 mod history;
 mod other_nodes;
 mod queries;
+mod queue_activity;
+mod rates;
+mod report;
 mod sampler;
 
 use std::sync::Arc;
@@ -25,7 +31,13 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+pub use highwater_consumer_groups::share::QueueLength;
+pub use highwater_proto::internal::v1::{AmqpChannel, AmqpConnection, AmqpConsumer, NodeFigures};
+
+pub use self::activity::{ExchangeActivity, Flow};
 use self::history::History;
+pub use self::queue_activity::QueueActivity;
+use self::rates::Baselines;
 
 /// The monitor of one node.
 pub struct Monitor {
@@ -33,6 +45,8 @@ pub struct Monitor {
     engine: QueueEngine,
     forwarding: Forwarding,
     connections: OpenConnections,
+    memory_bytes_max: u64,
+    baselines: Mutex<Baselines>,
     /// `None` on a node that takes no samples.
     samples: Mutex<Option<Samples>>,
 }
@@ -47,14 +61,20 @@ struct Samples {
 }
 
 impl Monitor {
-    /// Creates a monitor that has no task yet.
+    /// Creates a monitor, which measures the rates of queues until `stopping` is cancelled.
     pub fn new(
         broker: Arc<Broker>,
         engine: QueueEngine,
         forwarding: Forwarding,
         connections: OpenConnections,
+        memory_bytes_max: u64,
+        stopping: CancellationToken,
     ) -> Arc<Self> {
-        Arc::new(Self { broker, engine, forwarding, connections, samples: Mutex::default() })
+        let (baselines, samples) = (Mutex::new(Baselines::new()), Mutex::default());
+        let monitor =
+            Arc::new(Self { broker, engine, forwarding, connections, memory_bytes_max, baselines, samples });
+        tokio::spawn(stopping.run_until_cancelled_owned(rates::run(Arc::clone(&monitor))));
+        monitor
     }
 
     /// Takes samples until `stopping` is cancelled. The session must have the node's own rights.
@@ -63,7 +83,8 @@ impl Monitor {
         tokio::spawn(stopping.run_until_cancelled_owned(sampler::run(Arc::clone(self), session)));
     }
 
-    fn node(&self) -> NodeId {
+    /// Returns the id of this node.
+    pub fn node(&self) -> NodeId {
         let (_, node) = self.broker.cluster().identity();
         node
     }

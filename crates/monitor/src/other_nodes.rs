@@ -15,7 +15,7 @@ use tonic::{Code, Request, Response, Status};
 use crate::Monitor;
 
 /// A node answers from its memory.
-const TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 
 type Call<Q, A> =
     fn(MonitorServiceClient<Channel>, Request<Q>) -> BoxFuture<'static, Result<Response<A>, Status>>;

@@ -7,10 +7,12 @@ use futures_util::future::BoxFuture;
 use highwater_gateway::forward::Origin;
 use highwater_gateway::{BrokerError, Session, to};
 use highwater_proto::v1::{self, ErrorDetail, Metric};
+use highwater_routing::HostName;
 use highwater_types::ErrorCode;
 use tokio::time::Instant;
 
-use crate::history::{Period, TICK_MS, combine};
+use crate::history::{Period, TICK_MS, combine, queue_name};
+use crate::sampler::QUEUE_TRAFFIC;
 use crate::{Monitor, Samples};
 
 /// Series, lags or connections in one response. Keeps it at about a megabyte.
@@ -52,13 +54,12 @@ impl Monitor {
         request: &v1::GetMetricHistoryRequest,
     ) -> v1::GetMetricHistoryResponse {
         let rights = session.rights();
-        let queues = self.engine.session(session.clone());
+        let (host, hosts) = (HostName::from(request.virtual_host.as_str()), self.broker.queues().hosts());
+        let queues = hosts.get(&host).map(|host| self.engine.session(session.clone()).in_known_host(host));
         let is_visible = |(metric, name): &(Metric, &String)| match metric {
             _ if name.is_empty() => rights.may(to::DescribeCluster, ""),
             Metric::Lag => rights.lists_group(name),
-            Metric::WaitingMessages | Metric::HeldMessages | Metric::OldestMessageMs => {
-                queues.lists_queue(name)
-            }
+            _ if is_of_queue(*metric) => queues.as_ref().is_some_and(|queues| queues.lists_queue(name)),
             _ => rights.lists_topic(name),
         };
         let selected =
@@ -73,7 +74,9 @@ impl Monitor {
         let now = self.tick();
         let errors = self.read_samples(|samples| {
             for series in &mut series {
-                series.values = samples.history.read(&(series.metric(), series.name.clone()), period, now);
+                let has_host = is_of_queue(series.metric()) && !series.name.is_empty();
+                let name = if has_host { queue_name(&host, &series.name) } else { series.name.clone() };
+                series.values = samples.history.read(&(series.metric(), name), period, now);
             }
         });
         let ticks = period.ticks_per_step();
@@ -156,11 +159,14 @@ impl Monitor {
             address: open.info.peer.map(|peer| peer.to_string()).unwrap_or_default(),
             user: open.info.user().unwrap_or_default(),
             client: open.info.client_name().to_owned(),
+            virtual_host: open.info.amqp().map(|amqp| amqp.opened.virtual_host.clone()).unwrap_or_default(),
             is_encrypted: open.info.owner.is_encrypted(),
             age_ms: open.opened_at.elapsed().as_millis().try_into().unwrap_or(u64::MAX),
         });
         let is_wanted = |open: &v1::OpenConnection| {
-            [&open.protocol, &open.address, &open.user, &open.client].iter().any(|text| text.contains(wanted))
+            [&open.protocol, &open.address, &open.user, &open.client, &open.virtual_host]
+                .iter()
+                .any(|text| text.contains(wanted))
         };
         own.filter(is_wanted).collect()
     }
@@ -178,6 +184,11 @@ impl Monitor {
         let message = "lags leave out partitions whose leader does not answer";
         Vec::from_iter(samples.misses_lags.then(|| ErrorDetail::new(ErrorCode::LeaderNotAvailable, message)))
     }
+}
+
+fn is_of_queue(metric: Metric) -> bool {
+    matches!(metric, Metric::WaitingMessages | Metric::HeldMessages | Metric::OldestMessageMs)
+        || QUEUE_TRAFFIC.contains(&metric)
 }
 
 /// Adds the series of another node to those with the same metric and name.

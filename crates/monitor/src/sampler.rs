@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use highwater_gateway::Session;
 use highwater_proto::v1::{self, Metric};
+use highwater_queues::{QueueCounts, QueueKey};
 use highwater_types::histogram::Distribution;
 use tokio::time::{Instant, sleep};
 
 use crate::Monitor;
-use crate::history::{Sample, TICK_MS, combine};
+use crate::history::{Sample, TICK_MS, combine, queue_name};
+use crate::rates::increase;
 
 /// For each topic, queue, group, and partition of a group. Up to 500 of them are sampled at every tick.
 const PAUSE_PER_ITEM: Duration = Duration::from_millis(10);
@@ -23,12 +25,20 @@ const COUNTS_AS_READ_FOR: Duration = Duration::from_secs(30);
 const PAUSE_MAX: Duration = Duration::from_secs(5 * 60);
 const TRAFFIC: [Metric; 4] =
     [Metric::ProducedRecords, Metric::ConsumedRecords, Metric::ProducedBytes, Metric::ConsumedBytes];
+/// In the order of [`QueueCounts`].
+pub(crate) const QUEUE_TRAFFIC: [Metric; 4] = [
+    Metric::PublishedMessages,
+    Metric::DeliveredMessages,
+    Metric::AcknowledgedMessages,
+    Metric::RedeliveredMessages,
+];
 
 /// The counters at the last sample.
 struct Counters {
     read_at: Instant,
     /// By topic, in the order of `TRAFFIC`.
     traffic: HashMap<String, [u64; 4]>,
+    queues: HashMap<QueueKey, QueueCounts>,
     produce_us: Distribution,
 }
 
@@ -41,8 +51,7 @@ struct Draft {
 }
 
 pub(crate) async fn run(monitor: Arc<Monitor>, session: Session) {
-    let mut counters =
-        Counters { read_at: Instant::now(), traffic: HashMap::new(), produce_us: Distribution::default() };
+    let mut counters = Counters::new(Distribution::default());
     let mut items = 0;
     loop {
         sleep(monitor.until_middle_of_next_tick()).await;
@@ -86,23 +95,35 @@ impl Monitor {
 }
 
 impl Counters {
+    fn new(produce_us: Distribution) -> Self {
+        Self { read_at: Instant::now(), traffic: HashMap::new(), queues: HashMap::new(), produce_us }
+    }
+
     /// Adds what has happened since the last sample.
     fn advance(&mut self, monitor: &Monitor, draft: &mut Draft) {
         let produce_us = monitor.broker.request_metrics().produce_us;
-        let before =
-            std::mem::replace(self, Self { read_at: Instant::now(), traffic: HashMap::new(), produce_us });
+        let before = std::mem::replace(self, Self::new(produce_us));
         let seconds = (self.read_at - before.read_at).as_secs_f32();
         for topic in monitor.broker.admin().topic_metrics() {
             let traffic = topic.traffic;
             let counts = [traffic.records_in, traffic.records_out, traffic.bytes_in, traffic.bytes_out];
             let earlier = before.traffic.get(&topic.topic).copied().unwrap_or_default();
             for ((metric, count), earlier) in TRAFFIC.into_iter().zip(counts).zip(earlier) {
-                // A topic that was created again counts from 0.
-                let added = count.checked_sub(earlier).unwrap_or(count);
-                draft.add(metric, &topic.topic, added as f32 / seconds);
+                draft.add(metric, &topic.topic, increase(earlier, count) as f32 / seconds);
             }
             draft.add(Metric::StoredBytes, "", topic.log_bytes as f32);
             self.traffic.insert(topic.topic, counts);
+        }
+        for (queue, counts) in monitor.engine.counted_queues() {
+            // A series outlasts its queue by a day, and most names of exclusive queues are used only once.
+            let is_shared = queue.properties.exclusive_to.is_none();
+            let name = if is_shared { queue_name(&queue.host, &queue.name) } else { String::new() };
+            let key = QueueKey::of(&queue);
+            let earlier = before.queues.get(&key).copied().unwrap_or_default();
+            for ((metric, count), earlier) in QUEUE_TRAFFIC.into_iter().zip(counts).zip(earlier) {
+                draft.add(metric, &name, increase(earlier, count) as f32 / seconds);
+            }
+            self.queues.insert(key, counts);
         }
         draft.items += self.traffic.len();
         for (metric, share) in [(Metric::ProduceP50Ms, 0.5), (Metric::ProduceP99Ms, 0.99)] {
@@ -126,12 +147,18 @@ impl Draft {
     async fn add_queues(&mut self, monitor: &Monitor) {
         let oldest = monitor.engine.oldest_messages().all();
         let now = monitor.broker.clock().now();
+        // What a stream keeps is no backlog, so the cluster's series leaves it out.
+        for (stream, length) in monitor.engine.stream_lengths().await {
+            let id = (Metric::WaitingMessages, queue_name(&stream.host, &stream.name));
+            self.sample.extend((length.waiting > 0).then_some((id, length.waiting as f32)));
+        }
         for queue in monitor.broker.groups().queue_metrics().await {
             self.items += 1;
-            self.add(Metric::WaitingMessages, &queue.queue, queue.length.waiting as f32);
-            self.add(Metric::HeldMessages, &queue.queue, queue.length.held as f32);
+            let name = queue_name(&queue.host, &queue.queue);
+            self.add(Metric::WaitingMessages, &name, queue.length.waiting as f32);
+            self.add(Metric::HeldMessages, &name, queue.length.held as f32);
             if let Some(oldest) = oldest.get(&queue.topic).filter(|_| queue.length.waiting > 0) {
-                self.add(Metric::OldestMessageMs, &queue.queue, now.0.saturating_sub(oldest.0) as f32);
+                self.add(Metric::OldestMessageMs, &name, now.0.saturating_sub(oldest.0) as f32);
             }
         }
     }

@@ -63,7 +63,14 @@ impl FrontEnds {
             stopping.clone(),
         );
         let registry = Registry::new(Arc::clone(&broker), forwarding.clone(), plan.schemas, stopping.clone());
-        let monitor = Monitor::new(Arc::clone(&broker), engine.clone(), forwarding, connections);
+        let monitor = Monitor::new(
+            Arc::clone(&broker),
+            engine.clone(),
+            forwarding,
+            connections,
+            plan.memory_bytes as u64,
+            stopping.clone(),
+        );
         let own_session = gateway.session(Rights::of_node(), Origin::Client);
         if config.http_api {
             monitor.start_sampling(own_session.clone(), stopping.clone());
@@ -97,7 +104,8 @@ impl FrontEnds {
             bootstrap,
             stopping: stopping.clone(),
         };
-        let for_nodes = add_coordinator_service(cluster.into_routes(), engine);
+        let for_nodes =
+            self.monitor.add_activity_service(add_coordinator_service(cluster.into_routes(), engine));
         let (stats, stopping) = (Arc::clone(grpc_stats), stopping.clone());
         let backends = Backends {
             gateway: gateway.clone(),

@@ -20,6 +20,8 @@ static DETECTED_BYTES: LazyLock<u64> = LazyLock::new(os::memory_limit_bytes);
 /// The capacity of each pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MemoryPlan {
+    /// The memory that is divided.
+    pub(crate) memory_bytes: usize,
     pub(crate) inbound_bytes: usize,
     pub(crate) decoded_bytes: usize,
     pub(crate) in_flight_bytes: usize,
@@ -43,6 +45,7 @@ impl MemoryPlan {
         let memory_bytes = usize::try_from(memory_bytes).unwrap_or(usize::MAX);
         let part = |one_in: usize, max: usize| (memory_bytes / one_in).clamp(POOL_BYTES_MIN, max);
         Self {
+            memory_bytes,
             inbound_bytes: part(16, limits::NODE_INBOUND_BYTES_MAX),
             decoded_bytes: part(32, limits::NODE_INBOUND_BYTES_MAX / 2),
             in_flight_bytes: part(16, limits::NODE_IN_FLIGHT_BYTES_MAX),
