@@ -156,27 +156,27 @@ groups:
           description: "`highwater group describe` shows its members and the lag of each partition."
 
       - alert: HighwaterQueueWithoutConsumers
-        expr: sum by (queue) (highwater_queue_waiting_messages) > 0 and sum by (queue) (highwater_queue_consumers) == 0 and sum by (queue) (delta(highwater_queue_waiting_messages[30m])) > 0
+        expr: sum by (vhost, queue) (highwater_queue_waiting_messages) > 0 and sum by (vhost, queue) (highwater_queue_consumers) == 0 and sum by (vhost, queue) (delta(highwater_queue_waiting_messages[30m])) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "queue {{ $labels.queue }} has {{ $value }} messages and keeps growing, but has no consumers"
+          summary: "queue {{ $labels.queue }}{{ with $labels.vhost }} in host {{ . }}{{ end }} has {{ $value }} messages and keeps growing, but has no consumers"
           description: "Start its workers. If these are failed messages, `highwater queue describe` shows why they failed, and `highwater queue redrive` moves them back."
 
       - alert: HighwaterQueueBlocked
-        expr: min by (queue) (highwater_queue_blocked_messages) > 0 and on () max(highwater_transaction_age_seconds) > 300
+        expr: min by (vhost, queue) (highwater_queue_blocked_messages) > 0 and on () max(highwater_transaction_age_seconds) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "up to {{ $value }} messages of queue {{ $labels.queue }} wait behind an open transaction"
+          summary: "up to {{ $value }} messages of queue {{ $labels.queue }}{{ with $labels.vhost }} in host {{ . }}{{ end }} wait behind an open transaction"
           description: "`highwater transaction list` shows the transaction. Restart its producer, or abort it if that is gone for good."
 
       - alert: HighwaterQueueFallsBehind
-        expr: max by (queue) (highwater_queue_oldest_message_seconds) > 3600 and sum by (queue) (highwater_queue_consumers) > 0
+        expr: max by (vhost, queue) (highwater_queue_oldest_message_seconds) > 3600 and sum by (vhost, queue) (highwater_queue_consumers) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "a message has been waiting in queue {{ $labels.queue }} for {{ $value | humanizeDuration }}"
+          summary: "a message has been waiting in queue {{ $labels.queue }}{{ with $labels.vhost }} in host {{ . }}{{ end }} for {{ $value | humanizeDuration }}"
           description: "`highwater queue describe` shows what its consumers hold, and which messages they return. Start more workers if all of them are busy."
 
       - alert: HighwaterCompactionBehind

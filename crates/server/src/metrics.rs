@@ -33,7 +33,7 @@ use highwater_grpc_api::CallStats;
 use highwater_kafka_api::RequestStats;
 use highwater_listener::Budgets;
 use highwater_listener::connection_limit::Slots;
-use highwater_queues::OldestMessages;
+use highwater_queues::QueueEngine;
 use highwater_types::TimestampMs;
 
 /// Counters and budgets maintained by the listeners.
@@ -58,7 +58,7 @@ pub(crate) async fn of(
     broker: &Broker,
     session: &Session,
     listeners: &ListenerStats,
-    oldest_messages: &OldestMessages,
+    engine: &QueueEngine,
     expires_at: Option<TimestampMs>,
     is_ready: bool,
 ) -> String {
@@ -83,7 +83,9 @@ pub(crate) async fn of(
     ));
     families.extend(bucket::families(broker.backups().local_status().as_ref()));
     let queues = broker.groups().queue_metrics().await;
-    families.extend(queues::families(&queues, &oldest_messages.all(), broker.clock().now()));
+    families.extend(queues::families(&queues, &engine.oldest_messages().all(), broker.clock().now()));
     families.push(queues::blocked(broker));
+    families.extend(queues::streams(engine).await);
+    families.extend(queues::traffic(engine));
     family::text(families)
 }

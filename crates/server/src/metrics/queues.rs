@@ -4,9 +4,42 @@
 use std::collections::BTreeMap;
 
 use highwater_broker::{Broker, QueueMetrics};
-use highwater_types::{PartitionId, PartitionIndex, TimestampMs, TopicId};
+use highwater_queues::QueueEngine;
+use highwater_types::{TimestampMs, TopicId};
 
 use super::family::Family;
+
+/// In the order of [`highwater_queues::QueueCounts`].
+const QUEUE_COUNTERS: [(&str, &str); 4] = [
+    (
+        "highwater_queue_published_messages_total",
+        "Number of messages that this node has stored as the leader of a queue or stream, by queue.",
+    ),
+    (
+        "highwater_queue_delivered_messages_total",
+        "Number of messages delivered to the clients of this node, by queue.",
+    ),
+    (
+        "highwater_queue_acknowledged_messages_total",
+        "Number of messages that the clients of this node have acknowledged, by queue. Rejections and automatic \
+         acknowledgements do not count.",
+    ),
+    (
+        "highwater_queue_redelivered_messages_total",
+        "Number of delivered messages that a consumer may have received before, by queue.",
+    ),
+];
+/// In the order of [`highwater_queues::ExchangeCounts`].
+const EXCHANGE_COUNTERS: [(&str, &str); 2] = [
+    (
+        "highwater_exchange_received_messages_total",
+        "Number of messages that the clients of this node have published, by exchange.",
+    ),
+    (
+        "highwater_exchange_routed_messages_total",
+        "Number of copies of received messages that were routed to a queue or delayed, by exchange.",
+    ),
+];
 
 /// Returns the length of each queue, its number of consumers, and the age of its oldest waiting message.
 /// `oldest` contains the timestamps of these messages by topic.
@@ -17,7 +50,7 @@ pub(super) fn families(
 ) -> Vec<Family> {
     let gauge = |name, meaning: &str, value: &dyn Fn(&QueueMetrics) -> u64| {
         let family = Family::gauge(name, meaning);
-        let by = |queue: &QueueMetrics| vec![("queue", queue.queue.to_string())];
+        let by = |queue: &QueueMetrics| labels(queue.host.as_str(), "queue", &queue.queue);
         queues.iter().fold(family, |family, queue| family.with(by(queue), value(queue)))
     };
     let age_seconds = |queue: &QueueMetrics| {
@@ -61,12 +94,56 @@ pub(super) fn blocked(broker: &Broker) -> Family {
     );
     let queues = broker.queues().queues();
     for found in queues.iter().filter(|found| found.queue.properties.exclusive_to.is_none()) {
-        let partition = PartitionId { topic: found.queue.topic, index: PartitionIndex(0) };
-        if let Some(ends) = broker.partitions().log_ends(partition) {
-            family = family.with(vec![("queue", found.queue.name.to_string())], ends.blocked_records());
+        if let Some(ends) = broker.partitions().log_ends(found.queue.partition()) {
+            family = family
+                .with(labels(found.queue.host.as_str(), "queue", &found.queue.name), ends.blocked_records());
         }
     }
     family
+}
+
+/// Streams have metrics of their own, because alerts take a queue that keeps growing for a fault.
+pub(super) async fn streams(engine: &QueueEngine) -> [Family; 2] {
+    let mut messages = Family::gauge(
+        "highwater_stream_messages",
+        "Number of messages in each stream led by this node, by queue.",
+    );
+    let mut consumers = Family::gauge(
+        "highwater_stream_consumers",
+        "Number of consumers of each stream led by this node, by queue.",
+    );
+    for (stream, length) in engine.stream_lengths().await {
+        let by = labels(stream.host.as_str(), "queue", &stream.name);
+        messages = messages.with(by.clone(), length.waiting);
+        consumers = consumers.with(by, length.consumers);
+    }
+    [messages, consumers]
+}
+
+/// Returns the counters of the queues and exchanges whose messages have passed this node.
+pub(super) fn traffic(engine: &QueueEngine) -> Vec<Family> {
+    let (mut queues, exchanges) = (engine.counted_queues(), engine.counted_exchanges());
+    queues.retain(|(queue, _)| queue.properties.exclusive_to.is_none());
+    let of_queues = QUEUE_COUNTERS.into_iter().enumerate().map(|(index, (name, meaning))| {
+        queues.iter().fold(Family::counter(name, meaning), |family, (queue, counts)| {
+            family.with(labels(queue.host.as_str(), "queue", &queue.name), counts[index])
+        })
+    });
+    let of_exchanges = EXCHANGE_COUNTERS.into_iter().enumerate().map(|(index, (name, meaning))| {
+        exchanges.iter().fold(Family::counter(name, meaning), |family, ((host, exchange), counts)| {
+            // Prometheus drops an empty label.
+            let exchange: &str = if exchange.is_empty() { "amq.default" } else { exchange };
+            family.with(labels(host.as_str(), "exchange", exchange), counts[index])
+        })
+    });
+    of_queues.chain(of_exchanges).collect()
+}
+
+/// The host `/` has no label. One more label would end the series that earlier versions have begun.
+fn labels(host: &str, kind: &'static str, name: &str) -> Vec<(&'static str, String)> {
+    let mut labels = vec![(kind, name.to_owned())];
+    labels.extend((host != "/").then(|| ("vhost", host.to_owned())));
+    labels
 }
 
 #[cfg(test)]
@@ -80,6 +157,7 @@ mod tests {
     #[test]
     fn an_empty_queue_has_no_old_message() {
         let queue = |name: &str, topic, waiting| QueueMetrics {
+            host: "/".into(),
             queue: name.into(),
             topic: TopicId(Uuid::from_u128(topic)),
             length: QueueLength { waiting, held: 2, consumers: 1 },

@@ -294,12 +294,12 @@ fn publish_metrics(
     readiness: &Readiness,
 ) {
     let session = front_ends.gateway.session(Rights::of_node(), Origin::Client);
-    let sources = Arc::new((Arc::clone(broker), session, stats, front_ends.engine.oldest_messages().clone()));
+    let sources = Arc::new((Arc::clone(broker), session, stats, front_ends.engine.clone()));
     readiness.set_metrics(move |is_ready| {
         let (sources, expires_at) = (Arc::clone(&sources), tls.as_ref().map(NodeTls::expires_at));
         async move {
-            let (broker, session, stats, oldest_messages) = &*sources;
-            metrics::of(broker, session, stats, oldest_messages, expires_at, is_ready).await
+            let (broker, session, stats, engine) = &*sources;
+            metrics::of(broker, session, stats, engine, expires_at, is_ready).await
         }
         .boxed()
     });
