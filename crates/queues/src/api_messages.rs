@@ -177,12 +177,14 @@ pub(crate) fn last_removal(record: &v1::Record) -> Option<Removal> {
 /// Returns a dead letter as it was before its removal.
 pub(crate) fn restored(record: v1::Record, removal: &Removal) -> v1::Record {
     const DELIVERY_COUNT: &str = "x-delivery-count";
-    let PublishedMessage { mut content, .. } = read_record(record, "");
+    let PublishedMessage { mut content, sender, .. } = read_record(record, "");
     let headers = content.properties.headers.take().unwrap_or_default();
     let added = [&[X_DEATH, X_ERROR, DELIVERY_COUNT][..], &FIRST_DEATH, &LAST_DEATH].concat();
     let headers: Table = without(&headers, &added).collect();
     content.properties.headers = (!headers.encoded().is_empty()).then_some(headers);
-    write_record(&removal.exchange, &removal.routing_key, &content)
+    let mut record = write_record(&removal.exchange, &removal.routing_key, &content);
+    write_sender(&mut record, sender);
+    record
 }
 
 /// Returns all fields except those with the given names.

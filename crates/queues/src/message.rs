@@ -106,6 +106,7 @@ pub(crate) fn read_stored(record: &Record, queue: &str) -> PublishedMessage {
         routing_key,
         content: Content { properties, body },
         unattended_deaths,
+        sender: find(SENDER).cloned(),
         record_key: record.key.clone(),
     }
 }
