@@ -5,6 +5,7 @@ mod backup;
 mod support;
 
 mod access;
+mod accounts;
 mod balancer;
 mod commands;
 mod golden;
