@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_proto::v1::{
     AlterQueueRequest, CreateQueueRequest, DeletePolicyRequest, DeleteQueueRequest, DescribeQueueRequest,
-    DescribeQueueResponse, ImportMessagesRequest, ImportMessagesResponse, ListPoliciesRequest,
+    DescribeQueueResponse, ErrorDetail, ImportMessagesRequest, ImportMessagesResponse, ListPoliciesRequest,
     ListQueuesRequest, PurgeQueueRequest, Queue, QueueLimit, QueueOverflow, QueuePolicy, RedriveQueueRequest,
     RedriveQueueResponse, SetPolicyRequest,
 };
@@ -13,9 +13,6 @@ use highwater_types::ErrorCode;
 use parking_lot::Mutex;
 
 use super::Admin;
-use highwater_proto::v1::ErrorDetail;
-use highwater_types::ErrorCode;
-
 use crate::connections::Server;
 use crate::error::ClientError;
 use crate::group::CoordinatorClient;
