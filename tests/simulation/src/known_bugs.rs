@@ -150,6 +150,12 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         | Mutant::SyncDuringRebalance
         | Mutant::InstanceUnfenced
         | Mutant::OffsetsExpireInUse => Vec::new(),
+        // Found by the model check of ordered queues.
+        Mutant::KeyOvertaken
+        | Mutant::AssignmentsForgotten
+        | Mutant::OutcomeUnfenced
+        | Mutant::LateFinishAccepted
+        | Mutant::DeletionFreesKey => Vec::new(),
         // Found by the tests of the Kafka listener: see `tests/known-bugs`.
         Mutant::FirstSequenceUnchecked
         | Mutant::TimeoutAsRejected

@@ -12,8 +12,7 @@ use highwater_types::limits::{AMQP_MESSAGE_BYTES_MAX, DELAY_MS_MAX, PRODUCE_TIME
 
 use super::{broker_error, full_queue};
 use crate::api_messages::{has_upkeep, new_record};
-use crate::message::ROUTING_KEY;
-use crate::message::write_sender;
+use crate::message::{ROUTING_KEY, write_sender};
 use crate::schema_check::check_schemas;
 use crate::{Delay, QueueSession, QueueTopic};
 
@@ -50,8 +49,7 @@ impl QueueSession {
                 places.push(place.ok_or_else(|| full_queue(&request.queue))?);
             }
             let expires = request.messages.iter().any(|message| message.ttl_ms.is_some());
-            let records =
-                request.messages.into_iter().map(|message| self.signed_record(&request.queue, message));
+            let records = request.messages.into_iter().map(|message| self.signed_record(&queue, message));
             let records = records.collect::<Result<_, _>>()?;
             self.engine.append(&topic, records, Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT)).await?;
             if expires || has_upkeep(&queue.queue) {
@@ -83,7 +81,7 @@ impl QueueSession {
         let delay = Delay::new(now, delay, self.host_id, DEFAULT_EXCHANGE, routing_keys, version);
         let (level, key) = (QueueTopic::of_level(&self.broker, delay.level(now)), delay.key());
         let record = |message| {
-            let record = self.signed_record(&request.queue, message)?;
+            let record = self.signed_record(queue, message)?;
             Ok(v1::Record { key: Some(key.clone()), ..record })
         };
         let records = request.messages.into_iter().map(record).collect::<Result<Vec<_>, BrokerError>>()?;
@@ -91,8 +89,16 @@ impl QueueSession {
         self.engine.append(&level, records, Duration::from_millis(PRODUCE_TIMEOUT_MS_DEFAULT)).await
     }
 
-    fn signed_record(&self, queue: &str, message: v1::NewQueueMessage) -> Result<v1::Record, BrokerError> {
-        let mut record = new_record(queue, message)?;
+    fn signed_record(
+        &self,
+        found: &QueueOnTopic,
+        message: v1::NewQueueMessage,
+    ) -> Result<v1::Record, BrokerError> {
+        let mut record = new_record(&found.queue.name, message)?;
+        if found.queue.properties.options.order_by.is_some() {
+            // Otherwise, all messages with properties would have the queue's name as their key.
+            record.headers.retain(|header| header.key != ROUTING_KEY);
+        }
         write_sender(&mut record, self.sender());
         Ok(record)
     }
@@ -105,7 +111,7 @@ impl QueueSession {
             ));
         }
         for message in request.messages {
-            let record = record_for(&queue, message)?;
+            let record = new_record(&request.queue, message)?;
             if !self.queues().owns_reply_address(&request.queue)
                 || !self.engine.reply(&request.queue, Some(record)).await
             {
@@ -115,13 +121,4 @@ impl QueueSession {
         }
         Ok(())
     }
-}
-
-fn record_for(found: &QueueOnTopic, message: v1::NewQueueMessage) -> Result<v1::Record, BrokerError> {
-    let mut record = new_record(&found.queue.name, message)?;
-    if found.queue.properties.options.order_by.is_some() {
-        // Otherwise, all messages with properties would have the queue's name as their key.
-        record.headers.retain(|header| header.key != ROUTING_KEY);
-    }
-    Ok(record)
 }
