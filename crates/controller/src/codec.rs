@@ -9,6 +9,7 @@ mod access;
 mod accounts;
 mod backup;
 mod command;
+mod hosts;
 mod move_reason;
 mod nodes;
 mod response;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use highwater_access::{
     AccessRule, AccountChange, Authority, Quota, QuotaEntity, ResourceKind, ScramCredential,
 };
-use highwater_routing::RoutingChange;
+use highwater_routing::{ExchangeKind, HostChange, Queue, QueueOptions, QueueType, RoutingChange};
 use highwater_types::{
     ClusterId, ConfigOverrides, Incarnation, NodeId, PartitionId, PartitionIndex, TimestampMs, TopicId,
 };
@@ -44,6 +44,15 @@ impl ConfigChange {
             Self::Set { name, .. } | Self::Delete { name } => name,
         }
     }
+}
+
+/// One change in [`MetadataCommand::ChangeHosts`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HostStep {
+    /// The change. For a new queue, it contains the id of the topic to create.
+    pub change: HostChange,
+    /// Replicas of the topic to create. Empty for other changes.
+    pub replicas: Vec<NodeId>,
 }
 
 /// A command that changes cluster metadata. Strings are exactly as the client sent them, and are validated
@@ -223,8 +232,15 @@ pub enum MetadataCommand {
         /// Limits to set. `None` leaves a limit unchanged, and 0 removes it.
         change: Quota,
     },
-    /// Changes exchanges, queues, bindings or policies. A new queue uses the topic with the same name. If there is no
-    /// such topic, the command creates one, which is later deleted together with the queue.
+    /// Changes virtual hosts and their contents in order, either completely or not at all. A new queue in `/` can adopt the
+    /// topic with the same name. Otherwise, the command creates a topic, which is later deleted together with the queue.
+    ChangeHosts {
+        /// At most [`highwater_types::limits::HOST_CHANGES_PER_COMMAND_MAX`] changes.
+        steps: Vec<HostStep>,
+        /// Time of the change, by the proposer's clock.
+        at: TimestampMs,
+    },
+    /// A single change in the host `/`, in the form that nodes without virtual hosts can decode.
     ChangeRouting {
         /// The change. For a new queue, it contains the id of the topic to create.
         change: RoutingChange,
@@ -336,6 +352,8 @@ impl MetadataCommand {
             | Self::ChangeAccessRules { .. }
             | Self::ChangeQuota { .. }
             | Self::RevokeCertificates { .. } => FeatureLevel::ACCESS_CONTROL,
+            Self::ChangeHosts { .. } => FeatureLevel::VIRTUAL_HOSTS,
+            Self::ChangeRouting { change, .. } if came_with_hosts(change) => FeatureLevel::VIRTUAL_HOSTS,
             Self::ChangeRouting { change, .. } => match change {
                 RoutingChange::AlterQueue { .. } => FeatureLevel::QUEUE_CHANGES,
                 RoutingChange::SetPolicy(_) | RoutingChange::DeletePolicy { .. } => FeatureLevel::POLICIES,
@@ -371,5 +389,31 @@ impl MetadataCommand {
     /// Returns an error if the bytes are malformed or were written by a newer build.
     pub fn decode(bytes: &[u8]) -> Result<Self, MetadataError> {
         codec::decode_command(bytes)
+    }
+}
+
+/// Returns whether nodes without virtual hosts would misread a change.
+fn came_with_hosts(change: &RoutingChange) -> bool {
+    let are_new = |options: &QueueOptions| {
+        options.queue_type != QueueType::Classic
+            || options.order_by.is_some()
+            || options.source.is_some()
+            || options.max_age_ms.or(options.segment_bytes).or(options.consumer_timeout_ms).is_some()
+    };
+    let is_new = |Queue { properties, .. }: &Queue| {
+        properties.never_adopts
+            || !properties.arguments.is_empty()
+            || are_new(&properties.options)
+            || properties.declared.as_deref().is_some_and(are_new)
+    };
+    match change {
+        RoutingChange::DeclareQueue(queue) => is_new(queue),
+        RoutingChange::AlterQueue { before, after } => is_new(before) || is_new(after),
+        RoutingChange::DeclareExchange { properties, .. } => {
+            properties.kind == ExchangeKind::ConsistentHash || !properties.arguments.is_empty()
+        }
+        RoutingChange::SetPolicy(policy) => policy.rule.is_some(),
+        RoutingChange::DeleteOperatorPolicy { .. } => true,
+        _ => false,
     }
 }

@@ -10,6 +10,7 @@ mod delete_topic;
 mod join_cluster;
 mod node_mode;
 mod partitions;
+mod queue_topic;
 mod reassignments;
 mod remove_node;
 mod routing;
@@ -18,14 +19,14 @@ mod undelete_topic;
 
 use std::sync::Arc;
 
-use highwater_routing::Routing;
+use highwater_routing::{HostChange, HostName, VirtualHosts};
 use highwater_types::limits::PRODUCER_ID_BLOCK;
 use highwater_types::{NodeId, ProducerId, TopicId};
 
 pub(crate) use self::create_topic::NewTopic;
 use crate::access::AccessRecords;
 use crate::cluster::ClusterRecord;
-use crate::command::MetadataCommand;
+use crate::command::{HostStep, MetadataCommand};
 use crate::deleted_topic::DeletedTopic;
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
@@ -60,8 +61,8 @@ pub(crate) enum Effect {
     NextProducerId(ProducerId),
     /// Replaces the users, access rules, quotas and certificate revocations.
     Access(Arc<AccessRecords>),
-    /// Replaces the exchanges, queues, bindings and policies.
-    Routing(Arc<Routing>),
+    /// Replaces the virtual hosts with their contents.
+    Hosts(Arc<VirtualHosts>),
     /// Replaces the settings of groups and nodes.
     Settings(Arc<SettingsRecords>),
     Backup(Arc<BackupRecords>),
@@ -165,8 +166,10 @@ pub(crate) fn decide(image: &MetadataImage, command: &MetadataCommand) -> Result
         MetadataCommand::ChangeAccessRules { add, remove } => access::change_rules(image, add, remove),
         MetadataCommand::ChangeQuota { entity, change } => access::change_quota(image, entity, *change),
         MetadataCommand::ChangeRouting { change, replicas, at } => {
-            routing::change(image, change, replicas, *at)
+            let change = HostChange::Routing { host: HostName::default(), change: change.clone() };
+            routing::change(image, &[HostStep { change, replicas: replicas.clone() }], *at)
         }
+        MetadataCommand::ChangeHosts { steps, at } => routing::change(image, steps, *at),
         MetadataCommand::RevokeCertificates { user, issued_before, at } => {
             access::revoke_certificates(image, user, *issued_before, *at)
         }

@@ -75,7 +75,7 @@ pub enum MetadataChange {
     ProducerIdsAllocated,
     /// Users, access rules, quotas or certificate revocations changed.
     AccessChanged,
-    /// Exchanges, queues or bindings changed.
+    /// Virtual hosts or their contents changed.
     RoutingChanged,
     /// Settings of groups or nodes changed.
     SettingsChanged,
@@ -122,7 +122,7 @@ impl MetadataDelta {
         if old.access() != new.access() {
             changes.push(MetadataChange::AccessChanged);
         }
-        if old.routing() != new.routing() {
+        if old.hosts() != new.hosts() {
             changes.push(MetadataChange::RoutingChanged);
         }
         if old.backup() != new.backup() {

@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_routing::Routing;
+use highwater_routing::VirtualHosts;
 use highwater_types::topic_name::collision_key;
 use highwater_types::{ConfigError, Incarnation, NodeId, PartitionId, PartitionIndex, ProducerId, TopicId};
 use immutable_chunkmap::map::Map;
@@ -53,7 +53,7 @@ pub struct MetadataImage {
     partition_count: u32,
     loads: Arc<NodeLoads>,
     access: Arc<AccessRecords>,
-    routing: Arc<Routing>,
+    hosts: Arc<VirtualHosts>,
     settings: Arc<SettingsRecords>,
     backup: Arc<BackupRecords>,
 }
@@ -72,7 +72,7 @@ impl Default for MetadataImage {
             partition_count: 0,
             loads: Arc::default(),
             access: Arc::default(),
-            routing: Arc::default(),
+            hosts: Arc::default(),
             settings: Arc::default(),
             backup: Arc::default(),
         }
@@ -195,9 +195,9 @@ impl MetadataImage {
         &self.access
     }
 
-    /// Returns the exchanges, queues, bindings and policies.
-    pub fn routing(&self) -> &Arc<Routing> {
-        &self.routing
+    /// Returns the virtual hosts with their exchanges, queues, bindings and policies.
+    pub fn hosts(&self) -> &Arc<VirtualHosts> {
+        &self.hosts
     }
 
     /// Returns the claim of the bucket, and the retained restore points.
@@ -213,7 +213,7 @@ impl MetadataImage {
     /// Returns the changed defaults that apply to a topic on a node. If `node` is `None`, returns only those that were
     /// changed for all nodes. Internal topics, and topics that were created for a queue, keep the built-in defaults.
     pub fn changed_defaults(&self, node: Option<NodeId>, topic: &TopicRecord) -> ChangedDefaults {
-        let is_of_queue = || self.routing.queue_of_topic(topic.id).is_some_and(|queue| queue.owns_topic);
+        let is_of_queue = || self.hosts.queue_of_topic(topic.id).is_some_and(|queue| queue.owns_topic);
         match topic.name.is_internal() || is_of_queue() {
             true => ChangedDefaults::default(),
             false => self.settings.defaults_on(node),
@@ -299,7 +299,7 @@ impl MetadataImage {
             }
             Effect::NextProducerId(next) => self.next_producer_id = next,
             Effect::Access(access) => self.access = access,
-            Effect::Routing(routing) => self.routing = routing,
+            Effect::Hosts(hosts) => self.hosts = hosts,
             Effect::Settings(settings) => self.settings = settings,
             Effect::Backup(backup) => self.backup = backup,
             Effect::Version(version) => self.version = self.version.max(version),

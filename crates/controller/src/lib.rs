@@ -60,7 +60,7 @@ pub mod topic;
 pub use access::AccessRecords;
 pub use backup::{BackupChange, BackupRecords, ClaimId, Pin, RestoredFrom};
 pub use cluster::{ClusterRecord, FeatureLevel, MetadataVersion, RECOVERIES_MAX, Recovery};
-pub use command::{ConfigChange, MetadataCommand};
+pub use command::{ConfigChange, HostStep, MetadataCommand};
 pub use deleted_topic::DeletedTopic;
 pub use delta::{MetadataChange, MetadataDelta};
 pub use error::MetadataError;

@@ -5,7 +5,7 @@
 //! be removed from the log. The leader therefore checks every command before it proposes it, because commands
 //! can arrive on a port that clients can reach.
 
-use highwater_types::limits::{NODE_ADDRESSES_MAX, NODE_TEXT_BYTES_MAX};
+use highwater_types::limits::{HOST_CHANGES_PER_COMMAND_MAX, NODE_ADDRESSES_MAX, NODE_TEXT_BYTES_MAX};
 use highwater_types::topic_name::{DELAYED_TOPIC, GROUPS_TOPIC, SCHEMAS_TOPIC, STRAGGLERS_TOPIC};
 use highwater_types::{TopicId, TopicName};
 
@@ -44,6 +44,9 @@ impl MetadataImage {
             MetadataCommand::AlterTopicConfigs { topic, .. }
             | MetadataCommand::AddPartitions { topic, .. }
             | MetadataCommand::DeleteTopic { topic, .. } => self.require_clients_topic(*topic)?,
+            MetadataCommand::ChangeHosts { steps, .. } if steps.len() > HOST_CHANGES_PER_COMMAND_MAX => {
+                return Err(MetadataError::NotProposed { reason: "the command has too many changes" });
+            }
             MetadataCommand::RegisterNode { node, .. } => check_texts(node)?,
             _ => {}
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use highwater_routing::{HostChange, VirtualHosts};
 use highwater_types::dynamic_settings::CLUSTER_NAME;
 use highwater_types::topic_config::{ConfigOverrides, Setting};
 use highwater_types::{NodeId, RestorePointId, TimestampMs};
@@ -42,7 +43,7 @@ pub fn plan_cluster_restore(
         Effect::Settings(Arc::new(merged_settings(current, saved))),
         Effect::Access(Arc::new(merged_access(current.access(), saved.access()))),
         Effect::NextProducerId(time.producer_id_after(saved.next_producer_id(), seed)),
-        Effect::Routing(Arc::clone(saved.routing())),
+        Effect::Hosts(Arc::new(merged_hosts(current.hosts(), saved.hosts())?)),
     ]);
     for topic in saved.topics() {
         let (placement, overrides) = &restored_topic(&planned, saved, topic, seed)?;
@@ -111,6 +112,16 @@ fn merged_settings(current: &MetadataImage, saved: &MetadataImage) -> SettingsRe
         settings.set(scope.clone(), merged);
     }
     settings
+}
+
+/// Hosts that only the new cluster has stay, because its users have permissions for them. Like `/`, they lose their contents.
+fn merged_hosts(current: &VirtualHosts, saved: &VirtualHosts) -> Result<VirtualHosts, MetadataError> {
+    let mut hosts = saved.clone();
+    hosts.skip_ids(current.newest_id());
+    for host in current.iter().filter(|host| saved.get(&host.name).is_none()) {
+        hosts.change(&HostChange::Set { name: host.name.clone(), settings: host.settings.clone() })?;
+    }
+    Ok(hosts)
 }
 
 fn merged_access(current: &AccessRecords, saved: &AccessRecords) -> AccessRecords {

@@ -92,6 +92,10 @@ impl QueueProperties {
             found.map_or(Ok(()), |name| Err(RoutingError::invalid(name, reason)))
         };
         if self.options.order_by.is_some() {
+            if self.options.has_single_active_consumer {
+                let reason = "an order per key is for several consumers; remove one of the two settings";
+                return Err(RoutingError::invalid("x-single-active-consumer", reason));
+            }
             refuse(
                 &["x-max-priority"],
                 "a queue cannot have both priorities and an order per key; remove one of them",

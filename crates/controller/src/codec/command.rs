@@ -6,6 +6,7 @@ mod topics;
 
 use bytes::Bytes;
 use highwater_access::AccessRule;
+use highwater_routing::HostName;
 use highwater_types::{NodeId, PartitionId, TimestampMs};
 use prost::Message;
 
@@ -16,7 +17,7 @@ use super::nodes::{read_member, write_member};
 use super::routing::{read_change, write_change};
 use super::settings::{read_scope, write_scope};
 use super::wire::{self, CommandKind};
-use super::{FORMAT_VERSION_NEWEST, Reader, accounts, read_ids, write_ids};
+use super::{FORMAT_VERSION_NEWEST, Reader, accounts, hosts, read_ids, write_ids};
 use crate::command::MetadataCommand;
 use crate::error::MetadataError;
 
@@ -104,6 +105,9 @@ fn write_kind(command: &MetadataCommand) -> CommandKind {
         MetadataCommand::ChangeQuota { entity, change } => {
             CommandKind::ChangeQuota(write_quota(entity, *change))
         }
+        MetadataCommand::ChangeHosts { steps, at } => {
+            CommandKind::ChangeHosts(hosts::write_command(steps, *at))
+        }
         MetadataCommand::ChangeRouting { change, replicas, at } => {
             CommandKind::ChangeRouting(write_change(change, replicas, *at))
         }
@@ -167,7 +171,12 @@ fn read_kind(kind: CommandKind) -> Result<MetadataCommand, MetadataError> {
         CommandKind::ChangeBackup(change) => {
             backup::read_change(READER, change).map(MetadataCommand::ChangeBackup)
         }
-        CommandKind::ChangeRouting(change) => read_change(READER, change),
+        CommandKind::ChangeRouting(command) => {
+            let (replicas, at) = (read_ids(&command.replicas), TimestampMs(command.at_ms));
+            let change = read_change(READER, &HostName::default(), command.change)?;
+            Ok(MetadataCommand::ChangeRouting { change, replicas, at })
+        }
+        CommandKind::ChangeHosts(command) => hosts::read_command(READER, command),
         CommandKind::RevokeCertificates(wire::RevokeCertificates { user, issued_before_ms, at_ms }) => {
             let (issued_before, at) = (TimestampMs(issued_before_ms), TimestampMs(at_ms));
             Ok(MetadataCommand::RevokeCertificates { user, issued_before, at })

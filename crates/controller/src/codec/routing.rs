@@ -1,23 +1,24 @@
 //! Encoding of exchanges, queues, bindings and policies, for both commands and snapshots.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_routing::{
-    Argument, Binding, ConnectionId, Destination, Exchange, ExchangeKind, ExchangeProperties, NodeProcess,
-    Overflow, Policy, PolicySettings, Queue, QueueOptions, QueueProperties, Routing, RoutingChange,
+    ApplyTo, Argument, Arguments, Binding, ConnectionId, Destination, Exchange, ExchangeKind,
+    ExchangeProperties, HostName, NodeProcess, OrderBy, Overflow, Policy, PolicyKind, PolicySettings, Queue,
+    QueueOptions, QueueProperties, QueueType, Routing, RoutingChange, StreamSource,
 };
-use highwater_types::{Gather as _, Incarnation, NodeId, ProcessEpoch, TimestampMs};
+use highwater_types::{Gather as _, Incarnation, NodeId, PartitionIndex, ProcessEpoch, TimestampMs};
 
 use super::wire::{self, ArgumentValue};
-use super::{Reader, read_ids, write_ids};
-use crate::command::MetadataCommand;
+use super::{Reader, write_ids};
 use crate::error::MetadataError;
 
 pub(super) fn write_change(
     change: &RoutingChange,
     replicas: &[NodeId],
     at: TimestampMs,
-) -> wire::ChangeRouting {
+) -> Box<wire::ChangeRouting> {
     let change = match change {
         RoutingChange::DeclareExchange { name, properties } => {
             wire::RoutingChange::DeclareExchange(write_exchange(name, properties))
@@ -26,7 +27,7 @@ pub(super) fn write_change(
             let name = name.as_ref().to_owned();
             wire::RoutingChange::DeleteExchange(wire::DeleteExchange { name, if_unused: *if_unused })
         }
-        RoutingChange::DeclareQueue(queue) => wire::RoutingChange::DeclareQueue(write_queue(queue)),
+        RoutingChange::DeclareQueue(queue) => wire::RoutingChange::DeclareQueue(Box::new(write_queue(queue))),
         RoutingChange::AlterQueue { before, after } => {
             let [before, after] = [before, after].map(|queue| Some(Box::new(write_queue(queue))));
             wire::RoutingChange::AlterQueue(wire::AlterQueue { before, after })
@@ -42,15 +43,19 @@ pub(super) fn write_change(
         RoutingChange::Unbind(binding) => wire::RoutingChange::Unbind(write_binding(binding)),
         RoutingChange::SetPolicy(policy) => wire::RoutingChange::SetPolicy(write_policy(policy)),
         RoutingChange::DeletePolicy { name } => wire::RoutingChange::DeletePolicy(name.as_ref().to_owned()),
+        RoutingChange::DeleteOperatorPolicy { name } => {
+            wire::RoutingChange::DeleteOperatorPolicy(name.as_ref().to_owned())
+        }
     };
-    wire::ChangeRouting { at_ms: at.0, replicas: write_ids(replicas), change: Some(change) }
+    Box::new(wire::ChangeRouting { at_ms: at.0, replicas: write_ids(replicas), change: Some(change) })
 }
 
 pub(super) fn read_change(
     reader: Reader,
-    command: wire::ChangeRouting,
-) -> Result<MetadataCommand, MetadataError> {
-    let change = match reader.present(command.change, "change that this build knows")? {
+    host: &HostName,
+    change: Option<wire::RoutingChange>,
+) -> Result<RoutingChange, MetadataError> {
+    Ok(match reader.present(change, "change that this build knows")? {
         wire::RoutingChange::DeclareExchange(exchange) => {
             let (name, properties) = read_exchange(reader, exchange)?;
             RoutingChange::DeclareExchange { name: name.into(), properties }
@@ -58,11 +63,13 @@ pub(super) fn read_change(
         wire::RoutingChange::DeleteExchange(delete) => {
             RoutingChange::DeleteExchange { name: delete.name.into(), if_unused: delete.if_unused }
         }
-        wire::RoutingChange::DeclareQueue(queue) => RoutingChange::DeclareQueue(read_queue(reader, queue)?),
+        wire::RoutingChange::DeclareQueue(queue) => {
+            RoutingChange::DeclareQueue(read_queue(reader, host, *queue)?)
+        }
         wire::RoutingChange::AlterQueue(wire::AlterQueue { before, after }) => {
             let read = |queue: Option<Box<wire::Queue>>| {
                 let queue = reader.present(queue, "queue")?;
-                read_queue(reader, *queue).map(Arc::new)
+                read_queue(reader, host, *queue).map(Arc::new)
             };
             RoutingChange::AlterQueue { before: read(before)?, after: read(after)? }
         }
@@ -77,9 +84,10 @@ pub(super) fn read_change(
         wire::RoutingChange::Unbind(binding) => RoutingChange::Unbind(read_binding(binding)),
         wire::RoutingChange::SetPolicy(policy) => RoutingChange::SetPolicy(read_policy(reader, policy)?),
         wire::RoutingChange::DeletePolicy(name) => RoutingChange::DeletePolicy { name: name.into() },
-    };
-    let (replicas, at) = (read_ids(&command.replicas), TimestampMs(command.at_ms));
-    Ok(MetadataCommand::ChangeRouting { change, replicas, at })
+        wire::RoutingChange::DeleteOperatorPolicy(name) => {
+            RoutingChange::DeleteOperatorPolicy { name: name.into() }
+        }
+    })
 }
 
 /// Returns the exchanges to store in a snapshot. Predeclared exchanges are omitted.
@@ -88,40 +96,13 @@ pub(super) fn write_exchanges(routing: &Routing) -> Vec<wire::Exchange> {
     declared.map(|exchange: &Arc<Exchange>| write_exchange(&exchange.name, &exchange.properties)).collect()
 }
 
-/// Restores all exchanges, queues, bindings and policies from a snapshot.
-pub(super) fn read_routing(
-    reader: Reader,
-    exchanges: Vec<wire::Exchange>,
-    policies: Vec<wire::Policy>,
-    queues: Vec<wire::Queue>,
-    bindings: Vec<wire::Binding>,
-) -> Result<Routing, MetadataError> {
-    let mut routing = Routing::default();
-    let mut add = |change: RoutingChange| {
-        routing.change(&change).map(drop).map_err(|error| reader.malformed(error.to_string()))
-    };
-    for exchange in exchanges {
-        let (name, properties) = read_exchange(reader, exchange)?;
-        add(RoutingChange::DeclareExchange { name: name.into(), properties })?;
-    }
-    for policy in policies {
-        add(RoutingChange::SetPolicy(read_policy(reader, policy)?))?;
-    }
-    for queue in queues {
-        add(RoutingChange::DeclareQueue(read_queue(reader, queue)?))?;
-    }
-    for binding in bindings {
-        add(RoutingChange::Bind(read_binding(binding)))?;
-    }
-    Ok(routing)
-}
-
 fn write_exchange(name: &str, properties: &ExchangeProperties) -> wire::Exchange {
     let kind = match properties.kind {
         ExchangeKind::Direct => wire::ExchangeKind::Direct,
         ExchangeKind::Fanout => wire::ExchangeKind::Fanout,
         ExchangeKind::Topic => wire::ExchangeKind::Topic,
         ExchangeKind::Headers => wire::ExchangeKind::Headers,
+        ExchangeKind::ConsistentHash => wire::ExchangeKind::ConsistentHash,
     };
     wire::Exchange {
         name: name.to_owned(),
@@ -131,6 +112,7 @@ fn write_exchange(name: &str, properties: &ExchangeProperties) -> wire::Exchange
         is_internal: properties.is_internal,
         alternate: properties.alternate.as_deref().map(str::to_owned),
         is_delayed: properties.is_delayed,
+        arguments: write_arguments(&properties.arguments),
     }
 }
 
@@ -143,6 +125,7 @@ fn read_exchange(
         Ok(wire::ExchangeKind::Fanout) => ExchangeKind::Fanout,
         Ok(wire::ExchangeKind::Topic) => ExchangeKind::Topic,
         Ok(wire::ExchangeKind::Headers) => ExchangeKind::Headers,
+        Ok(wire::ExchangeKind::ConsistentHash) => ExchangeKind::ConsistentHash,
         Ok(wire::ExchangeKind::Unspecified) | Err(_) => {
             return Err(reader.malformed(format!("exchange '{}' has an unknown kind", exchange.name)));
         }
@@ -154,6 +137,7 @@ fn read_exchange(
         is_internal: exchange.is_internal,
         alternate: exchange.alternate.map(Into::into),
         is_delayed: exchange.is_delayed,
+        arguments: read_arguments(exchange.arguments),
     };
     Ok((exchange.name, properties))
 }
@@ -170,6 +154,8 @@ pub(super) fn write_queue(queue: &Queue) -> wire::Queue {
         is_auto_delete: properties.is_auto_delete,
         exclusive_to: properties.exclusive_to.map(|owner| write_connections(owner.process, Some(owner.number))),
         declared,
+        arguments: write_arguments(&properties.arguments),
+        never_adopts: properties.never_adopts,
         ..write_options(queue.own_options())
     }
 }
@@ -187,6 +173,13 @@ fn write_options(options: &QueueOptions) -> wire::Queue {
         priority_max: options.priority_max.map(u32::from),
         delivery_limit: options.delivery_limit,
         has_single_active_consumer: options.has_single_active_consumer,
+        queue_type: (options.queue_type != QueueType::Classic).then(|| options.queue_type.to_string()),
+        max_age_ms: options.max_age_ms,
+        segment_bytes: options.segment_bytes,
+        consumer_timeout_ms: options.consumer_timeout_ms,
+        order_by: options.order_by.as_ref().map(ToString::to_string),
+        source_topic: options.source.as_ref().map(|source| source.topic.as_ref().to_owned()),
+        source_partition: options.source.as_ref().map_or(0, |source| source.partition.0),
         ..wire::Queue::default()
     }
 }
@@ -209,7 +202,7 @@ fn read_overflow(overflow: i32) -> Option<Overflow> {
     }
 }
 
-fn read_queue(reader: Reader, queue: wire::Queue) -> Result<Queue, MetadataError> {
+fn read_queue(reader: Reader, host: &HostName, queue: wire::Queue) -> Result<Queue, MetadataError> {
     let unknown = |what: &str| reader.malformed(format!("queue '{}' has an unknown {what}", queue.name));
     let exclusive_to = queue.exclusive_to.as_ref().map(|owner| match read_connections(owner) {
         (process, Some(number)) => Ok(ConnectionId { process, number }),
@@ -223,9 +216,11 @@ fn read_queue(reader: Reader, queue: wire::Queue) -> Result<Queue, MetadataError
         options: read_options(reader, &queue)?,
         declared: declared.transpose()?.map(Arc::new),
         policy: None,
+        arguments: read_arguments(queue.arguments),
+        never_adopts: queue.never_adopts,
     };
     let topic = reader.topic(&queue.topic)?;
-    Ok(Queue { name: queue.name.into(), topic, owns_topic: queue.owns_topic, properties })
+    Ok(Queue { host: host.clone(), name: queue.name.into(), topic, owns_topic: queue.owns_topic, properties })
 }
 
 /// Reads the arguments of a queue.
@@ -242,15 +237,39 @@ fn read_options(reader: Reader, queue: &wire::Queue) -> Result<QueueOptions, Met
         priority_max: queue.priority_max.map(u8::try_from).transpose().map_err(|_| unknown("priority"))?,
         delivery_limit: queue.delivery_limit,
         has_single_active_consumer: queue.has_single_active_consumer,
+        queue_type: read_queue_type(reader, queue.queue_type.as_deref())?.unwrap_or_default(),
+        max_age_ms: queue.max_age_ms,
+        segment_bytes: queue.segment_bytes,
+        consumer_timeout_ms: queue.consumer_timeout_ms,
+        order_by: queue.order_by.as_deref().map(OrderBy::parse).transpose().map_err(|_| unknown("order"))?,
+        source: queue.source_topic.as_deref().map(|topic| StreamSource {
+            topic: topic.into(),
+            partition: PartitionIndex(queue.source_partition),
+        }),
     })
 }
 
+pub(super) fn read_queue_type(reader: Reader, name: Option<&str>) -> Result<Option<QueueType>, MetadataError> {
+    name.map(|name| reader.present(QueueType::parse(name), "queue type that this build knows")).transpose()
+}
+
 pub(super) fn write_policy(policy: &Policy) -> wire::Policy {
-    let settings = &policy.settings;
-    wire::Policy {
+    let common = wire::Policy {
         name: policy.name.as_ref().to_owned(),
         queues: policy.queues.as_ref().to_owned(),
         priority: policy.priority,
+        ..wire::Policy::default()
+    };
+    if policy.rule.is_some() {
+        return wire::Policy {
+            apply_to: Some(policy.apply_to().as_str().to_owned()),
+            definition: write_arguments(&policy.definition()),
+            is_of_operator: policy.kind() == PolicyKind::Operator,
+            ..common
+        };
+    }
+    let settings = &policy.settings;
+    wire::Policy {
         message_ttl_ms: settings.message_ttl_ms,
         messages_max: settings.messages_max,
         bytes_max: settings.bytes_max,
@@ -258,10 +277,18 @@ pub(super) fn write_policy(policy: &Policy) -> wire::Policy {
         overflow: settings.overflow.map(|overflow| write_overflow(overflow).into()),
         dead_letter_exchange: settings.dead_letter_exchange.as_deref().map(str::to_owned),
         dead_letter_routing_key: settings.dead_letter_routing_key.as_deref().map(str::to_owned),
+        ..common
     }
 }
 
 fn read_policy(reader: Reader, policy: wire::Policy) -> Result<Policy, MetadataError> {
+    if let Some(apply_to) = &policy.apply_to {
+        let apply_to = reader.present(ApplyTo::parse(apply_to), "apply-to that this build knows")?;
+        let kind = if policy.is_of_operator { PolicyKind::Operator } else { PolicyKind::Regular };
+        let definition = read_arguments(policy.definition);
+        let parsed = Policy::parse(kind, &policy.name, &policy.queues, apply_to, policy.priority, definition);
+        return parsed.map_err(|error| reader.malformed(error.to_string()));
+    }
     let unknown = || reader.malformed(format!("policy '{}' has an unknown overflow", policy.name));
     let overflow = policy.overflow.map(|overflow| read_overflow(overflow).ok_or_else(unknown));
     let settings = PolicySettings {
@@ -272,9 +299,10 @@ fn read_policy(reader: Reader, policy: wire::Policy) -> Result<Policy, MetadataE
         overflow: overflow.transpose()?,
         dead_letter_exchange: policy.dead_letter_exchange.as_deref().map(Into::into),
         dead_letter_routing_key: policy.dead_letter_routing_key.as_deref().map(Into::into),
+        ..PolicySettings::default()
     };
     let (name, queues) = (policy.name.into(), policy.queues.into());
-    Ok(Policy { name, queues, priority: policy.priority, settings })
+    Ok(Policy { name, queues, priority: policy.priority, settings, rule: None })
 }
 
 fn write_connections(process: NodeProcess, number: Option<u64>) -> wire::Connections {
@@ -296,19 +324,17 @@ pub(super) fn write_binding(binding: &Binding) -> wire::Binding {
         Destination::Queue(name) => (false, name),
         Destination::Exchange(name) => (true, name),
     };
-    let arguments = binding.arguments.iter().map(|(name, value)| (name.clone(), write_argument(value)));
     wire::Binding {
         exchange: binding.exchange.as_ref().to_owned(),
         routing_key: binding.routing_key.as_ref().to_owned(),
         destination: destination.as_ref().to_owned(),
         is_to_exchange,
-        arguments: arguments.gather(),
+        arguments: write_arguments(&binding.arguments),
     }
 }
 
 fn read_binding(binding: wire::Binding) -> Binding {
     let destination = binding.destination.into();
-    let arguments = binding.arguments.into_iter().map(|(name, value)| (name, read_argument(value)));
     Binding {
         destination: match binding.is_to_exchange {
             true => Destination::Exchange(destination),
@@ -316,8 +342,16 @@ fn read_binding(binding: wire::Binding) -> Binding {
         },
         exchange: binding.exchange.into(),
         routing_key: binding.routing_key.into(),
-        arguments: arguments.gather(),
+        arguments: read_arguments(binding.arguments),
     }
+}
+
+fn write_arguments(arguments: &Arguments) -> BTreeMap<String, wire::Argument> {
+    arguments.iter().map(|(name, value)| (name.clone(), write_argument(value))).gather()
+}
+
+fn read_arguments(arguments: BTreeMap<String, wire::Argument>) -> Arguments {
+    arguments.into_iter().map(|(name, value)| (name, read_argument(value))).gather()
 }
 
 fn write_argument(argument: &Argument) -> wire::Argument {

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_routing::Routing;
+use highwater_routing::VirtualHosts;
 use highwater_types::limits::RETIRED_INCARNATIONS_MAX;
 use highwater_types::{Gather as _, NodeId, ProducerId, TimestampMs, TopicConfig, TopicName};
 use prost::Message;
@@ -26,8 +26,8 @@ use self::partition::{read_partition, write_partition};
 use super::access::{read_quota, read_rule, read_user, write_quota, write_rule, write_user};
 use super::accounts::{read_accounts, write_accounts};
 use super::backup;
+use super::hosts::{read_hosts, write_hosts};
 use super::nodes::{read_cluster, read_member, read_node, write_cluster, write_member, write_node};
-use super::routing::{read_routing, write_binding, write_exchanges, write_policy, write_queue};
 use super::settings::{read_settings, write_settings};
 use super::{FORMAT_VERSION_NEWEST, Reader, wire};
 use crate::access::AccessRecords;
@@ -60,13 +60,10 @@ pub fn encode_snapshot(image: &MetadataImage) -> Bytes {
         accounts: write_accounts(&image.access().accounts),
         access_rules: image.access().rules.iter().map(write_rule).collect(),
         quotas: image.access().quotas.iter().map(|(entity, quota)| write_quota(entity, *quota)).collect(),
-        exchanges: write_exchanges(image.routing()),
-        queues: image.routing().queues().map(|queue| write_queue(queue)).collect(),
-        bindings: image.routing().bindings().map(|binding| write_binding(binding)).collect(),
         revocations: image.access().revocations.iter().map(write_revocation).collect(),
         settings: image.settings().iter().map(write_settings).collect(),
-        policies: image.routing().policies().map(|policy| write_policy(policy)).collect(),
         backup: backup::write_records(image.backup()),
+        ..write_hosts(image.hosts())
     }
     .encode_to_vec();
     let mut out = Vec::with_capacity(HEADER_BYTES + body.len());
@@ -83,7 +80,7 @@ pub fn encode_snapshot(image: &MetadataImage) -> Bytes {
 /// Returns an error if the snapshot is corrupt, inconsistent or written by a newer build.
 pub fn decode_snapshot(bytes: &[u8]) -> Result<MetadataImage, MetadataError> {
     let (version, body) = checked_body(bytes)?;
-    let snapshot: wire::Snapshot = READER.message(body)?;
+    let mut snapshot: wire::Snapshot = READER.message(body)?;
     let mut image = MetadataImage::default();
     match &snapshot.cluster {
         Some(cluster) => image.put(Effect::Cluster(read_cluster(READER, cluster)?)),
@@ -94,6 +91,7 @@ pub fn decode_snapshot(bytes: &[u8]) -> Result<MetadataImage, MetadataError> {
     if level.0 != version {
         return Err(READER.malformed(format!("it has feature level {level} but version {version}")));
     }
+    let hosts = read_hosts(READER, &mut snapshot)?;
     for node in snapshot.nodes {
         let node = read_node(READER, node)?;
         if image.node(node.id).is_some() {
@@ -113,10 +111,8 @@ pub fn decode_snapshot(bytes: &[u8]) -> Result<MetadataImage, MetadataError> {
         put_deleted_topic(&mut image, deleted_topic)?;
     }
     let access = read_access(snapshot.users, snapshot.access_rules, snapshot.quotas, snapshot.revocations)?;
-    let routing =
-        read_routing(READER, snapshot.exchanges, snapshot.policies, snapshot.queues, snapshot.bindings)?;
-    check_topics_of_queues(&image, &routing)?;
-    image.put(Effect::Routing(Arc::new(routing)));
+    check_topics_of_queues(&image, &hosts)?;
+    image.put(Effect::Hosts(Arc::new(hosts)));
     let accounts = read_accounts(READER, snapshot.accounts, &|host| image.hosts().get(host).is_some())?;
     image.put(Effect::Access(Arc::new(AccessRecords { accounts, ..access })));
     let settings = read_all_settings(&image, snapshot.settings)?;
@@ -182,11 +178,12 @@ fn read_all_settings(
     Ok(records)
 }
 
-/// Checks that the topic of each queue exists and that no two queues share a topic.
-fn check_topics_of_queues(image: &MetadataImage, routing: &Routing) -> Result<(), MetadataError> {
+/// Checks that the partition of each queue exists, and that only read-only streams share a topic.
+fn check_topics_of_queues(image: &MetadataImage, hosts: &VirtualHosts) -> Result<(), MetadataError> {
     let mut topics = BTreeSet::new();
-    for queue in routing.queues() {
-        if image.topic(queue.topic).is_none() || !topics.insert(queue.topic) {
+    for queue in hosts.queues() {
+        if image.partition(queue.partition()).is_none() || !(queue.is_read_only() || topics.insert(queue.topic))
+        {
             return Err(READER.malformed(format!("queue '{}' has no topic of its own", queue.name)));
         }
     }

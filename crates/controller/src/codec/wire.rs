@@ -5,6 +5,7 @@ mod access;
 mod accounts;
 mod backup;
 mod command;
+mod hosts;
 mod response;
 mod routing;
 mod settings;
@@ -20,6 +21,7 @@ pub(super) use self::backup::{
     Backup, BackupKind, ChangeBackup, Claim, Expire, Pin, RecordPoint, RestoreTopic, RestoredFrom, Stamp,
 };
 pub(super) use self::command::*;
+pub(super) use self::hosts::*;
 pub(super) use self::response::*;
 pub(super) use self::routing::*;
 pub(super) use self::settings::*;

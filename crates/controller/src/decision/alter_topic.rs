@@ -7,7 +7,7 @@ use highwater_types::TopicId;
 use highwater_types::topic_config::Setting;
 
 use super::create_topic::{check_level, checked_value, settle_config};
-use super::{Decision, Effect};
+use super::{Decision, Effect, queue_topic};
 use crate::command::ConfigChange;
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
@@ -43,6 +43,9 @@ pub(super) fn alter_configs(
         return Ok(Decision::unchanged(Outcome::Done));
     }
     settle_config(image, &mut changed)?;
+    if let Some(queue) = image.hosts().queue_of_topic(topic) {
+        queue_topic::check_order(image, queue, &changed)?;
+    }
     Ok(Decision::change(
         Outcome::Done,
         Effect::Topic(Arc::new(changed)),

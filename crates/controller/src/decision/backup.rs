@@ -146,7 +146,7 @@ fn restore_cluster(image: &MetadataImage, planned: &MetadataImage) -> Result<Vec
     effects.extend([
         Effect::Version(planned.version()),
         Effect::Access(Arc::clone(planned.access())),
-        Effect::Routing(Arc::clone(planned.routing())),
+        Effect::Hosts(Arc::clone(planned.hosts())),
         Effect::Settings(Arc::clone(planned.settings())),
         Effect::NextProducerId(planned.next_producer_id().max(image.next_producer_id())),
     ]);

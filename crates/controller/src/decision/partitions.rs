@@ -6,7 +6,7 @@ use std::sync::Arc;
 use highwater_types::limits::{PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX};
 use highwater_types::{NodeId, PartitionId, PartitionIndex, TopicId};
 
-use super::{Decision, Effect, routing};
+use super::{Decision, Effect, queue_topic};
 use crate::cluster::FeatureLevel;
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
@@ -35,9 +35,9 @@ pub(super) fn add(
             actual: current.partition_count(),
         });
     }
-    if let Some(queue) = image.routing().queue_of_topic(topic) {
+    if let Some(queue) = image.hosts().queue_of_topic(topic) {
         let total = placement.len().saturating_add(current.partitions.len());
-        routing::check_partitions(queue, u32::try_from(total).unwrap_or(u32::MAX))?;
+        queue_topic::check_partitions(queue, u32::try_from(total).unwrap_or(u32::MAX))?;
     }
     let replicas = current.partitions.first().map_or(0, |partition| partition.replicas.len());
     let added = creating(image, partitions_before, replicas, placement)?;

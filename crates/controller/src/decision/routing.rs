@@ -1,120 +1,218 @@
-//! Commands that change exchanges, queues and bindings. If a queue needs a new topic, a single command creates
+//! Commands that change virtual hosts and their contents. If a queue needs a new topic, a single command creates
 //! both. A single command also deletes both later. A crash therefore cannot leave one without the other.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use highwater_routing::{Queue, Routing, RoutingChange, RoutingError, topic_names_of_queue};
+use highwater_routing::{
+    HostChange, HostName, QUORUM_DELIVERY_LIMIT, Queue, QueueOptions, RoutingChange, RoutingError, VirtualHosts,
+};
+use highwater_types::limits::POLICIES_MAX_IN_UPGRADE;
 use highwater_types::{NodeId, TimestampMs, TopicId};
 
 use super::create_topic::{self, NewTopic};
-use super::{Decision, Effect, delete_topic};
+use super::queue_topic::{self, QueueTopic};
+use super::{Decision, Effect, alter_topic, delete_topic};
+use crate::access::AccessRecords;
+use crate::cluster::FeatureLevel;
+use crate::command::{ConfigChange, HostStep};
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
 use crate::image::MetadataImage;
-use crate::response::Outcome;
-use crate::topic::TopicRecord;
 
-/// Settings of a topic created for a queue. Messages are kept until they are consumed, and can be as large as
-/// RabbitMQ clients expect.
-const QUEUE_TOPIC_SETTINGS: [(&str, &str); 3] =
-    [("retention.ms", "-1"), ("retention.bytes", "-1"), ("max.message.bytes", "16777216")];
-
-/// Changes exchanges, queues or bindings. `replicas` are the replicas of a new queue's topic.
 pub(super) fn change(
     image: &MetadataImage,
-    change: &RoutingChange,
-    replicas: &[NodeId],
+    steps: &[HostStep],
     at: TimestampMs,
 ) -> Result<Decision, MetadataError> {
-    match change {
-        RoutingChange::DeclareQueue(queue) if image.routing().queue(&queue.name).is_none() => {
-            create_queue(image, queue, replicas, at)
-        }
-        _ => change_routing(image, change, at),
+    let mut draft = Draft::new(image, at);
+    for step in steps {
+        draft.apply(step)?;
+    }
+    draft.update_retention(image)?;
+    let Draft { hosts, mut effects, mut changes, .. } = draft;
+    if hosts != **image.hosts() {
+        effects.push(Effect::Hosts(Arc::new(hosts)));
+        changes.insert(MetadataChange::RoutingChanged);
+    }
+    Ok(Decision::done(effects, changes.into_iter().collect()))
+}
+
+impl MetadataImage {
+    /// Tries any number of changes in order, and returns the positions of the rejected ones with the reasons.
+    pub fn rejected_steps(&self, steps: &[HostStep]) -> Vec<(usize, MetadataError)> {
+        let mut draft = Draft::new(self, TimestampMs(0));
+        steps.iter().enumerate().filter_map(|(at, step)| Some((at, draft.apply(step).err()?))).collect()
     }
 }
 
-fn change_routing(
-    image: &MetadataImage,
-    change: &RoutingChange,
+/// The metadata after some steps of a command.
+struct Draft {
+    /// Its own hosts can be outdated. If it shared the current ones, each binding would copy the index of its exchange.
+    image: MetadataImage,
+    hosts: VirtualHosts,
+    /// Hosts in which the settings of a stream may have changed.
+    altered: BTreeSet<HostName>,
+    effects: Vec<Effect>,
+    changes: BTreeSet<MetadataChange>,
     at: TimestampMs,
-) -> Result<Decision, MetadataError> {
-    let mut routing = Routing::clone(image.routing());
-    let deleted = routing.change(change)?;
-    if routing == **image.routing() {
-        return Ok(Decision::unchanged(Outcome::Done));
-    }
-    let topics = deleted.iter().filter(|queue| queue.owns_topic).filter_map(|queue| image.topic(queue.topic));
-    let topics = topics.filter(|topic| !topic.is_protected()).map(|topic| {
-        (Effect::Deleted(delete_topic::deleted(topic, at)), MetadataChange::TopicDeleted(topic.id))
-    });
-    let (effects, changes) = topics.chain([changed(routing)]).unzip();
-    Ok(Decision::done(effects, changes))
 }
 
-/// Creates a queue, and its topic unless the topic already exists.
-fn create_queue(
-    image: &MetadataImage,
-    queue: &Queue,
-    replicas: &[NodeId],
-    at: TimestampMs,
-) -> Result<Decision, MetadataError> {
-    let is_possible = |topic: Option<&Arc<TopicRecord>>, name| topic.is_none_or(|topic| topic.name == name);
-    let mut names = topic_names_of_queue(&queue.name, queue.topic);
-    let name = names.find(|name| is_possible(image.topic_colliding_with(name.as_str()), name.clone()));
-    let name = name.ok_or(MetadataError::TopicIdUsed { topic: queue.topic })?;
-    let existing = image.topic_by_name(name.as_str());
-    if let Some(topic) = existing {
-        check_partitions(queue, topic.partition_count())?;
-    }
-    let existing = existing.map(|topic| topic.id);
-    let queue =
-        Queue { topic: existing.unwrap_or(queue.topic), owns_topic: existing.is_none(), ..queue.clone() };
-    let (id, mut routing) = (queue.topic, Routing::clone(image.routing()));
-    routing.change(&RoutingChange::DeclareQueue(queue))?;
-    let (effect, change) = changed(routing);
-    let (mut effects, mut changes) = (Vec::new(), Vec::new());
-    if existing.is_none() {
-        let settings = QUEUE_TOPIC_SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let new = NewTopic {
-            id,
-            name: name.as_str(),
-            placement: &[replicas.to_vec()],
-            overrides: &settings.into(),
-            internal: false,
+impl Draft {
+    fn new(image: &MetadataImage, at: TimestampMs) -> Self {
+        Self {
+            image: image.clone(),
+            hosts: VirtualHosts::clone(image.hosts()),
+            altered: BTreeSet::new(),
+            effects: Vec::new(),
+            changes: BTreeSet::new(),
             at,
+        }
+    }
+
+    fn put(&mut self, effect: Effect, change: MetadataChange) {
+        self.image.put(effect.clone());
+        self.effects.push(effect);
+        self.changes.insert(change);
+    }
+
+    /// A rejected step has no effect.
+    fn apply(&mut self, step: &HostStep) -> Result<(), MetadataError> {
+        if let HostChange::Routing { host, change } = &step.change {
+            let routing = &self.hosts.find(host)?.routing;
+            match change {
+                RoutingChange::DeclareQueue(queue) if routing.queue(&queue.name).is_none() => {
+                    return self.create_queue(Queue { host: host.clone(), ..queue.clone() }, &step.replicas);
+                }
+                RoutingChange::SetPolicy(policy) if !self.image.has_level(FeatureLevel::VIRTUAL_HOSTS) => {
+                    let max = POLICIES_MAX_IN_UPGRADE;
+                    if routing.policies().filter(|other| other.name != policy.name).count() >= max {
+                        return Err(RoutingError::TooMany { what: "policies", max }.into());
+                    }
+                }
+                RoutingChange::SetPolicy(_)
+                | RoutingChange::DeletePolicy { .. }
+                | RoutingChange::DeleteOperatorPolicy { .. }
+                | RoutingChange::AlterQueue { .. } => _ = self.altered.insert(host.clone()),
+                _ => {}
+            }
+        }
+        let deleted = self.hosts.change(&step.change)?;
+        for queue in deleted.iter().filter(|queue| queue.owns_topic) {
+            if let Some(topic) = self.image.topic(queue.topic).filter(|topic| !topic.is_protected()) {
+                let effect = Effect::Deleted(delete_topic::deleted(topic, self.at));
+                self.put(effect, MetadataChange::TopicDeleted(queue.topic));
+            }
+        }
+        if !deleted.is_empty() {
+            let orphans =
+                self.hosts.read_only_streams().filter(|stream| self.image.topic(stream.topic).is_none());
+            let deletions: Vec<HostChange> = orphans.map(|stream| deletion(stream)).collect();
+            for deletion in deletions {
+                self.hosts.change(&deletion)?;
+            }
+        }
+        if let HostChange::Delete { name, .. } = &step.change
+            && self.hosts.get(name).is_none()
+        {
+            self.delete_permissions(name);
+        }
+        Ok(())
+    }
+
+    fn delete_permissions(&mut self, host: &HostName) {
+        let mut access = AccessRecords::clone(self.image.access());
+        access.remove_host(host);
+        if access != **self.image.access() {
+            self.put(Effect::Access(Arc::new(access)), MetadataChange::AccessChanged);
+        }
+    }
+
+    /// Creates a queue, and its topic unless it uses an existing one.
+    fn create_queue(&mut self, mut queue: Queue, replicas: &[NodeId]) -> Result<(), MetadataError> {
+        self.image.put(Effect::Hosts(Arc::new(self.hosts.clone())));
+        let topic = queue_topic::choose(&self.image, &queue)?;
+        (queue.topic, queue.owns_topic) = match topic {
+            QueueTopic::Existing(id) => (id, false),
+            QueueTopic::New(_) => (queue.topic, true),
         };
-        // The topics of queues have other defaults, so the new topic must already belong to its queue.
-        let mut image = image.clone();
-        image.put(effect.clone());
-        let created = create_topic::create(&image, new)?;
-        (effects, changes) = (created.effects, created.changes);
+        let mut hosts = self.hosts.clone();
+        let queue = declare(&mut hosts, queue)?;
+        if let QueueTopic::New(name) = topic {
+            let new = NewTopic {
+                id: queue.topic,
+                name: name.as_str(),
+                placement: &[replicas.to_vec()],
+                overrides: &queue_topic::settings(&queue),
+                internal: false,
+                at: self.at,
+            };
+            // The topics of queues have other defaults, so the new topic must already belong to its queue.
+            self.image.put(Effect::Hosts(Arc::new(hosts.clone())));
+            for effect in create_topic::create(&self.image, new)?.effects {
+                self.put(effect, MetadataChange::TopicCreated(queue.topic));
+            }
+        }
+        self.hosts = hosts;
+        Ok(())
     }
-    effects.push(effect);
-    changes.push(change);
-    Ok(Decision::done(effects, changes))
+
+    /// Passes the changed settings of streams on to their topics. What an operator has set on a topic stays otherwise.
+    fn update_retention(&mut self, before: &MetadataImage) -> Result<(), MetadataError> {
+        let queues =
+            self.altered.iter().filter_map(|host| self.hosts.get(host)).flat_map(|host| host.routing.queues());
+        let streams: Vec<Arc<Queue>> =
+            queues.filter(|queue| queue.is_stream() && queue.owns_topic).cloned().collect();
+        for stream in streams {
+            let (old, change) = match before.hosts().queue_of_topic(stream.topic) {
+                Some(old) if *old == stream => continue,
+                Some(old) => (queue_topic::settings(old), MetadataChange::TopicConfigChanged(stream.topic)),
+                None => (Default::default(), MetadataChange::TopicCreated(stream.topic)),
+            };
+            let changed =
+                queue_topic::settings(&stream).into_iter().filter(|(name, value)| old.get(name) != Some(value));
+            let changed: Vec<_> = changed.map(|(name, value)| ConfigChange::Set { name, value }).collect();
+            for effect in alter_topic::alter_configs(&self.image, stream.topic, &changed)?.effects {
+                self.put(effect, change.clone());
+            }
+        }
+        Ok(())
+    }
 }
 
-/// Rejects a partition count other than 1 for a queue's topic. A queue reads only the first partition, so
-/// records in other partitions would never be delivered.
-pub(super) fn check_partitions(queue: &Queue, partitions: u32) -> Result<(), RoutingError> {
-    match partitions {
-        1 => Ok(()),
-        _ => Err(RoutingError::SeveralPartitions { name: queue.name.clone(), partitions }),
+/// Adds a queue, and returns it with the settings of its policies. A quorum queue gets RabbitMQ's default delivery limit,
+/// but only if it keeps dead letters. Otherwise, the limit would drop a confirmed message.
+fn declare(hosts: &mut VirtualHosts, queue: Queue) -> Result<Arc<Queue>, RoutingError> {
+    let (host, name) = (queue.host.clone(), queue.name.clone());
+    hosts.change(&HostChange::Routing { host: host.clone(), change: RoutingChange::DeclareQueue(queue) })?;
+    let queue = Arc::clone(hosts.queue(&host, &name).expect("it was just declared"));
+    let options = &queue.properties.options;
+    if queue.properties.expects_delivery_limit()
+        && options.dead_letter_exchange.is_some()
+        && options.delivery_limit.is_none()
+    {
+        let limited =
+            QueueOptions { delivery_limit: Some(QUORUM_DELIVERY_LIMIT), ..queue.own_options().clone() };
+        let (before, after) = (Arc::new(queue.without_policy()), Arc::new(queue.altered(&limited)));
+        hosts.change(&HostChange::Routing { host, change: RoutingChange::AlterQueue { before, after } })?;
     }
+    Ok(queue)
 }
 
-/// If a deleted topic stored a queue, returns the change that deletes this queue.
+/// If queues use a deleted topic, returns the change that deletes them.
 pub(super) fn without_topic(
     image: &MetadataImage,
     topic: TopicId,
 ) -> Result<Option<(Effect, MetadataChange)>, MetadataError> {
-    let Some(queue) = image.routing().queue_of_topic(topic) else { return Ok(None) };
-    let mut routing = Routing::clone(image.routing());
-    routing.change(&RoutingChange::DeleteQueue { name: queue.name.clone(), topic })?;
-    Ok(Some(changed(routing)))
+    let mut hosts = VirtualHosts::clone(image.hosts());
+    let readers = image.hosts().read_only_streams().filter(|stream| stream.topic == topic);
+    for queue in readers.chain(image.hosts().queue_of_topic(topic)) {
+        hosts.change(&deletion(queue))?;
+    }
+    Ok((hosts != **image.hosts()).then(|| (Effect::Hosts(Arc::new(hosts)), MetadataChange::RoutingChanged)))
 }
 
-fn changed(routing: Routing) -> (Effect, MetadataChange) {
-    (Effect::Routing(Arc::new(routing)), MetadataChange::RoutingChanged)
+fn deletion(queue: &Queue) -> HostChange {
+    let change = RoutingChange::DeleteQueue { name: queue.name.clone(), topic: queue.topic };
+    HostChange::Routing { host: queue.host.clone(), change }
 }

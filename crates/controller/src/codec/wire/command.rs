@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use prost::{Message, Oneof};
 
 use super::{
-    AlterSettings, ChangeAccessRules, ChangeAccounts, ChangeBackup, ChangeRouting, Cluster, Member, Mode,
-    MoveReason, Node, Quota, Recovery, RevokeCertificates, Trouble, User,
+    AlterSettings, ChangeAccessRules, ChangeAccounts, ChangeBackup, ChangeHosts, ChangeRouting, Cluster,
+    Member, Mode, MoveReason, Node, Quota, Recovery, RevokeCertificates, Trouble, User,
 };
 
 /// A command in the metadata log.
@@ -16,7 +16,7 @@ pub(in crate::codec) struct Command {
     pub(in crate::codec) version: u32,
     #[prost(
         oneof = "CommandKind",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 33"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33"
     )]
     pub(in crate::codec) kind: Option<CommandKind>,
 }
@@ -67,7 +67,7 @@ pub(in crate::codec) enum CommandKind {
     #[prost(message, tag = "21")]
     ChangeQuota(Quota),
     #[prost(message, tag = "22")]
-    ChangeRouting(ChangeRouting),
+    ChangeRouting(Box<ChangeRouting>),
     #[prost(message, tag = "23")]
     RevokeCertificates(RevokeCertificates),
     #[prost(message, tag = "24")]
@@ -86,6 +86,8 @@ pub(in crate::codec) enum CommandKind {
     PurgeTopic(PurgeTopic),
     #[prost(message, tag = "31")]
     ChangeBackup(ChangeBackup),
+    #[prost(message, tag = "32")]
+    ChangeHosts(ChangeHosts),
     #[prost(message, tag = "33")]
     ChangeAccounts(ChangeAccounts),
 }

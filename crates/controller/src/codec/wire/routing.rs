@@ -11,7 +11,7 @@ pub(in crate::codec) struct ChangeRouting {
     /// Replicas of a new queue's topic.
     #[prost(uint64, repeated, tag = "2")]
     pub(in crate::codec) replicas: Vec<u64>,
-    #[prost(oneof = "RoutingChange", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "RoutingChange", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub(in crate::codec) change: Option<RoutingChange>,
 }
 
@@ -22,7 +22,7 @@ pub(in crate::codec) enum RoutingChange {
     #[prost(message, tag = "4")]
     DeleteExchange(DeleteExchange),
     #[prost(message, tag = "5")]
-    DeclareQueue(Queue),
+    DeclareQueue(Box<Queue>),
     #[prost(message, tag = "6")]
     DeleteQueue(DeleteQueue),
     #[prost(message, tag = "7")]
@@ -40,6 +40,9 @@ pub(in crate::codec) enum RoutingChange {
     /// Name of the policy. Added in feature level 11.
     #[prost(string, tag = "12")]
     DeletePolicy(String),
+    /// Added in feature level 19.
+    #[prost(string, tag = "13")]
+    DeleteOperatorPolicy(String),
 }
 
 /// Settings for several queues. Added in feature level 11.
@@ -66,6 +69,13 @@ pub(in crate::codec) struct Policy {
     pub(in crate::codec) dead_letter_exchange: Option<String>,
     #[prost(string, optional, tag = "10")]
     pub(in crate::codec) dead_letter_routing_key: Option<String>,
+    /// Added in feature level 19. If present, `queues` is a regular expression, and `definition` replaces fields 4 to 10.
+    #[prost(string, optional, tag = "11")]
+    pub(in crate::codec) apply_to: Option<String>,
+    #[prost(btree_map = "string, message", tag = "12")]
+    pub(in crate::codec) definition: BTreeMap<String, Argument>,
+    #[prost(bool, tag = "13")]
+    pub(in crate::codec) is_of_operator: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -109,6 +119,9 @@ pub(in crate::codec) struct Exchange {
     /// Added in feature level 8.
     #[prost(bool, tag = "7")]
     pub(in crate::codec) is_delayed: bool,
+    /// Added in feature level 19.
+    #[prost(btree_map = "string, message", tag = "8")]
+    pub(in crate::codec) arguments: BTreeMap<String, Argument>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]
@@ -119,6 +132,8 @@ pub(in crate::codec) enum ExchangeKind {
     Fanout = 2,
     Topic = 3,
     Headers = 4,
+    /// Added in feature level 19.
+    ConsistentHash = 5,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -159,9 +174,29 @@ pub(in crate::codec) struct Queue {
     #[prost(bool, tag = "16")]
     pub(in crate::codec) has_single_active_consumer: bool,
     /// Added in feature level 8. The arguments with which the queue was declared, if its settings were changed since
-    /// then. Contains only fields 7 to 16.
+    /// then. Contains only fields 7 to 16 and 20 to 26.
     #[prost(message, optional, boxed, tag = "17")]
     pub(in crate::codec) declared: Option<Box<Queue>>,
+    /// Added in feature level 19, like all following fields.
+    #[prost(btree_map = "string, message", tag = "18")]
+    pub(in crate::codec) arguments: BTreeMap<String, Argument>,
+    #[prost(bool, tag = "19")]
+    pub(in crate::codec) never_adopts: bool,
+    /// Absent for a classic queue.
+    #[prost(string, optional, tag = "20")]
+    pub(in crate::codec) queue_type: Option<String>,
+    #[prost(uint64, optional, tag = "21")]
+    pub(in crate::codec) max_age_ms: Option<u64>,
+    #[prost(uint64, optional, tag = "22")]
+    pub(in crate::codec) segment_bytes: Option<u64>,
+    #[prost(uint64, optional, tag = "23")]
+    pub(in crate::codec) consumer_timeout_ms: Option<u64>,
+    #[prost(string, optional, tag = "24")]
+    pub(in crate::codec) order_by: Option<String>,
+    #[prost(string, optional, tag = "25")]
+    pub(in crate::codec) source_topic: Option<String>,
+    #[prost(uint32, tag = "26")]
+    pub(in crate::codec) source_partition: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Enumeration)]

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use prost::{Enumeration, Message};
 
 use super::{
-    AccessRule, AccountChange, Backup, Binding, Cluster, Exchange, Member, MoveReason, Node, Policy, Queue,
-    Quota, RestoredFrom, RevokeCertificates, Settings, User,
+    AccessRule, AccountChange, Backup, Binding, Cluster, Exchange, Host, Member, MoveReason, Node, Policy,
+    Queue, Quota, RestoredFrom, RevokeCertificates, Settings, User,
 };
 
 /// Body of a snapshot.
@@ -58,6 +58,16 @@ pub(in crate::codec) struct Snapshot {
     /// Added in feature level 18.
     #[prost(message, optional, tag = "17")]
     pub(in crate::codec) backup: Option<Backup>,
+    /// Added in feature level 19. Ordered by id. The contents of `/` are in the older fields, so it is listed only if it
+    /// has settings.
+    #[prost(message, repeated, tag = "18")]
+    pub(in crate::codec) hosts: Vec<Host>,
+    /// Added in feature level 19.
+    #[prost(uint64, tag = "19")]
+    pub(in crate::codec) newest_host_id: u64,
+    /// Added in feature level 19.
+    #[prost(btree_map = "string, string", tag = "20")]
+    pub(in crate::codec) global_parameters: BTreeMap<String, String>,
     /// Added in feature level 19. Ordered by user.
     #[prost(message, repeated, tag = "21")]
     pub(in crate::codec) accounts: Vec<AccountChange>,
