@@ -88,7 +88,7 @@ pub use partitions::{
     OutboundBytes, Partitions, PendingCheck, PendingProduce, RequestMetrics, SchemaChecks, Screening, Shortage,
     StartAt, Submission, Subscribe, Subscription, SubscriptionRead, WriteTarget,
 };
-pub use queues::{QueueError, QueueOnTopic, Queues, REPLY_ADDRESS_PREFIX, ReplyMailbox, Routes};
+pub use queues::{HostQueues, QueueError, QueueOnTopic, Queues, REPLY_ADDRESS_PREFIX, ReplyMailbox, Routes};
 pub use remote::{LeadersUpdate, Leadership, NoRemote, Remote, RemoteProposed};
 pub use replicas::{DamageMetrics, DamagedPartition};
 pub use request::{

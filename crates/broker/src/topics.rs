@@ -177,15 +177,18 @@ impl Topics {
         }
     }
 
-    /// Assigns the replicas of a new queue's topic to nodes.
-    pub(crate) fn place_queue(&self) -> Result<Vec<NodeId>, BrokerError> {
-        let placed = self.place(&self.cluster.image(), 1, self.default_replication_factor())?;
-        Ok(placed.concat())
+    /// Assigns the replicas of the topics of new queues to nodes.
+    pub(crate) fn place_queues(&self, count: u32) -> Result<Vec<Vec<NodeId>>, BrokerError> {
+        self.place(&self.cluster.image(), count, self.default_replication_factor())
     }
 
-    /// Waits until the partitions of a topic have leaders, up to the time limit for creating a topic.
-    pub(crate) async fn wait_for_leaders(&self, topic: TopicId) -> Result<(), BrokerError> {
-        self.wait_until_ready(topic, answer_by(None)).await.map(drop)
+    /// Waits until the partitions of topics have leaders, up to the time limit for creating a topic.
+    pub(crate) async fn wait_for_leaders(&self, topics: &[TopicId]) -> Result<(), BrokerError> {
+        let answer_by = answer_by(None);
+        for topic in topics {
+            self.wait_until_ready(*topic, answer_by).await?;
+        }
+        Ok(())
     }
 
     /// Returns the sorted names of all topics except internal ones.

@@ -15,7 +15,7 @@ use highwater_types::limits::{
 use crate::change::{HostChange, RoutingChange};
 use crate::error::RoutingError;
 use crate::host::{HostId, HostName, HostSettings, VirtualHost};
-use crate::queue::Queue;
+use crate::queue::{NodeProcess, Queue};
 use crate::routing::{Counts, SharedMap, check_bytes, check_count, check_name};
 
 /// All virtual hosts. Clones are cheap, because they share all unchanged data.
@@ -89,6 +89,14 @@ impl VirtualHosts {
     /// Returns the streams that were declared with `x-topic`.
     pub fn read_only_streams(&self) -> impl Iterator<Item = &Arc<Queue>> {
         self.queues().filter(|queue| queue.is_read_only()).take(self.counts.queues - self.queues_by_topic.len())
+    }
+
+    /// Returns the changes that delete the exclusive queues of a connection, or of all connections of a process.
+    pub fn exclusive_deletions(&self, process: NodeProcess, connection: Option<u64>) -> Vec<HostChange> {
+        let change = RoutingChange::DeleteExclusiveQueues { process, connection };
+        let hosts =
+            self.iter().filter(|host| host.routing.exclusive_queues(process, connection).next().is_some());
+        hosts.map(|host| HostChange::Routing { host: host.name.clone(), change: change.clone() }).collect()
     }
 
     /// Returns the values of the global parameters in JSON, by name.

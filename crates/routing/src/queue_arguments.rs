@@ -67,6 +67,18 @@ impl QueueProperties {
         Ok(self)
     }
 
+    /// Removes what versions without stored arguments accepted and ignored, so that the same declarations work while the
+    /// cluster still has such nodes.
+    pub fn forget_ignored_arguments(&mut self, queue: &str) {
+        if self.arguments.contains_key("x-consumer-timeout") {
+            self.options.consumer_timeout_ms = None;
+        }
+        if self.options.queue_type == QueueType::Quorum || queue == Queue::VERSION_CHECK_STREAM {
+            self.options.queue_type = QueueType::Classic;
+        }
+        self.arguments.clear();
+    }
+
     /// Returns whether this is a quorum queue that relies on RabbitMQ's default delivery limit.
     pub fn expects_delivery_limit(&self) -> bool {
         self.options.queue_type == QueueType::Quorum && !self.arguments.contains_key(DELIVERY_LIMIT)

@@ -121,7 +121,7 @@ impl Backups {
                 is_consistent: point.is_consistent,
                 last_consistent,
                 topics,
-                queues: saved.routing().queues().count(),
+                queues: saved.hosts().queues().count(),
                 users: saved.access().users.len(),
                 bytes: total_bytes(point.objects()),
                 stale_partitions: point.stale_partitions as usize,

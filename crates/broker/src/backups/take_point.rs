@@ -193,12 +193,12 @@ impl Backups {
 
 fn is_temporary(image: &MetadataImage, topic: TopicId) -> bool {
     let queue =
-        image.routing().queue_of_topic(topic).filter(|queue| queue.owns_topic).map(|queue| &queue.properties);
+        image.hosts().queue_of_topic(topic).filter(|queue| queue.owns_topic).map(|queue| &queue.properties);
     queue.is_some_and(|queue| !queue.is_durable || queue.is_auto_delete || queue.exclusive_to.is_some())
 }
 
 pub(super) fn is_of_queue(image: &MetadataImage, topic: TopicId) -> bool {
-    image.routing().queue_of_topic(topic).is_some_and(|queue| queue.owns_topic)
+    image.hosts().queue_of_topic(topic).is_some_and(|queue| queue.owns_topic)
 }
 
 /// Leaves out queues, because temporary ones would make the list long.

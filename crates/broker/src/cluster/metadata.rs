@@ -67,7 +67,7 @@ impl Metadata {
         let before = self.images.send_replace(Arc::new(image.clone()));
         self.has_quotas.store(!image.access().quotas.is_empty(), Ordering::Relaxed);
         let level = |image: &MetadataImage| image.cluster().map(|cluster| cluster.feature_level);
-        let has_same_queues = before.routing().shares_queues_with(image.routing());
+        let has_same_queues = before.hosts().shares_queues_with(image.hosts());
         let has_same_settings = Arc::ptr_eq(before.settings(), image.settings());
         let is_same = has_same_queues && has_same_settings && level(&before) == level(image);
         if !before.shares_topics_with(image) || !is_same {

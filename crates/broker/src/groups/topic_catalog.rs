@@ -54,7 +54,8 @@ impl TopicCatalog for ImageCatalog {
     }
 
     fn queue_rules(&self, topic: TopicId) -> Option<QueueRules> {
-        let options = &self.0.routing().queue_of_topic(topic)?.properties.options;
+        let options =
+            &self.0.hosts().queue_of_topic(topic).filter(|queue| !queue.is_stream())?.properties.options;
         let drops_oldest = options.overflow == Overflow::DropHead;
         let messages_max = options.messages_max.filter(|_| drops_oldest);
         // Compaction removes messages that the coordinator still counts, so the upkeep must measure such a queue.

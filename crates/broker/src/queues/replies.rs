@@ -2,7 +2,8 @@
 //! node keeps them in memory until the client has received them.
 //!
 //! ```text
-//! amq.rabbitmq.reply-to.3.17.1.5f0c…   node 3, connection 17, channel 1, and a secret
+//! amq.rabbitmq.reply-to.3.17.1.5f0c…      node 3, connection 17, channel 1, and a secret
+//! amq.rabbitmq.reply-to.3.17.1.5f0c….v7   the same in the virtual host with id 7
 //! ```
 //!
 //! The secret is random, so only those who received the address from the client can reply.
@@ -11,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_routing::ConnectionId;
+use highwater_routing::{ConnectionId, HostId};
 use highwater_types::limits::REPLIES_WAITING_BYTES_MAX;
 use highwater_types::{NodeId, Random};
 use parking_lot::Mutex;
@@ -74,10 +75,17 @@ pub(super) struct Replies(Mailboxes);
 
 impl Replies {
     /// Opens a mailbox for a client's channel.
-    pub(super) fn open(&self, owner: ConnectionId, channel: u16, random: &dyn Random) -> ReplyMailbox {
+    pub(super) fn open(
+        &self,
+        host: HostId,
+        owner: ConnectionId,
+        channel: u16,
+        random: &dyn Random,
+    ) -> ReplyMailbox {
         let (node, connection) = (owner.process.node, owner.number);
         let secret = u128::from(random.next_u64()) << 64 | u128::from(random.next_u64());
-        let address = format!("{REPLY_ADDRESS_PREFIX}{node}.{connection}.{channel}.{secret:032x}");
+        let host = if host == HostId::default() { String::new() } else { format!(".v{host}") };
+        let address = format!("{REPLY_ADDRESS_PREFIX}{node}.{connection}.{channel}.{secret:032x}{host}");
         let (sender, replies) = mpsc::unbounded_channel();
         let mailbox = Mailbox { replies: sender, room: Arc::new(Semaphore::new(REPLIES_WAITING_BYTES_MAX)) };
         self.0.lock().insert(address.clone(), mailbox);
@@ -103,6 +111,11 @@ impl Replies {
     }
 }
 
+/// Returns the virtual host in an address.
+pub(super) fn host_of(address: &str) -> Option<HostId> {
+    address.rsplit_once(".v").map_or(Some(HostId::default()), |(_, id)| id.parse().ok().map(HostId))
+}
+
 /// Returns the node in an address.
 pub(super) fn node_of(address: &str) -> Option<NodeId> {
     let (node, _) = address.strip_prefix(REPLY_ADDRESS_PREFIX)?.split_once('.')?;
@@ -120,9 +133,10 @@ mod tests {
     async fn replies_reach_only_their_client_and_are_dropped_if_it_receives_none() {
         let replies = Replies::default();
         let process = NodeProcess { node: NodeId(3), incarnation: Incarnation(1), epoch: ProcessEpoch(1) };
-        let open = |number| replies.open(ConnectionId { process, number }, 1, &SystemRandom);
+        let open = |number| replies.open(HostId(7), ConnectionId { process, number }, 1, &SystemRandom);
         let (mut first, second) = (open(17), open(18));
         assert_eq!(node_of(first.address()), Some(NodeId(3)));
+        assert_eq!(host_of(first.address()), Some(HostId(7)));
         assert!(replies.deliver(first.address(), "hello".into()));
         assert_eq!(first.next().await, "hello");
         let small = Bytes::from(vec![0; 10_000]);

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_controller::{MetadataCommand, MetadataImage};
-use highwater_routing::{NodeProcess, RoutingChange};
+use highwater_controller::{HostStep, MetadataImage};
+use highwater_routing::NodeProcess;
 use highwater_types::limits::EXCLUSIVE_QUEUES_KEPT_MS;
 use highwater_types::{Clock, Gather as _, NodeId, ProcessEpoch};
 use tokio::time::Instant;
@@ -38,17 +38,19 @@ impl ExclusiveQueues {
     /// Deletes the exclusive queues of node processes that have ended.
     pub(super) async fn delete_abandoned(&mut self, image: &MetadataImage) {
         let cluster = Arc::clone(&self.cluster);
-        for process in self.owners.gone(image, |node| cluster.process_epoch(node)) {
-            let change = RoutingChange::DeleteExclusiveQueues { process, connection: None };
-            let at = self.clock.now();
-            let delete = MetadataCommand::ChangeRouting { change, replicas: Vec::new(), at };
-            let node = process.node;
-            match self.cluster.propose(&delete).await {
-                Ok(_) => {
-                    tracing::info!(%node, "deleted the exclusive queues of clients that were connected to a node")
-                }
-                Err(error) => {
-                    tracing::warn!(%node, %error, "exclusive queues of a node's clients are not deleted yet")
+        let gone = self.owners.gone(image, |node| cluster.process_epoch(node));
+        for process in gone {
+            for change in image.hosts().exclusive_deletions(process, None) {
+                let delete =
+                    image.command_for(vec![HostStep { change, replicas: Vec::new() }], self.clock.now());
+                let node = process.node;
+                match self.cluster.propose(&delete).await {
+                    Ok(_) => {
+                        tracing::info!(%node, "deleted the exclusive queues of clients that were connected to a node")
+                    }
+                    Err(error) => {
+                        tracing::warn!(%node, %error, "exclusive queues of a node's clients are not deleted yet")
+                    }
                 }
             }
         }
@@ -63,7 +65,7 @@ impl QueueOwners {
         image: &MetadataImage,
         running: impl Fn(NodeId) -> Option<ProcessEpoch>,
     ) -> BTreeSet<NodeProcess> {
-        let owners = image.routing().queues().filter_map(|queue| queue.properties.exclusive_to);
+        let owners = image.hosts().queues().filter_map(|queue| queue.properties.exclusive_to);
         let mut processes: BTreeSet<NodeProcess> = owners.map(|owner| owner.process).gather();
         self.unreachable.retain(|node, _| processes.iter().any(|process| process.node == *node));
         processes.retain(|process| {
@@ -83,7 +85,8 @@ impl QueueOwners {
 
 #[cfg(test)]
 mod tests {
-    use highwater_routing::{ConnectionId, Queue, QueueProperties};
+    use highwater_controller::MetadataCommand;
+    use highwater_routing::{ConnectionId, HostName, Queue, QueueProperties, RoutingChange};
     use highwater_types::{Incarnation, TimestampMs, TopicId};
     use uuid::Uuid;
 
@@ -96,6 +99,7 @@ mod tests {
         for (number, process) in (0..).zip(processes) {
             let exclusive_to = Some(ConnectionId { process: *process, number });
             let queue = Queue {
+                host: HostName::default(),
                 name: format!("q{number}").into(),
                 topic: TopicId(Uuid::from_u128(100 + u128::from(number))),
                 owns_topic: true,

@@ -15,7 +15,7 @@ use super::queue_topic::{self, QueueTopic};
 use super::{Decision, Effect, alter_topic, delete_topic};
 use crate::access::AccessRecords;
 use crate::cluster::FeatureLevel;
-use crate::command::{ConfigChange, HostStep};
+use crate::command::{ConfigChange, HostStep, MetadataCommand};
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
 use crate::image::MetadataImage;
@@ -39,6 +39,18 @@ pub(super) fn change(
 }
 
 impl MetadataImage {
+    /// Returns the command for some changes, in the older form if the cluster needs it and it is possible.
+    pub fn command_for(&self, steps: Vec<HostStep>, at: TimestampMs) -> MetadataCommand {
+        match &steps[..] {
+            [HostStep { change: HostChange::Routing { host, change }, replicas }]
+                if host.is_default() && !self.has_level(FeatureLevel::VIRTUAL_HOSTS) =>
+            {
+                MetadataCommand::ChangeRouting { change: change.clone(), replicas: replicas.clone(), at }
+            }
+            _ => MetadataCommand::ChangeHosts { steps, at },
+        }
+    }
+
     /// Tries any number of changes in order, and returns the positions of the rejected ones with the reasons.
     pub fn rejected_steps(&self, steps: &[HostStep]) -> Vec<(usize, MetadataError)> {
         let mut draft = Draft::new(self, TimestampMs(0));

@@ -21,7 +21,7 @@ pub(super) fn run(path: &Path, format: OutputFormat) -> Result<(), CliError> {
         .filter_map(|(id, topic, _)| Some((topic.name.as_str(), id.index.0, point.entry(id)?)))
         .collect();
     entries.sort_by_key(|(topic, index, _)| (*topic, *index));
-    let queues = image.routing().queues().count() as u64;
+    let queues = image.hosts().queues().count() as u64;
     let users = image.access().users.len() as u64;
     let cluster_name = image.settings().cluster_name(id.cluster);
     if format == OutputFormat::Json {
