@@ -1,6 +1,8 @@
 //! Writes a definitions file that RabbitMQ 4.2 accepts. Highwater also stores what only RabbitMQ 3 accepts, so some
 //! arguments are left out, each with a note.
 
+use highwater_access::Authority;
+use highwater_controller::AccessRecords;
 use highwater_routing::{Destination, HostName, Queue, QueueType, VirtualHosts};
 use serde_json::{Value, json};
 
@@ -56,6 +58,26 @@ impl Export {
             }
         }
         export
+    }
+
+    /// Names the users who cannot log in to RabbitMQ with their password, as far as `authority` may know them.
+    pub fn note_missing_passwords(&mut self, records: &AccessRecords, authority: Authority) {
+        for user in records
+            .users
+            .keys()
+            .filter(|user| authority == Authority::Cluster || records.accounts.contains_key(*user))
+        {
+            self.notes.push(format!(
+                "user '{user}' has only SCRAM credentials, and needs a new password in RabbitMQ"
+            ));
+        }
+        for user in records.accounts.keys() {
+            if records.account_password(user).is_some() && records.shown_password(user, authority).is_none() {
+                self.notes.push(format!(
+                    "user '{user}' has access rules, so only the cluster's administrator gets its hash"
+                ));
+            }
+        }
     }
 
     /// Returns `None` for the objects that always exist, or that end with a connection.

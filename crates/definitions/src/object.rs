@@ -71,10 +71,14 @@ pub struct User {
 #[derive(Clone)]
 pub struct QueueDefinition {
     pub(crate) host: HostName,
-    pub(crate) name: Arc<str>,
-    pub(crate) is_durable: bool,
-    pub(crate) is_auto_delete: bool,
-    pub(crate) arguments: Arguments,
+    /// Unique in its host.
+    pub name: Arc<str>,
+    /// Only stored, because every queue survives a restart.
+    pub is_durable: bool,
+    /// Whether the queue is deleted with its last consumer.
+    pub is_auto_delete: bool,
+    /// As given, and not checked yet.
+    pub arguments: Arguments,
 }
 
 impl Object {

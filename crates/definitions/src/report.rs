@@ -30,6 +30,10 @@ pub struct Count {
 }
 
 impl Report {
+    /// The note for a file with users on a node without logins.
+    pub const NOT_ENFORCED: &str =
+        "this node requires no login, so users and permissions are stored but not enforced";
+
     /// Returns the number of objects that are new or changed.
     pub fn changes(&self) -> u32 {
         self.counts.values().map(|count| count.created + count.changed).sum()

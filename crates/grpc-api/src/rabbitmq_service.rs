@@ -105,7 +105,7 @@ impl RabbitMqService for Api {
         request: Request<v1::ListVirtualHostsRequest>,
     ) -> Result<Response<v1::ListVirtualHostsResponse>, Status> {
         let (session, _) = self.managing(request);
-        let hosts = session.hosts().await.map_err(failed)?;
+        let hosts = session.known_hosts();
         let virtual_hosts = hosts.iter().map(|host| host.name.to_string()).collect();
         Ok(Response::new(v1::ListVirtualHostsResponse { virtual_hosts }))
     }

@@ -69,7 +69,7 @@ impl ManagementSession {
             return (Vec::new(), Report { problems: report.problems, ..Report::default() });
         }
         if report.counts.contains_key(&Kind::User) && !self.rights().enforces_accounts() {
-            report.note("this node requires no login, so users and permissions are stored but not enforced");
+            report.note(Report::NOT_ENFORCED);
         }
         steps.retain(|step| step.outcome.is_change());
         (steps, report)

@@ -114,6 +114,11 @@ impl Routing {
         Arc::ptr_eq(&self.queues, &other.queues)
     }
 
+    /// Returns whether exactly this binding exists.
+    pub fn has_binding(&self, binding: &Binding) -> bool {
+        self.bindings.contains(binding)
+    }
+
     /// Returns all bindings, ordered by destination. Those of the default exchange are not listed.
     pub fn bindings(&self) -> impl Iterator<Item = &Arc<Binding>> {
         self.bindings.into_iter()

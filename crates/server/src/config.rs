@@ -130,6 +130,10 @@ pub struct NodeConfig {
     pub storage_url: Option<StorageUrl>,
     /// A further bucket to restore from, which is only read. Has no effect without `storage_url`.
     pub storage_restore_url: Option<StorageUrl>,
+    /// A definitions file of RabbitMQ. The start completes only when it is imported, which needs a majority of the nodes.
+    pub definitions: Option<PathBuf>,
+    /// Whether that import leaves out what is not supported, instead of failing.
+    pub skips_unsupported_definitions: bool,
 }
 
 /// A node's certificates and key. Set all three fields, or none.
@@ -210,6 +214,8 @@ impl NodeConfig {
             catch_up_bytes_per_second: limits::CATCH_UP_BYTES_PER_SECOND,
             storage_url: None,
             storage_restore_url: None,
+            definitions: None,
+            skips_unsupported_definitions: false,
         }
     }
 

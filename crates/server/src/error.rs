@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use highwater_broker::BrokerError;
 use highwater_storage::OpenError;
@@ -77,6 +78,14 @@ pub enum StartError {
     /// The operating system could not create a thread.
     #[error("cannot start the thread that serves the other nodes: {0}. Does the process have a thread limit?")]
     Thread(#[source] io::Error),
+    /// The definitions file cannot be imported.
+    #[error("the definitions in {} cannot be imported:\n  {}", path.display(), problems.join("\n  "))]
+    Definitions {
+        /// The file.
+        path: PathBuf,
+        /// All causes.
+        problems: Vec<String>,
+    },
     /// The broker did not start.
     #[error("the node cannot serve: {0}")]
     Broker(#[from] BrokerError),

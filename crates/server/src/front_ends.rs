@@ -15,6 +15,7 @@ use highwater_kafka_api::{KafkaOptions, NodeSettings, RequestStats};
 use highwater_listener::connection_limit::Slots;
 use highwater_listener::open_connections::OpenConnections;
 use highwater_listener::{Budgets, Incoming};
+use highwater_management::Management;
 use highwater_monitor::Monitor;
 use highwater_queues::{QueueEngine, add_coordinator_service};
 use highwater_registry::Registry;
@@ -33,6 +34,7 @@ pub(crate) struct FrontEnds {
     broker: Arc<Broker>,
     pub(crate) gateway: Gateway,
     pub(crate) engine: QueueEngine,
+    pub(crate) management: Management,
     registry: Registry,
     monitor: Arc<Monitor>,
     budgets: Budgets,
@@ -62,6 +64,7 @@ impl FrontEnds {
             queues.clone(),
             stopping.clone(),
         );
+        let management = Management::new(Arc::clone(&broker), engine.clone());
         let registry = Registry::new(Arc::clone(&broker), forwarding.clone(), plan.schemas, stopping.clone());
         let monitor = Monitor::new(
             Arc::clone(&broker),
@@ -88,7 +91,19 @@ impl FrontEnds {
         };
         let watched = budgets.clone();
         broker.admin().set_memory_shortage(move || watched.shortage());
-        Self { broker, gateway, engine, registry, monitor, budgets, plan, grpc_stats, kafka_stats, stopping }
+        Self {
+            broker,
+            gateway,
+            engine,
+            management,
+            registry,
+            monitor,
+            budgets,
+            plan,
+            grpc_stats,
+            kafka_stats,
+            stopping,
+        }
     }
 
     /// Builds the gRPC server, with the services for clients and for other nodes.
@@ -110,6 +125,7 @@ impl FrontEnds {
         let backends = Backends {
             gateway: gateway.clone(),
             engine: engine.clone(),
+            management: self.management.clone(),
             registry: self.registry.clone(),
             monitor: Arc::clone(&self.monitor),
             console_url,

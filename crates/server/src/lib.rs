@@ -43,7 +43,9 @@ pub use self::error::{NodeFailure, ShutdownError, StartError};
 pub use self::listener::Listener;
 /// Earlier name of [`NodeEnvironment`], which released programs use.
 pub use self::node::NodeEnvironment as NodeParts;
-pub use self::node::{Node, NodeData, NodeEnvironment, load_certificates, open_bucket, open_restore_bucket};
+pub use self::node::{
+    Node, NodeData, NodeEnvironment, check_definitions, load_certificates, open_bucket, open_restore_bucket,
+};
 pub use highwater_bucket::StorageUrl;
 /// Functions and types for making a stopped node the sole voter of its Raft groups.
 pub use highwater_consensus::{ConsensusError, LogSummary, Member, make_sole_voter, summarize_log};

@@ -10,6 +10,7 @@ mod bootstrap_or_join;
 mod client_ports;
 mod discard_damaged_data;
 pub(crate) mod environment;
+mod import_at_start;
 mod members;
 mod open_store;
 mod peer_admission;
@@ -46,6 +47,7 @@ use crate::http::Readiness;
 use crate::listener::admin_socket::AdminSocket;
 
 pub use self::environment::{NodeData, NodeEnvironment, load_certificates, open_bucket, open_restore_bucket};
+pub use self::import_at_start::check_definitions;
 pub(crate) use self::members::Members;
 
 /// Interval at which a starting node retries its requests to other nodes.

@@ -8,6 +8,13 @@ use highwater_types::{Gather as _, NodeId};
 use super::Cluster;
 
 impl Cluster {
+    /// Returns whether all initial voters have joined, and enough nodes for a replication factor.
+    pub fn has_first_nodes(&self, replication_factor: Option<u32>) -> bool {
+        let image = self.image();
+        self.missing_first_voters(&image).is_empty()
+            && image.nodes().count() >= replication_factor.unwrap_or(1) as usize
+    }
+
     /// Returns the initial voters that have not joined the cluster yet, sorted by id.
     pub(crate) fn missing_first_voters(&self, image: &MetadataImage) -> Vec<NodeId> {
         missing(image, &self.first_voters)

@@ -75,6 +75,8 @@ struct RunArgs {
     /// as s3://BUCKET/FOLDER. Give it at each start
     #[arg(long, alias = "storage-url", value_name = "DIR|URL", value_parser = DevBucket::parse)]
     bucket: Option<DevBucket>,
+    #[command(flatten)]
+    import: ImportArgs,
     /// First port on 127.0.0.1; 0 chooses free ports. Node 1 uses PORT for gRPC, PORT+2 for HTTP, PORT+3 for
     /// Kafka clients and PORT+4 for RabbitMQ clients. With multiple nodes, PORT+1 is for connections between
     /// nodes, and the ports of each node are 10 higher than those of the node before it [default: 7400, except
@@ -98,6 +100,16 @@ struct RunArgs {
     http_port: Option<u16>,
 }
 
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+struct ImportArgs {
+    /// A definitions file of RabbitMQ, to import before the nodes are ready
+    #[arg(long, alias = "definitions-file", value_name = "FILE")]
+    definitions: Option<PathBuf>,
+    /// Leave out that file's shovels, federation and exchanges of unknown types, instead of refusing it
+    #[arg(long, requires = "definitions")]
+    skip_unsupported: bool,
+}
+
 impl DevArgs {
     /// Returns the fault command, if there is one.
     pub(crate) fn fault(&self) -> Option<&FaultCommand> {
@@ -107,8 +119,19 @@ impl DevArgs {
 
 /// Runs nodes until the process receives a stop signal.
 pub(crate) async fn run(args: DevArgs) -> Result<(), CliError> {
-    let RunArgs { nodes, secure, demo, data, bucket, port, grpc_port, kafka_port, amqp_port, http_port } =
-        args.run;
+    let RunArgs {
+        nodes,
+        secure,
+        demo,
+        data,
+        bucket,
+        import,
+        port,
+        grpc_port,
+        kafka_port,
+        amqp_port,
+        http_port,
+    } = args.run;
     if let Some(bucket) = &bucket {
         bucket.create()?;
     }
@@ -116,11 +139,15 @@ pub(crate) async fn run(args: DevArgs) -> Result<(), CliError> {
     if secure || data.as_deref().is_some_and(layout::is_secure) {
         let layout = Layout::open(data.unwrap_or_else(|| PathBuf::from(SECURE_DATA)), nodes, port)?;
         layout.secure()?;
-        return run_cluster::run(layout.with_bucket(bucket), demo).await;
+        return run_cluster::run(layout.with_bucket(bucket).with_import(import), demo).await;
     }
     if nodes > 1 {
         let data = data.unwrap_or_else(|| PathBuf::from(CLUSTER_DATA));
-        return run_cluster::run(Layout::open(data, nodes, port)?.with_bucket(bucket), demo).await;
+        return run_cluster::run(
+            Layout::open(data, nodes, port)?.with_bucket(bucket).with_import(import),
+            demo,
+        )
+        .await;
     }
     let data = data.unwrap_or_else(|| PathBuf::from(NODE_DATA));
     if let Some(layout) = Layout::read(&data)? {
@@ -132,7 +159,7 @@ pub(crate) async fn run(args: DevArgs) -> Result<(), CliError> {
         amqp: amqp_port.or(port.map(layout::amqp_port)),
         http: http_port.or(port.map(layout::http_port)),
     };
-    single_node::run(data, ports, bucket, demo).await
+    single_node::run(data, ports, bucket, import, demo).await
 }
 
 /// Returns a command that sends a record through the Kafka listener. It is shown in the list of commands to

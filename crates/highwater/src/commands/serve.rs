@@ -67,6 +67,7 @@ impl ServeArgs {
             highwater_server::load_certificates(&effective.config.node)
                 .and_then(|_| highwater_server::open_bucket(&effective.config.node))
                 .and_then(|_| highwater_server::open_restore_bucket(&effective.config.node))
+                .and_then(|_| highwater_server::check_definitions(&effective.config.node))
                 .map_err(|error| CliError::NodeStart(error.into()))?;
             show(&effective.rows, format)
         })

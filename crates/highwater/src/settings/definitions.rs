@@ -356,6 +356,24 @@ pub(crate) const SETTINGS: &[Setting] = &[
         store: |config, value| config.node.amqp_allows_plaintext_passwords = value.switch(),
     },
     Setting {
+        name: "definitions.file",
+        kind: Kind::File,
+        default: Unset,
+        example: "/etc/highwater/definitions.json",
+        documentation: "A definitions file of RabbitMQ, which the node imports at each start before it is ready. \
+                        A bad file stops the start.",
+        store: |config, value| config.node.definitions = Some(value.text().into()),
+    },
+    Setting {
+        name: "definitions.skip_unsupported",
+        kind: Kind::Switch,
+        default: Is("false"),
+        example: "true",
+        documentation: "Leave out that file's shovels, federation and exchanges of unknown types, with a warning \
+                        for each.",
+        store: |config, value| config.node.skips_unsupported_definitions = value.switch(),
+    },
+    Setting {
         name: "http.api",
         kind: Kind::Switch,
         default: Is("false"),

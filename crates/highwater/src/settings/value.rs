@@ -37,6 +37,7 @@ pub(super) enum Kind {
     Switch,
     Name,
     Directory,
+    File,
     LogFilter,
     Word(&'static [&'static str]),
     /// IP address and port that the node listens on.
@@ -85,7 +86,7 @@ impl Kind {
             Self::Share => "a number from 0 to 1 such as 0.05".to_owned(),
             Self::Switch => "true or false".to_owned(),
             Self::Name => format!("a name of 1 to {NAME_BYTES_MAX} bytes"),
-            Self::Directory => "a path".to_owned(),
+            Self::Directory | Self::File => "a path".to_owned(),
             Self::LogFilter => "off, error, warn, info, debug or trace, or a level for each module such as \
                                 info,highwater_storage=debug"
                 .to_owned(),
@@ -110,6 +111,7 @@ impl Kind {
             Self::Switch => "true|false",
             Self::Name => "NAME",
             Self::Directory => "DIR",
+            Self::File => "FILE",
             Self::LogFilter => "FILTER",
             Self::Word(_) => "WORD",
             Self::Listen => "IP:PORT",
@@ -148,7 +150,7 @@ impl Kind {
                 let fits = (1..=NAME_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control);
                 fits.then(|| Value::Text(text.to_owned()))
             }
-            Self::Directory => {
+            Self::Directory | Self::File => {
                 let is_path = !text.is_empty() && !text.contains('\0');
                 is_path.then(|| Value::Text(text.to_owned()))
             }

@@ -28,6 +28,7 @@ use super::become_ready::become_ready;
 use super::bootstrap_or_join::ClusterJoin;
 use super::client_ports::ClientPorts;
 use super::environment::{NodeData, NodeEnvironment, open_restore_bucket};
+use super::import_at_start::ImportAtStart;
 use super::open_store::Location;
 use super::serve_while_starting::serve_while_starting;
 use super::start::{Addresses, NodeStart, StartedNode};
@@ -54,6 +55,7 @@ impl Node {
         journal_dir: Option<PathBuf>,
     ) -> Result<Self, StartError> {
         let restore_bucket = open_restore_bucket(&config)?;
+        let import = ImportAtStart::read(&config)?;
         let mut node = StartingNode::new(config, &environment);
         let cut_if_failed = node.cut.clone().drop_guard();
 
@@ -86,20 +88,47 @@ impl Node {
         let started = node.start_broker(start, &mut incoming, &contacts).await?;
         let (front_ends, grpc) = node.start_front_ends(&started.broker, &contacts, &http_port).await?;
 
-        let amqp_task =
-            environment.amqp.map(|listener| front_ends.serve_amqp(node.ports.accept("amqp", listener)));
+        let amqp = environment.amqp.map(|listener| node.ports.accept("amqp", listener));
         if let Some(tls) = &node.tls {
             report_tls(&started.broker, tls.clone());
         }
         let (admin_socket, administrators) = node.accept_administrators(started.directory.root());
         let grpc_task = node.serve_grpc(grpc, incoming, administrators);
         let kafka_tasks = node.serve_kafka(&front_ends, environment.kafka);
-        let listeners = [grpc_task, http_task].into_iter().chain(kafka_tasks).chain(amqp_task).collect();
+        let listeners = [grpc_task, http_task].into_iter().chain(kafka_tasks).collect();
 
         let node = node.finish(started, &front_ends, listeners, peer_port, admin_socket);
+        let node = node.complete(import, &front_ends, amqp).await?;
         cut_if_failed.disarm();
         stop_if_failed.disarm();
         Ok(node)
+    }
+
+    /// Imports the definitions, and lets the node become ready. RabbitMQ's clients wait until then, because a message to an
+    /// exchange without its bindings would be dropped.
+    async fn complete(
+        mut self,
+        import: Option<ImportAtStart>,
+        front_ends: &FrontEnds,
+        amqp: Option<Incoming>,
+    ) -> Result<Self, StartError> {
+        if let Some(import) = import {
+            let session =
+                front_ends.management.session(front_ends.gateway.session(Rights::of_node(), Origin::Client));
+            let imported = tokio::select! {
+                imported = import.run(&self, &session) => imported,
+                failure = self.failed() => return Err(failure.into()),
+            };
+            if let Err(refusal) = imported {
+                if let Err(error) = self.shutdown().await {
+                    tracing::warn!(%error, "the node did not shut down cleanly");
+                }
+                return Err(refusal);
+            }
+        }
+        self.listeners.extend(amqp.map(|incoming| front_ends.serve_amqp(incoming)));
+        become_ready(&self.broker, &self.readiness, &self.stopping);
+        Ok(self)
     }
 }
 
@@ -254,7 +283,7 @@ impl StartingNode {
         tasks
     }
 
-    /// Publishes the metrics, starts to watch for failures, and lets the node become ready.
+    /// Publishes the metrics, and starts to watch for failures.
     fn finish(
         self,
         StartedNode { directory, broker, peers }: StartedNode,
@@ -266,7 +295,6 @@ impl StartingNode {
         let Self { config, addresses, tls, readiness, ports, report, failure, stopping, cut, .. } = self;
         publish_metrics(&broker, front_ends, front_ends.stats(ports.slots), tls.clone(), &readiness);
         watch_node(&broker, directory.disk(), ports.open, &report, &stopping);
-        become_ready(&broker, &readiness, &stopping);
         Node {
             config,
             addresses,

@@ -26,6 +26,7 @@ use highwater_storage::directory::DirectoryError;
 use highwater_types::{Random as _, SystemRandom};
 use serde::{Deserialize, Serialize};
 
+use super::ImportArgs;
 use super::bucket::DevBucket;
 use crate::commands::cluster::prepare::prepare_local;
 
@@ -45,6 +46,8 @@ pub(crate) struct Layout {
     file: LayoutFile,
     /// Applies to this run, and is not saved.
     storage_url: Option<String>,
+    /// Is not saved either.
+    import: ImportArgs,
 }
 
 /// Contents of `cluster.json`.
@@ -97,7 +100,8 @@ impl Layout {
         if port.checked_add(PORTS_PER_NODE * u16::from(nodes)).is_none() {
             return Err(CliError::PortTooHigh { port, nodes });
         }
-        let layout = Self { data, file: LayoutFile { nodes, port }, storage_url: None };
+        let layout =
+            Self { data, file: LayoutFile { nodes, port }, storage_url: None, import: ImportArgs::default() };
         layout.write().map_err(|cause| layout.failed("write", layout.data.join(FILE), cause))?;
         Ok(layout)
     }
@@ -125,12 +129,17 @@ impl Layout {
         if file.nodes == 0 || file.port.checked_add(PORTS_PER_NODE * u16::from(file.nodes)).is_none() {
             return Err(malformed(format!("{} nodes from port {}", file.nodes, file.port)));
         }
-        Ok(Some(Self { data: data.to_path_buf(), file, storage_url: None }))
+        Ok(Some(Self { data: data.to_path_buf(), file, storage_url: None, import: ImportArgs::default() }))
     }
 
     /// Gives all nodes this bucket.
     pub(super) fn with_bucket(self, bucket: Option<DevBucket>) -> Self {
         Self { storage_url: bucket.map(|bucket| bucket.address), ..self }
+    }
+
+    /// Lets all nodes import these definitions.
+    pub(super) fn with_import(self, import: ImportArgs) -> Self {
+        Self { import, ..self }
     }
 
     fn write(&self) -> io::Result<()> {
@@ -260,6 +269,10 @@ impl Layout {
                 arguments.extend(["--listen-management".into(), management.to_string().into()]);
             }
         }
+        if let Some(file) = &self.import.definitions {
+            arguments.extend(["--definitions-file".into(), file.into()]);
+            arguments.extend(self.import.skip_unsupported.then(|| "--definitions-skip-unsupported".into()));
+        }
         if let Some(url) = &self.storage_url {
             arguments.extend(["--storage-url".into(), url.into()]);
         }
@@ -283,7 +296,7 @@ fn free_ports(nodes: u8) -> Result<u16, CliError> {
     for _ in 0..FREE_PORTS_ATTEMPTS {
         let range = u16::try_from(random.next_u64() % ranges).unwrap_or_default();
         let file = LayoutFile { nodes, port: FREE_PORTS.start + range * PORTS_PER_NODE };
-        let layout = Layout { data: PathBuf::new(), file, storage_url: None };
+        let layout = Layout { data: PathBuf::new(), file, storage_url: None, import: ImportArgs::default() };
         let mut addresses = layout.ids().flat_map(|node| {
             let NodeAddresses { grpc, peer, http, kafka } = layout.addresses(node);
             [grpc, peer, http].into_iter().chain(kafka)

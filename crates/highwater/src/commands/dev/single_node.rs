@@ -11,7 +11,7 @@ use highwater_server::{
 
 use super::bucket::DevBucket;
 use super::status_line::StatusLine;
-use super::{demo, kcat};
+use super::{ImportArgs, demo, kcat};
 use crate::commands::run_node::{self, Notices, StopOn};
 
 /// Ports chosen by the user. `None` means the default port.
@@ -27,6 +27,7 @@ pub(super) async fn run(
     data: PathBuf,
     ports: Ports,
     bucket: Option<DevBucket>,
+    import: ImportArgs,
     has_demo: bool,
 ) -> Result<(), CliError> {
     let mut config = NodeConfig::local(data);
@@ -39,6 +40,8 @@ pub(super) async fn run(
     config.auto_create_topics = true;
     config.http_api = true;
     config.storage_url = bucket.map(|bucket| bucket.url);
+    config.definitions = import.definitions;
+    config.skips_unsupported_definitions = import.skip_unsupported;
     // No other node connects to this one, so its peer port can be any free port. This allows several `dev`
     // processes to run concurrently.
     config.peer.set_port(0);
