@@ -8,7 +8,7 @@ use highwater_access::{
 };
 use highwater_controller::{FeatureLevel, MetadataCommand, MetadataError, MetadataState, plan_cluster_restore};
 use highwater_routing::HostName;
-use highwater_types::RestorePointId;
+use highwater_types::{PointNumber, RestorePointId};
 
 use crate::support::*;
 
@@ -124,7 +124,13 @@ fn a_restore_joins_no_password_with_the_rules_of_the_other_side() {
     let ruled = cluster_after(&[add_rule("ada"), account("bob", "old"), add_rule("bob")]);
     let imported = cluster_after(&["ada", "bob", "eve"].map(|user| account(user, "new")));
     for (current, saved) in [(&ruled, &imported), (&imported, &ruled)] {
-        let point = RestorePointId { cluster: cluster_id(), number: 1, attempt: 0 };
+        let point = RestorePointId {
+            cluster: cluster_id(),
+            number: PointNumber(1),
+            at: NOW,
+            nonce: 0,
+            is_restorable: true,
+        };
         let planned = plan_cluster_restore(current.image(), saved.image(), point, NOW, 0).unwrap();
         let password = |user| planned.access().shown_password(user, Cluster);
         assert_eq!(password("ada"), None);

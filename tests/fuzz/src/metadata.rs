@@ -1,8 +1,9 @@
 //! Fuzz targets for `highwater-controller`: metadata commands and snapshots received from other nodes.
 
 use highwater_access::{
-    AccessRule, Mechanism, Operation, Pattern, Permission, Quota, QuotaEntity, QuotaKind, ResourceKind,
-    RuleUser, ScramCredential,
+    AccessRule, AccountChange, AccountEdit, Authority, HashAlgorithm, Mechanism, Operation, PasswordChange,
+    PasswordHash, Pattern, Permission, Permissions, Quota, QuotaEntity, QuotaKind, ResourceKind, RuleUser,
+    ScramCredential,
 };
 use highwater_controller::{MetadataCommand, MetadataState};
 use highwater_routing::{Argument, Binding, Destination, Queue, QueueProperties, RoutingChange};
@@ -37,6 +38,13 @@ pub fn command_seeds() -> Vec<Vec<u8>> {
     let delete = MetadataCommand::DeleteTopic { topic, at: TimestampMs(1_700_000_000_001) };
     let credential = ScramCredential::new(Mechanism::Sha512, "password", [1; 16]);
     let user = MetadataCommand::SetUser { name: "billing".to_owned(), credentials: vec![credential] };
+    let password = PasswordChange::Set(PasswordHash::new(HashAlgorithm::Md5, "password", [1; 4]).into());
+    let edits = [
+        AccountEdit::Put { password, tags: vec!["management".to_owned()] },
+        AccountEdit::SetPermissions { host: "/".into(), permissions: Permissions::new("", "^jobs", ".*").ok() },
+    ];
+    let changes = edits.map(|edit| AccountChange { user: "clerk".to_owned(), edit }).to_vec();
+    let account = MetadataCommand::ChangeAccounts { changes, by: Authority::Cluster };
     let rule = AccessRule {
         user: RuleUser::Named("billing".to_owned()),
         host: Some([127, 0, 0, 1].into()),
@@ -65,7 +73,7 @@ pub fn command_seeds() -> Vec<Vec<u8>> {
     let [queue, binding] = [RoutingChange::DeclareQueue(queue), RoutingChange::Bind(binding)].map(|change| {
         MetadataCommand::ChangeRouting { change, replicas: vec![NodeId(1)], at: TimestampMs(1_700_000_000_000) }
     });
-    [create, delete, user, rules, quota, queue, binding]
+    [create, delete, user, account, rules, quota, queue, binding]
         .iter()
         .map(|command| command.encode().to_vec())
         .collect()
