@@ -49,7 +49,7 @@ impl Topics {
             Err(error) if error.code == ErrorCode::TopicAlreadyExists => {
                 self.cluster.wait_for_version(error.metadata_version).await?;
                 match self.find_internal(topic) {
-                    Some(topic) => self.wait_for_leaders(topic).await,
+                    Some(topic) => self.wait_for_leaders(&[topic]).await,
                     None => Err(error),
                 }
             }
