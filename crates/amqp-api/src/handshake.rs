@@ -131,7 +131,7 @@ pub(crate) async fn shake_hands<R: AsyncRead + Unpin>(
         connected_ms: services.gateway.clock().now().0,
         heartbeat_seconds: tuned.heartbeat.into(),
         frame_bytes_max: limits.frame_bytes_max,
-        channels_max: limits.channel_max.into(),
+        channels_max: limits.channel_max.0.into(),
         ..endpoints
     });
     outbox.method(ChannelNumber::CONNECTION, ConnectionOpenOk::default());

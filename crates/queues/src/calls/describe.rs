@@ -163,9 +163,7 @@ impl QueueSession {
                 .map(|to| to.queue.name.to_string())
                 .collect(),
             dead_letter_exchange: options.dead_letter_exchange.as_deref().map(shown),
-            queue_type: options.queue_type.to_string(),
             source_partition: options.source.as_ref().map(|source| source.partition.0),
-            max_age_ms: options.max_age_ms,
             is_exclusive: properties.exclusive_to.is_some(),
             ..v1::Queue::default()
         };
