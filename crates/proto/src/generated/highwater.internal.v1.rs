@@ -206,6 +206,9 @@ pub struct AmqpChannel {
     /// Sorted by tag.
     #[prost(message, repeated, tag = "7")]
     pub consumers: ::prost::alloc::vec::Vec<AmqpConsumer>,
+    /// Published messages that wait for their confirm.
+    #[prost(uint64, tag = "8")]
+    pub unconfirmed: u64,
 }
 /// A consumer on an AMQP channel.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -237,6 +240,9 @@ pub struct AmqpConsumer {
     /// Whether the queue delivers to it. Absent if only the coordinator knows, and does not answer.
     #[prost(bool, optional, tag = "9")]
     pub is_active: ::core::option::Option<bool>,
+    /// Time that it has for an acknowledgement, as of its start. 0 for no limit.
+    #[prost(uint64, tag = "10")]
+    pub timeout_ms: u64,
 }
 /// What a node uses of its machine.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -10989,7 +10989,8 @@ pub struct GetRightsRequest {
 /// What a client may do.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClientRights {
-    /// Such as "Consume", "DeleteTopic" and "DescribeCluster".
+    /// Such as "Consume", "DeleteTopic" and "DescribeCluster". RabbitMQ's tags and permissions give "ManageHosts",
+    /// "ManagePolicies" and "UsePermissions".
     #[prost(string, repeated, tag = "1")]
     pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Those of the request's "topics" on which all of its "topic_actions" are allowed.
@@ -11893,6 +11894,9 @@ pub struct Queue {
     /// Time within which a consumer must report the outcome of a message, in milliseconds. Absent for no limit.
     #[prost(uint64, optional, tag = "25")]
     pub consumer_timeout_ms: ::core::option::Option<u64>,
+    /// For a read-only stream, the partition of "topic" that it shows.
+    #[prost(uint32, optional, tag = "26")]
+    pub source_partition: ::core::option::Option<u32>,
 }
 /// A queue to describe.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11929,6 +11933,9 @@ pub struct DescribeQueueResponse {
     /// Set if an ordered queue cannot look further ahead, and one key takes much of the room.
     #[prost(message, optional, tag = "6")]
     pub crowding_key: ::core::option::Option<CrowdingKey>,
+    /// What the client has a right to, among "Produce", "Consume", "DeleteRecords" and "DeleteTopic".
+    #[prost(string, repeated, tag = "7")]
+    pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A key with so many unfinished messages that later messages of other keys have to wait.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
