@@ -44,9 +44,12 @@ async function request(target, options = {}, timeout = READ_TIMEOUT_MS) {
 const get = (path, query, signal) => request(url(["v1", ...path], query), { signal });
 /** Reads with a selection that is too long for a URL. @param {string[]} path @param {object} body */
 const select = (path, body) => request(url(["v1", ...path]), { method: "POST", body: JSON.stringify(body) });
-/** @param {string} kind */
-const page = (kind, { contains, after } = here().query) =>
-  get([kind], { name_contains: contains, page_token: after, page_size: PAGE_SIZE });
+/** @param {string} kind @param {Query} [scope] */
+const page = (kind, scope, { contains, after } = here().query) =>
+  get([kind], { ...scope, name_contains: contains, page_token: after, page_size: PAGE_SIZE });
+
+/** Names the virtual host of the page. */
+const inHost = () => ({ virtual_host: here().query.vhost });
 
 /** Makes a change. @param {string} method @param {string[]} path @param {object} body @param {Query} [query] */
 export function send(method, path, body = {}, query) {
@@ -87,7 +90,7 @@ export const health = () => get(["cluster", "health"]);
 export const moves = () => get(["reassignments"]);
 /** @type {(metrics: Api.Metric[], names: string[]) => Promise<Api.GetMetricHistoryResponse>} */
 export const history = (metrics, names) =>
-  select(["metric-history"], { metrics, names, whole_day: here().query.period === "day" });
+  select(["metric-history"], { ...inHost(), metrics, names, whole_day: here().query.period === "day" });
 /** @type {(topics: string[]) => Promise<Api.ListLagsResponse>} */
 export const lags = (topics) => select(["lags"], { topics });
 /** @type {(contains?: string) => Promise<Api.ListConnectionsResponse>} */
@@ -141,16 +144,23 @@ export const groups = () => page("groups");
 export const group = (name) => get(["groups", name], { include_lag: true });
 
 /** @type {() => Promise<Api.ListQueuesResponse>} */
-export const queues = () => page("queues");
+export const queues = () => page("queues", inHost());
 /** @typedef {Api.DescribeQueueResponse & {queue: Api.Queue}} DescribedQueue */
 /** @type {(name: string, options: {include_messages: boolean}) => Promise<DescribedQueue>} */
-export const queue = (name, options) => get(["queues", name], options);
+export const queue = (name, options) => get(["queues", name], { ...inHost(), ...options });
 /** @type {(name: string, from_offset?: string) => Promise<Api.BrowseQueueResponse>} */
-export const messages = (name, from_offset) => get(["queues", name, "messages"], { from_offset });
+export const messages = (name, from_offset) => get(["queues", name, "messages"], { ...inHost(), from_offset });
 /** @type {(name: string) => Promise<Api.ListBindingsResponse>} */
-export const bindings = (name) => get(["queues", name, "bindings"]);
+export const bindings = (name) => get(["queues", name, "bindings"], inHost());
 /** @type {() => Promise<Api.ListPoliciesResponse>} */
-export const policies = () => get(["policies"]);
+export const policies = () => get(["policies"], inHost());
+/** @type {(exchange?: string) => Promise<Api.ListExchangesResponse>} */
+export const exchanges = (exchange) => get(["exchanges"], { ...inHost(), exchange });
+/** @type {() => Promise<string[]>} */
+export const hosts = async () => (await get(["virtual-hosts"])).virtual_hosts;
+/** Returns objects as in RabbitMQ's definitions. @type {(kind: string, virtual_host?: string) => Promise<any[]>} */
+export const definitions = async (kind, virtual_host) =>
+  JSON.parse((await get(["definitions", kind], { virtual_host })).definitions);
 
 /** @type {(page_token?: string) => Promise<Api.ListTransactionsResponse>} */
 export const transactions = (page_token) => get(["transactions"], { page_token });

@@ -6,7 +6,8 @@
 
 /** These are set as properties, and `update` copies them, because they cannot be read from the attributes. */
 const HANDLERS = [
-  "onclick", "onsubmit", "oninput", "onclose", "ontoggle", "onkeydown", "onpointermove", "onpointerleave",
+  "onclick", "onsubmit", "oninput", "onchange", "onclose", "ontoggle", "onkeydown",
+  "onpointermove", "onpointerleave",
 ];
 /** These are invisible, or reverse the text after them, so one name could pose as another. */
 const DECEPTIVE = /(?![\t\n\r])[\p{Cc}\p{Bidi_Control}]/gu;

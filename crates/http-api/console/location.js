@@ -4,11 +4,14 @@
 /**
  * @typedef {object} Place
  * @property {string} section
- * @property {string} name - Of a topic, group, queue, subject or transaction.
+ * @property {string} name - Of a topic, group, queue, exchange, virtual host, subject or transaction.
  * @property {string} tab
  * @property {Record<string, string | undefined>} query
  */
 /** @typedef {Record<string, string | number | boolean | undefined>} Query */
+
+/** Their names belong to a virtual host. A link to them stays in the current one, unless it names another. */
+const HOSTED_SECTIONS = ["queues", "exchanges"];
 
 /** @returns {Place} */
 export function here() {
@@ -26,7 +29,8 @@ export function url(segments, query = {}) {
 
 /** @param {string[]} segments @param {Query} [query] */
 export function href(segments, query) {
-  return `#/${url(segments.filter(Boolean), query)}`;
+  const vhost = HOSTED_SECTIONS.includes(segments[0]) ? here().query.vhost : undefined;
+  return `#/${url(segments.filter(Boolean), { vhost, ...query })}`;
 }
 
 /** Returns a link to this page. @param {Query} changes */

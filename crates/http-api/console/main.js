@@ -7,7 +7,9 @@ import { clock } from "./format.js";
 import { go, here, href } from "./location.js";
 import { accessPage } from "./pages/access.js";
 import { connectionsPage } from "./pages/connections.js";
+import { exchangePage, exchangesPage } from "./pages/exchanges.js";
 import { groupPage, groupsPage } from "./pages/groups.js";
+import { hostPage, hostsPage } from "./pages/hosts.js";
 import { loginPage } from "./pages/login.js";
 import { overviewPage } from "./pages/overview.js";
 import { queuePage, queuesPage } from "./pages/queues.js";
@@ -49,6 +51,8 @@ const SECTIONS = [
   { path: "topics", title: "Topics", list: topicsPage, one: topicPage, icon: "M2 4h12M2 8h8M2 12h10" },
   { path: "groups", title: "Groups", list: groupsPage, one: groupPage, icon: "M2 8h12M14 3H7v10h7" },
   { path: "queues", title: "Queues", list: queuesPage, one: queuePage, icon: "M2 4v8M6 4v8M10 4l4 4l-4 4" },
+  { path: "exchanges", title: "Exchanges", list: exchangesPage, one: exchangePage, icon: "M2 8h12M13 3L6 8l7 5" },
+  { path: "hosts", title: "Virtual hosts", list: hostsPage, one: hostPage, icon: "M2 2h12v5H2zM2 9h12v5H2z" },
   { path: "schemas", title: "Schemas", list: schemasPage, one: subjectPage, icon: "M2 3h12v10H2zM2 6.5h12M6.5 3v10" },
   {
     path: "transactions", title: "Transactions", list: transactionsPage, one: transactionPage,

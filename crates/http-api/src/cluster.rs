@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_access::Role;
 use highwater_diagnosis::{ClusterStatus, Finding};
 use highwater_proto::v1;
 use highwater_proto::v1::transaction_service_client::TransactionServiceClient;
@@ -41,5 +42,11 @@ pub(crate) async fn rights(
         let allowed = actions_on(topic);
         topic_actions.iter().all(|action| allowed.contains(&action.as_str()))
     });
-    Ok(v1::ClientRights { actions: actions_on(&topic).into_iter().map(str::to_owned).collect(), topics })
+    let mut actions = actions_on(&topic);
+    actions.extend(caller.rights.has_role(Role::Administrator).then_some("ManageHosts"));
+    actions.extend(caller.rights.has_role(Role::Policymaker).then_some("ManagePolicies"));
+    actions.extend(
+        caller.rights.account().filter(|account| !account.permissions.is_empty()).map(|_| "UsePermissions"),
+    );
+    Ok(v1::ClientRights { actions: actions.into_iter().map(str::to_owned).collect(), topics })
 }

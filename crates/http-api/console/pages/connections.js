@@ -3,7 +3,7 @@
 import * as api from "../api.js";
 import { h, span } from "../dom.js";
 import { duration } from "../format.js";
-import { badge, card, filter, gaps, heading, omitted, table, unlessUnknown } from "../widgets.js";
+import { badge, card, filter, gaps, heading, link, omitted, table, unlessUnknown } from "../widgets.js";
 
 /** @type {import("../main.js").Page} */
 export async function connectionsPage({ query }) {
@@ -12,12 +12,13 @@ export async function connectionsPage({ query }) {
     ["Client", clientName],
     ["User", ({ user }) => user || span("muted", "none")],
     ["Protocol", ({ protocol, is_encrypted }) => [badge("plain", protocol), " ", is_encrypted && badge("good", "TLS")]],
+    ["Virtual host", ({ virtual_host }) => virtual_host && link("hosts", virtual_host)],
     ["Address", ({ address }) => address],
     ["Node", ({ node_id }) => node_id, "number"],
     ["Open for", ({ age_ms }) => duration(age_ms), "number"],
   ], unlessUnknown(listed, "No connection matches."));
   return [
-    heading("Connections", filter("Client, user or address")),
+    heading("Connections", filter("Client, user, host or address")),
     gaps(listed),
     card("", connections, omitted(listed.connections, listed.total)),
   ];

@@ -3,8 +3,9 @@
 import * as api from "../api.js";
 import { chart, charts, sampled, valuesIn } from "../chart.js";
 import { div, h, span } from "../dom.js";
-import { ago, bytes, compact, count, counted, duration, word } from "../format.js";
+import { ago, bytes, compact, count, counted, duration, word, rate } from "../format.js";
 import { badge, callout, card, gaps, heading, link, table, unlessUnknown } from "../widgets.js";
+import { MESSAGE_RATES } from "./queues.js";
 import { noTopics } from "./topics.js";
 import { TRAFFIC, trafficCharts } from "./topic.js";
 
@@ -13,6 +14,7 @@ const LAGS_SHOWN = 5;
 const METRICS = [
   ...TRAFFIC, "METRIC_PRODUCE_P50_MS", "METRIC_PRODUCE_P99_MS", "METRIC_LAG",
   "METRIC_WAITING_MESSAGES", "METRIC_HELD_MESSAGES", "METRIC_DISK_USED_PERCENT", "METRIC_STORED_BYTES",
+  ...Object.values(MESSAGE_RATES),
 ];
 /** The name of the series that cover the whole cluster. */
 const CLUSTER = "";
@@ -62,6 +64,7 @@ function clusterCharts(history) {
     chart("Write latency", history, duration, { median: "METRIC_PRODUCE_P50_MS", p99: "METRIC_PRODUCE_P99_MS" }),
     chart("Lag of all groups", history, compact, { records: "METRIC_LAG" }),
     chart("Messages in queues", history, compact, { waiting: "METRIC_WAITING_MESSAGES", held: "METRIC_HELD_MESSAGES" }),
+    chart("Message rates of queues", history, rate, MESSAGE_RATES),
     chart(diskTitle, history, bytes, { "in all replicas": "METRIC_STORED_BYTES" }));
 }
 

@@ -2,29 +2,40 @@
 
 import * as api from "../api.js";
 import { action } from "../change.js";
-import { chart, charts, trend, valuesIn } from "../chart.js";
+import { chart, charts, sampled, trend, valuesIn } from "../chart.js";
 import { content, entry, entryTitles, headerList, summary, whole } from "../content.js";
 import { div, h, span } from "../dom.js";
-import { ago, bytes, command, compact, count, duration, word } from "../format.js";
-import { href } from "../location.js";
+import { ago, bytes, command, compact, count, duration, rate, word } from "../format.js";
+import { here, href } from "../location.js";
 import {
   badge, callout, card, figures, filter, firstSteps, gaps, heading, link, omitted, pager, table, tabs,
 } from "../widgets.js";
 import { zoneName } from "../zone.js";
+import { hostBadge, hostChoice } from "./hosts.js";
 import { createQueue, deleteQueue, purgeQueue, putMessage, redrive } from "./queue_changes.js";
 
-/** A queue with such a name has the rights of the topic of that name. */
+/** In the host `/`, a queue with such a name has the rights of the topic of that name. */
 const TOPIC_NAME = /^[\w.-]{1,249}$/;
+/** @type {Record<string, Api.Metric>} */
+export const MESSAGE_RATES = {
+  published: "METRIC_PUBLISHED_MESSAGES",
+  delivered: "METRIC_DELIVERED_MESSAGES",
+  acknowledged: "METRIC_ACKNOWLEDGED_MESSAGES",
+};
+/** @type {Api.Metric[]} */
+const LISTED = ["METRIC_WAITING_MESSAGES", ...Object.values(MESSAGE_RATES)];
 
 /** @type {import("../main.js").Page} */
 export async function queuesPage({ may }) {
+  const choice = await hostChoice();
+  const mayCreate = may.has("CreateTopic") || may.has("UsePermissions");
   const { queues, next_page_token } = await api.queues();
   const [history, listed] = await Promise.all([
-    api.history(["METRIC_WAITING_MESSAGES"], queues.map(({ name }) => name)),
+    api.history(LISTED, queues.map(({ name }) => name)),
     may.has("DescribeCluster") && api.policies(),
   ]);
   return [
-    heading("Queues", filter(), may.has("CreateTopic") && action("Create queue", createQueue, "primary")),
+    heading("Queues", choice, filter(), mayCreate && action("Create queue", createQueue, "primary")),
     gaps(history),
     card("", queueTable(queues, history), pager(next_page_token)),
     listed && listed.policies.length > 0 && policyCard(listed.policies),
@@ -38,13 +49,22 @@ function queueTable(queues, history) {
     if (error) return badge("bad", "unavailable");
     return trend(valuesIn(history, "METRIC_WAITING_MESSAGES", name), count, Number(waiting));
   };
+  /** @param {Api.Metric} metric @returns {(queue: Api.Queue) => string} */
+  const rateOf = (metric) => ({ name }) => {
+    const last = valuesIn(history, metric, name).at(-1);
+    return last === undefined ? "–" : sampled(history, rate)(last);
+  };
+  const { vhost = "" } = here().query;
   const none = firstSteps("No queues yet", "Declare one with any RabbitMQ client, or here:",
-    "highwater queue create jobs", "highwater queue put jobs 'first job'");
+    command("queue create", ["jobs"], { vhost }), command("queue put", ["jobs", "first job"], { vhost }));
   return table(queues, [
     ["Queue", nameWithBadges],
     ["Waiting", length, "number"],
     ["Held", ({ held, error }) => !error && count(held), "number"],
     ["Consumers", ({ consumers, error }) => !error && count(consumers), "number"],
+    ["In", rateOf(MESSAGE_RATES.published), "number"],
+    ["Delivered", rateOf(MESSAGE_RATES.delivered), "number"],
+    ["Acked", rateOf(MESSAGE_RATES.acknowledged), "number"],
     ["Oldest", ({ oldest_ms }) => ago(oldest_ms), "number"],
     ["Dead letters go to", deadLetterTargets],
     ["Policy", ({ policy }) => policy],
@@ -52,12 +72,12 @@ function queueTable(queues, history) {
 }
 
 /** @param {Api.Queue} queue */
-const nameWithBadges = ({ name, is_exclusive, blocked }) => [
+const nameWithBadges = ({ name, queue_type, order_by, is_exclusive, blocked }) => span("list",
   link("queues", name),
-  " ",
+  queue_type !== "QUEUE_TYPE_CLASSIC" && badge("plain", word(queue_type)),
+  order_by && badge("plain", "ordered"),
   is_exclusive && badge("plain", "exclusive"),
-  Number(blocked) > 0 && badge("warn", "blocked"),
-];
+  Number(blocked) > 0 && badge("warn", "blocked"));
 
 /** @param {Api.QueuePolicy[]} policies */
 function policyCard(policies) {
@@ -65,7 +85,9 @@ function policyCard(policies) {
     ["Policy", ({ name }) => name],
     ["Queues", ({ queues }) => h("code", {}, queues)],
     ["Priority", ({ priority }) => priority],
-    ["Sets", (policy) => figures({ ...limits(policy), "Dead letters go to": policy.dead_letter_queue }, "facts")],
+    ["Sets", (policy) => (policy.is_rabbitmq_policy
+      ? ["See the virtual host ", link("hosts", policy.virtual_host || "/")]
+      : figures({ ...limits(policy), "Dead letters go to": policy.dead_letter_queue }, "facts"))],
   ]));
 }
 
@@ -78,29 +100,45 @@ export async function queuePage({ name, tab, query, may: mayAnywhere }) {
     return api.queue(name, { include_messages: false });
   });
   const { queue } = described;
-  const may = await api.rights({ topic: queue.topic });
+  const may = new Set(described.actions);
+  const isStream = queue.queue_type === "QUEUE_TYPE_STREAM";
   /** Only its own connection may read, purge or delete an exclusive queue. @param {string} right */
   const mayUse = (right) => may.has(right) && !queue.is_exclusive;
   const origins = described.dead_letters.filter((letter) => letter.queue === name).map((letter) => letter.from_queue);
-  const mayRedrive = origins.length > 0 && mayUse("Consume") && mayAnywhere.has("Produce") && (await mayPut(origins));
+  const mayRedrive = origins.length > 0 && !isStream && mayUse("Consume") &&
+    (mayAnywhere.has("UsePermissions") || (mayAnywhere.has("Produce") && (await mayPut(queue, origins))));
   const isBlocked = Number(queue.blocked) > 0;
   return [
     heading(name,
-      may.has("Produce") && action("Put a message", () => putMessage(name), "primary"),
+      hostBadge(),
+      may.has("Produce") && queue.source_partition === undefined &&
+        action("Put a message", () => putMessage(queue), "primary"),
       mayRedrive && action("Move dead letters back", () => redrive(queue)),
-      mayUse("DeleteRecords") && action("Purge", () => purgeQueue(queue), "danger"),
+      mayUse("DeleteRecords") && !isStream && action("Purge", () => purgeQueue(queue), "danger"),
       mayUse("DeleteTopic") && action("Delete", () => deleteQueue(queue), "danger")),
     tabs({ "": "Summary", messages: mayUse("Consume") && "Messages" }),
     queue.error && callout("bad", queue.error.message),
     isBlocked && callout("warn", `Up to ${count(queue.blocked)} more messages wait behind an open transaction`),
+    crowdingWarning(described),
     missing && callout("warn", "Consumers, held messages and dead letters cannot be listed now", missing),
-    tab === "messages" ? await messagesTab(name, query.from) : await summaryTab(described, missing),
+    tab === "messages" ? await messagesTab(queue, query.from) : await summaryTab(described, missing),
   ];
 }
 
-/** Moving dead letters back writes to the queues in which they failed. @param {string[]} queues */
-async function mayPut(queues) {
-  const topics = queues.filter((name) => TOPIC_NAME.test(name));
+/** @param {api.DescribedQueue} described */
+function crowdingWarning({ queue, crowding_key: crowding }) {
+  if (!crowding) return undefined;
+  const key = crowding.key ? `the key '${crowding.key}'` : "one key";
+  return callout("warn", `${count(crowding.messages)} messages of ${key} hold up other keys`,
+    ["They wait for message ", messageLink(queue.name, crowding.offset), "."]);
+}
+
+/**
+ * Moving dead letters back writes to the queues in which they failed.
+ * @param {Api.Queue} from @param {string[]} queues
+ */
+async function mayPut(from, queues) {
+  const topics = queues.filter((name) => !from.virtual_host && TOPIC_NAME.test(name));
   const allowed = await api.topicsAllowing(topics, "Produce");
   return topics.every((topic) => allowed.includes(topic));
 }
@@ -109,24 +147,35 @@ async function mayPut(queues) {
 async function summaryTab(described, missing) {
   const { queue, returned, dead_letters } = described;
   const [history, bindings] = await Promise.all([
-    api.history(["METRIC_WAITING_MESSAGES", "METRIC_HELD_MESSAGES", "METRIC_OLDEST_MESSAGE_MS"], [queue.name]),
+    api.history([...LISTED, "METRIC_HELD_MESSAGES", "METRIC_OLDEST_MESSAGE_MS", "METRIC_REDELIVERED_MESSAGES"],
+      [queue.name]),
     api.bindings(queue.name),
   ]);
+  const rates = chart("Message rates", history, rate, MESSAGE_RATES);
+  const setup = div("pair", bindingCard(bindings), settingsCard(queue));
+  if (queue.queue_type === "QUEUE_TYPE_STREAM") {
+    const size = { Messages: count(queue.waiting), Consumers: queue.consumers, Oldest: ago(queue.oldest_ms) };
+    const length = chart("Length", history, compact, { kept: "METRIC_WAITING_MESSAGES" });
+    return [!queue.error && figures(size), gaps(history), charts(length, rates), setup];
+  }
+  const redelivered = valuesIn(history, "METRIC_REDELIVERED_MESSAGES").at(-1);
   return [
     !queue.error && figures({
       Waiting: count(queue.waiting),
       Held: count(queue.held),
       Consumers: queue.consumers,
       Oldest: ago(queue.oldest_ms),
+      Redelivered: redelivered !== undefined && sampled(history, rate)(redelivered),
     }),
     gaps(history),
     charts(
       chart("Length", history, compact, { waiting: "METRIC_WAITING_MESSAGES", held: "METRIC_HELD_MESSAGES" }),
+      rates,
       chart("Age", history, duration, { "oldest waiting message": "METRIC_OLDEST_MESSAGE_MS" })),
     dead_letters.length > 0 && deadLetterCard(described),
     div("pair", consumerCard(described), heldCard(described, missing || queue.error ? "Unknown." : "None.")),
     returned.length > 0 && returnedCard(described),
-    div("pair", bindingCard(bindings), settingsCard(queue)),
+    setup,
   ];
 }
 
@@ -171,29 +220,35 @@ function returnedCard({ queue, returned }) {
 /** @param {Api.Queue} queue */
 function settingsCard(queue) {
   return card("Settings", figures({
-    "Dead letters go to": deadLetterTargets(queue) || "nowhere, they are deleted",
+    Type: word(queue.queue_type),
+    "Ordered by": queue.order_by,
+    "Dead letters go to":
+      queue.queue_type !== "QUEUE_TYPE_STREAM" && (deadLetterTargets(queue) || "nowhere, they are deleted"),
+    "Keeps messages for": queue.max_age_ms && duration(queue.max_age_ms),
+    "Consumer timeout": queue.consumer_timeout_ms && duration(queue.consumer_timeout_ms),
     ...limits(queue),
     "Highest priority": queue.max_priority,
     "Deleted if unused for": queue.expires_ms && duration(queue.expires_ms),
     Policy: queue.policy,
     "Stored in topic": link("topics", queue.topic),
+    "Read-only view of partition": queue.source_partition,
   }, "facts"));
 }
 
 /** @param {Api.ListBindingsResponse} listed */
 function bindingCard({ bindings, total }) {
   return card("Bindings", table(bindings, [
-    ["Exchange", ({ exchange }) => exchange],
+    ["Exchange", ({ exchange }) => link("exchanges", exchange)],
     ["Routing key", ({ routing_key }) => h("code", {}, routing_key)],
     ["Arguments", (binding) => Object.entries(binding.arguments).map((pair) => pair.join("=")).sort().join(", ")],
   ], "None. Publishers reach this queue by its name."), omitted(bindings, total));
 }
 
-/** @param {string} name @param {string | undefined} from */
-async function messagesTab(name, from) {
+/** @param {Api.Queue} queue @param {string | undefined} from */
+async function messagesTab({ name, virtual_host }, from) {
   const page = await api.messages(name, from);
   if (!page.messages.length && !from) {
-    const put = command("queue put", [name, "first job"]);
+    const put = command("queue put", [name, "first job"], { vhost: virtual_host });
     return card("", div("empty", firstSteps("The queue is empty", "Put a message into it:", put)));
   }
   const isGone = from && page.messages[0]?.offset !== from;
