@@ -25,7 +25,7 @@ pub struct Plan {
 pub struct Step {
     /// The object.
     pub key: Key,
-    /// Also present if it has no effect, because the client needs the right to it anyway.
+    /// Also present if it has no effect.
     pub change: Change,
     /// The effect.
     pub outcome: Outcome,
@@ -173,10 +173,12 @@ impl Plan {
             }
         };
         let queue = Queue::new(host.clone(), &name, properties);
-        let outcome = Outcome::of_declaration(
-            found.routing.queue(&name).map(|known| known.arguments()),
-            &queue.arguments(),
-        );
+        let outcome = match found.routing.queue(&name) {
+            Some(known) if !known.owns_topic && !known.is_read_only() => Outcome::Equivalent(
+                "it has adopted a topic, so permissions and policies do not cover it".to_owned(),
+            ),
+            known => Outcome::of_declaration(known.map(|known| known.arguments()), &queue.arguments()),
+        };
         self.change_routing(host, RoutingChange::DeclareQueue(queue), outcome)
     }
 

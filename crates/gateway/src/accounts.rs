@@ -59,6 +59,12 @@ impl Session {
         })
     }
 
+    /// Returns a session only for checks: the audit log gets its denials, but no changes.
+    #[must_use]
+    pub fn for_dry_run(&self) -> Self {
+        Self { rights: self.rights.for_dry_run(), ..self.clone() }
+    }
+
     /// Returns a session in which the tag `administrator` counts as all permissions in every host.
     #[must_use]
     pub fn for_import(&self) -> Self {

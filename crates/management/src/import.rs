@@ -3,9 +3,9 @@
 //! An import is not atomic. It deletes nothing, and plans from the current state, so repeating it completes it.
 
 use highwater_broker::{AccessRecords, BrokerError};
-use highwater_definitions::{Change, DefinitionsFile, ImportOptions, Kind, Plan, Report, Step};
+use highwater_definitions::{Change, DefinitionsFile, ImportOptions, Kind, Outcome, Plan, Report, Step};
 use highwater_gateway::compute::in_place;
-use highwater_routing::VirtualHosts;
+use highwater_routing::{HostChange, VirtualHosts};
 
 use crate::session::Answer;
 use crate::{ManagementError, ManagementSession};
@@ -48,6 +48,13 @@ impl ManagementSession {
     /// Returns the steps that change something.
     fn check_file(&self, file: DefinitionsFile, plan: &mut Plan) -> (Vec<Step>, Report) {
         let (mut steps, mut report) = file.plan(plan);
+        steps.retain(|step| step.outcome != Outcome::Unchanged);
+        // During an upgrade, the cluster would take the exchanges, and then refuse the users.
+        let needs_hosts = HostChange::SetGlobalParameter { name: String::new(), value: None };
+        if let Some((_, error)) = self.broker.queues().refusals(&[needs_hosts]).first() {
+            report.problems.add(&error.message);
+            steps.clear();
+        }
         let (mut keys, mut changes) = (Vec::new(), Vec::new());
         for Step { key, change, outcome } in &steps {
             let Change::Host(change) = change else { continue };

@@ -62,12 +62,6 @@ impl<'a> Named<'a> {
 }
 
 impl QueueSession {
-    /// Returns a session in which the tag `administrator` counts as all permissions, as in RabbitMQ's import.
-    #[must_use]
-    pub fn for_import(&self) -> Self {
-        Self { session: self.session.for_import(), ..self.clone() }
-    }
-
     /// Checks that the client may perform an action on a queue, whether or not it exists. The error names only the queue,
     /// because the name of its topic can differ.
     pub fn check_queue<A: Action>(&self, action: A, name: &str) -> Result<(), BrokerError> {

@@ -11,6 +11,7 @@
 pub mod access;
 pub mod amqp;
 pub mod archive;
+pub mod definitions;
 pub mod groups;
 pub mod grpc;
 pub mod http;
@@ -48,6 +49,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "journal_scan", run: storage::journal_scan, seeds: storage::journal_seeds },
     Target { name: "checkpoint_copy", run: storage::checkpoint_copy, seeds: storage::checkpoint_seeds },
     Target { name: "group_snapshot", run: storage::group_snapshot, seeds: storage::snapshot_seeds },
+    Target { name: "definitions_file", run: definitions::definitions_file, seeds: definitions::seeds },
     Target { name: "lease_receipt", run: receipts::lease_receipt, seeds: receipts::receipt_seeds },
     Target { name: "http_request", run: http::http_request, seeds: http::request_seeds },
     Target { name: "field_search", run: http::field_search, seeds: http::field_seeds },

@@ -208,7 +208,7 @@ fn no_layer_below_the_front_ends_hands_out_the_broker() {
         ["Admin", "Broker", "Cluster", "ConsumerGroups", "Partitions", "ProducerIds", "Queues", "Topics"];
     let (mut wrong, mut items) = (Vec::new(), 0);
     for (path, text) in sources() {
-        if !["gateway", "listener", "monitor", "queues"]
+        if !["gateway", "listener", "management", "monitor", "queues"]
             .iter()
             .any(|name| path.starts_with(format!("crates/{name}/src")))
         {

@@ -83,6 +83,11 @@ impl Rights {
         self.changed(|limited| limited.is_importing = true)
     }
 
+    /// As for a forwarded request, changes are left out of the audit log.
+    pub(crate) fn for_dry_run(&self) -> Self {
+        self.changed(|limited| limited.is_forwarded = true)
+    }
+
     fn changed(&self, change: fn(&mut Limited)) -> Self {
         Self(self.0.as_deref().map(|limited| {
             let mut copy = Limited {

@@ -21,6 +21,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Only the metadata leader imports at once. Another node does so when nothing has happened for this long. Otherwise,
 /// each would hash a plain password with its own salt, and end the logins that the first one has accepted.
 const LEADER_PATIENCE: Duration = Duration::from_secs(3);
+/// After `highwater cluster init`, no setting says how many nodes are about to join. They do so within this time.
+const JOIN_PATIENCE: Duration = Duration::from_secs(10);
+/// More nodes than this give a queue no further replica by default.
+const USUAL_REPLICAS: u32 = 3;
 
 /// Checks [`NodeConfig::definitions`] as far as that is possible without the cluster.
 ///
@@ -57,12 +61,17 @@ impl ImportAtStart {
         let cluster = node.broker.cluster();
         let waits =
             |reason: &str| node.readiness.set(Health::Waiting(format!("importing the definitions: {reason}")));
-        let (mut changes, mut progressed) = (0, Instant::now());
+        let started = Instant::now();
+        let (mut changes, mut progressed) = (0, started);
         waits("in progress");
         // A node with damaged data can change nothing, and never becomes ready.
         while cluster.read_only().is_none() {
             // Queues get as many replicas as there are nodes at their creation.
-            let is_complete = cluster.has_first_nodes(node.config.default_replication_factor);
+            let may_grow = node.config.first_voters.is_empty()
+                && !node.config.founds()
+                && started.elapsed() < JOIN_PATIENCE;
+            let is_complete = cluster
+                .has_first_nodes(node.config.default_replication_factor.or(may_grow.then_some(USUAL_REPLICAS)));
             let leads = cluster.describe().is_ok_and(|cluster| cluster.controller == Some(node.id()));
             let is_dry_run = !is_complete || (!leads && progressed.elapsed() < LEADER_PATIENCE);
             let options = ImportOptions { is_dry_run, ..self.options.clone() };
