@@ -3,9 +3,11 @@
 use std::io;
 
 use bytes::{Bytes, BytesMut};
-use highwater_amqp_wire::methods::{ChannelOpen, ConnectionOpen, ConnectionStartOk, ConnectionTuneOk};
+use highwater_amqp_wire::methods::{
+    BasicPublish, ChannelOpen, ConnectionOpen, ConnectionStartOk, ConnectionTuneOk,
+};
 use highwater_amqp_wire::{
-    ChannelNumber, Command, CommandAssembler, Decoded, Frame, FrameLimits, FrameWriter, Method,
+    ChannelNumber, Command, CommandAssembler, Content, Decoded, Frame, FrameLimits, FrameWriter, Method,
     PROTOCOL_HEADER, Secret, Table,
 };
 use highwater_peer::PeerStream;
@@ -55,7 +57,13 @@ impl AmqpConnection {
         self.stream.write_all(&frames.take().concat()).await
     }
 
-    /// Sends a method, and waits for its response. The channel must have no consumer yet.
+    pub(super) async fn publish(&mut self, method: BasicPublish, content: &Content) -> io::Result<()> {
+        let mut frames = FrameWriter::new(LIMITS.frame_bytes_max);
+        frames.message(self.channel, method, content);
+        self.stream.write_all(&frames.take().concat()).await
+    }
+
+    /// Sends a method, and waits for its response. No consumer of the channel may have room for a message.
     pub(super) async fn call(&mut self, method: Method) -> io::Result<()> {
         self.send(method).await?;
         self.next().await.map(drop)

@@ -9,6 +9,7 @@ mod checks;
 mod hosts;
 mod kafka_client;
 mod model;
+mod ordered_queue;
 mod stale_worker;
 mod stream_consumers;
 pub(crate) mod stubs;
@@ -127,7 +128,12 @@ async fn create(calls: &Calls<'_>, chance: &SeededRandom, log: &Log, partitions:
 pub(super) async fn run(shared: Arc<Shared>) {
     let calls = Calls::new(&shared, "mix");
     let load = async {
-        futures_util::future::join(play(&calls), Box::pin(hosts::play(&calls))).await;
+        futures_util::future::join3(
+            play(&calls),
+            Box::pin(ordered_queue::play(&calls)),
+            Box::pin(hosts::play(&calls)),
+        )
+        .await;
     };
     calls.finish_in_time(load).await;
 }
