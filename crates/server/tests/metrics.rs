@@ -11,6 +11,7 @@ use highwater_kafka_wire::Api;
 use highwater_kafka_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use highwater_proto::v1;
 use highwater_proto::v1::group_service_client::GroupServiceClient;
+use highwater_proto::v1::rabbit_mq_service_client::RabbitMqServiceClient;
 use highwater_server::NodeConfig;
 
 use crate::support::kafka_client::KafkaClient;
@@ -107,6 +108,11 @@ async fn busy_node() -> TestNode {
     let client = Client::connect([node.node.grpc_address().to_string()]).expect("an address");
     client.admin().create_queue(NewQueue::new("jobs")).await.expect("created");
     until_measured(&node, "jobs", [0, 0, 0]).await;
+    let host = v1::SetDefinitionRequest { kind: "vhosts".into(), definition: r#"{"name": "shop"}"#.into() };
+    RabbitMqServiceClient::new(node.connect().await).set_definition(host).await.expect("created");
+    let shop = client.in_virtual_host("shop").await.expect("the host exists");
+    shop.admin().create_queue(NewQueue::new("mails")).await.expect("created");
+    until_measured(&node, "mails", [0, 0, 0]).await;
     node
 }
 

@@ -1,5 +1,6 @@
 """Each change in the console. Its button and the command that it shows must do the same."""
 
+import json
 import re
 import subprocess
 
@@ -146,6 +147,47 @@ def test_a_message_is_put_looked_at_moved_back_and_purged(console, api, by):
     console.open(path).press("Delete")
     console.confirm(by)
     api.refusal(404, "GET", path)
+    console.page.close()
+    console.forgive("404")
+
+
+@both_ways
+def test_changes_in_a_virtual_host_leave_the_queue_with_that_name_in_another_host_alone(console, api, by):
+    host, name = f"<b>it's/{by}?#", f"twin-{by}"
+
+    def define(kind, **fields):
+        api.call("PUT", f"/definitions/{kind}", json={"definition": json.dumps({"vhost": host, **fields})})
+
+    def waiting():
+        return [api.get(f"/queues/{name}", virtual_host=within)["queue"]["waiting"] for within in ["/", host]]
+
+    define("vhosts", name=host)
+    define("policies", name="short", pattern="^twin", definition={"max-length": 9})
+    api.post("/queues", name=name)
+    api.post(f"/queues/{name}/messages", messages=[{"body": "stays"}])
+    console.open("/queues").fill(vhost=host)
+    console.shows("No queues yet")
+    console.press("Create queue")
+    console.fill(name=name)
+    console.confirm(by)
+    define("bindings", source="amq.topic", destination=name, destination_type="queue", routing_key="<i>.#")
+    for link, text in [("Virtual hosts", "Its queues"), (host, "max-length=9"), ("Its exchanges", "fanout"), ("amq.topic", "<i>.#")]:
+        console.follow(link)
+        console.shows(text)
+    console.follow(name)
+    console.press("Put a message")
+    console.fill(body="goes")
+    console.confirm(by)
+    assert waiting() == ["1", "1"]
+    console.follow("Messages")
+    console.shows("goes")
+    console.press("Purge")
+    console.confirm(by)
+    assert waiting() == ["1", "0"]
+    console.press("Delete")
+    console.confirm(by)
+    api.refusal(404, "GET", f"/queues/{name}", params={"virtual_host": host})
+    api.get(f"/queues/{name}")
     console.page.close()
     console.forgive("404")
 

@@ -33,8 +33,11 @@ def test_a_user_with_few_rights_sees_only_their_part_until_the_password_changes(
         console.press("Log in")
         console.shows(text)
     assert console.page.evaluate("document.cookie") == ""
-    expect(console.page.get_by_label("Sections").get_by_role("link")).to_have_text(["Overview", "Topics", "Groups", "Queues", "Schemas"])
-    for path in ["/", "/topics", "/groups", "/queues", "/schemas", "/topics/inbox/schemas", "/topics/inbox/settings", "/topics/inbox"]:
+    expect(console.page.get_by_label("Sections").get_by_role("link")).to_have_text(
+        ["Overview", "Topics", "Groups", "Queues", "Exchanges", "Virtual hosts", "Schemas"]
+    )
+    lists = ["/", "/topics", "/groups", "/queues", "/exchanges", "/hosts/%2F", "/schemas"]
+    for path in [*lists, "/topics/inbox/schemas", "/topics/inbox/settings", "/topics/inbox"]:
         text = console.open(path).main.text_content()
         assert not [name for name in ["salaries", "payroll", "bonuses"] if name in text]
         assert set(console.main.get_by_role("button").all_text_contents()) <= {"Copy"}

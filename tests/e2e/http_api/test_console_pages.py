@@ -49,7 +49,7 @@ def test_the_demo_fills_every_page(console_of, tmp_path):
             "groups": ["recommendations", "stable"],
             "groups/analytics": ["analytics-1", re.compile(r"[1-9]\d* records")],
             "queues": ["emails.failed"],
-            "queues/emails": ["mail.invalid does not exist", "of 3"],
+            "queues/emails": ["mail.invalid does not exist", "of 3", re.compile(SOME.pattern + " acknowledged")],
             "queues/emails.failed/messages": ["@mail.invalid"],
             "connections": ["grpc", "Chrome"],
         }.items():

@@ -3,7 +3,7 @@
 import * as api from "../api.js";
 import { chart, charts, sampled, valuesIn } from "../chart.js";
 import { div, h, span } from "../dom.js";
-import { ago, bytes, compact, count, counted, duration, word, rate } from "../format.js";
+import { ago, bytes, compact, count, counted, duration, rate, word } from "../format.js";
 import { badge, callout, card, gaps, heading, link, table, unlessUnknown } from "../widgets.js";
 import { MESSAGE_RATES } from "./queues.js";
 import { noTopics } from "./topics.js";

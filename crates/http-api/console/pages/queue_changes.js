@@ -34,7 +34,8 @@ export const createQueue = (vhost = here().query.vhost ?? "") => ({
 /** @param {Api.Queue} queue @returns {Change} */
 export const putMessage = ({ name, virtual_host, queue_type, order_by }) => ({
   title: "Put message",
-  effect: `${queue_type === "QUEUE_TYPE_STREAM" ? "Each" : "One"} consumer of ${shown(name, virtual_host)} will get it.`,
+  effect: `${queue_type === "QUEUE_TYPE_STREAM" ? "Each" : "One"} consumer of ` +
+    `${shown(name, virtual_host)} will get it.`,
   fields: [
     ...(order_by ? [field("Key", "key")] : []),
     field("Body", "body", { rows: 5 }),
