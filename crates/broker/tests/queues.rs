@@ -77,7 +77,11 @@ fn exclusive_to(connection: ConnectionId) -> QueueProperties {
 }
 
 fn routed(broker: &Broker, routing_key: &str) -> Vec<String> {
-    let routes = broker.queues().route("events", [routing_key], &|_| None).expect("a known exchange");
+    let routes = broker
+        .queues()
+        .in_host(&"/".into())
+        .route("events", [routing_key], &|_| None)
+        .expect("a known exchange");
     routes.queues.iter().map(|found| found.queue.name.to_string()).collect()
 }
 
@@ -93,7 +97,8 @@ async fn refused<T: std::fmt::Debug>(request: impl Future<Output = Result<T, Que
 async fn a_deleted_queue_can_be_declared_again_at_once() {
     let broker = start(&SimDisk::new(1), 1).await;
     let (queues, connection) = (broker.queues(), broker.queues().open_connection());
-    queues.declare_exchange("events", ExchangeProperties::new(ExchangeKind::Topic)).await.expect("declared");
+    let host = queues.in_host(&"/".into());
+    host.declare_exchange("events", ExchangeProperties::new(ExchangeKind::Topic)).await.expect("declared");
     let binding = Binding {
         destination: Destination::Queue("billing".into()),
         exchange: "events".into(),
@@ -102,14 +107,14 @@ async fn a_deleted_queue_can_be_declared_again_at_once() {
     };
     let mut topics = Vec::new();
     for _ in 0..3 {
-        assert_eq!(refused(queues.bind(binding.clone(), connection)).await, RoutingErrorKind::NotFound);
+        assert_eq!(refused(host.bind(binding.clone(), connection)).await, RoutingErrorKind::NotFound);
         let (QueueOnTopic { queue, topic_name }, is_new) =
-            queues.declare_queue("billing", QueueProperties::default()).await.expect("declared");
+            host.declare_queue("billing", QueueProperties::default()).await.expect("declared");
         assert!(is_new && queue.owns_topic && topic_name.as_str() == "billing");
         assert_eq!(broker.cluster().partition_count("billing"), Some(1));
-        let again = queues.declare_queue("billing", QueueProperties::default()).await.expect("it exists");
-        assert_eq!(again, (queues.queue("billing", connection).await.expect("known"), false));
-        queues.bind(binding.clone(), connection).await.expect("bound");
+        let again = host.declare_queue("billing", QueueProperties::default()).await.expect("it exists");
+        assert_eq!(again, (host.queue("billing", connection).await.expect("known"), false));
+        host.bind(binding.clone(), connection).await.expect("bound");
         assert_eq!(routed(&broker, "order.new"), ["billing"]);
         queues.delete_queue(&queue).await.expect("deleted");
         assert!(routed(&broker, "order.new").is_empty());
@@ -118,12 +123,12 @@ async fn a_deleted_queue_can_be_declared_again_at_once() {
     topics.dedup();
     assert_eq!(topics.len(), 3, "each queue has a new topic");
 
-    let declared = queues.declare_queue("billing", QueueProperties::default()).await.expect("declared");
+    let declared = host.declare_queue("billing", QueueProperties::default()).await.expect("declared");
     let deleted = Queue { topic: topics[0], ..Queue::clone(&declared.0.queue) };
     let limit = |settings: &mut QueueOptions| settings.messages_max = Some(7);
     assert_eq!(refused(queues.alter_queue(&deleted, limit)).await, RoutingErrorKind::NotFound);
     queues.alter_queue(&declared.0.queue, limit).await.expect("changed");
-    let altered = queues.any_queue("billing").await.expect("known").queue;
+    let altered = host.any_queue("billing").await.expect("known").queue;
     assert_eq!(altered.properties.options.messages_max, Some(7));
     broker.shutdown().await.expect("stopped");
 }
@@ -147,7 +152,8 @@ async fn a_queue_on_an_existing_topic_has_the_changed_default_for_the_size_of_ba
         let changes = SettingChanges { set, reset: Vec::new() };
         broker.cluster().alter_settings(scope, changes, false).await.expect("changed");
         for name in ["orders", "jobs"] {
-            let declared = broker.queues().declare_queue(name, QueueProperties::default()).await;
+            let declared =
+                broker.queues().in_host(&"/".into()).declare_queue(name, QueueProperties::default()).await;
             let (found, _) = declared.expect("declared");
             limits.push(broker.queues().batch_bytes_max(found.queue.topic));
         }
@@ -160,15 +166,16 @@ async fn a_queue_on_an_existing_topic_has_the_changed_default_for_the_size_of_ba
 async fn an_exclusive_queue_is_gone_with_its_connection() {
     let broker = start(&SimDisk::new(1), 1).await;
     let queues = broker.queues();
+    let host = queues.in_host(&"/".into());
     let (owner, other) = (queues.open_connection(), queues.open_connection());
     let name = "replies";
-    let (found, _) = queues.declare_queue(name, exclusive_to(owner)).await.expect("declared");
-    assert_eq!(queues.queue(name, owner).await, Ok(found.clone()));
-    assert_eq!(refused(queues.queue(name, other)).await, RoutingErrorKind::ResourceLocked);
+    let (found, _) = host.declare_queue(name, exclusive_to(owner)).await.expect("declared");
+    assert_eq!(host.queue(name, owner).await, Ok(found.clone()));
+    assert_eq!(refused(host.queue(name, other)).await, RoutingErrorKind::ResourceLocked);
     queues.close_connection(other).await;
     assert_eq!(queues.queues(), std::slice::from_ref(&found));
     queues.close_connection(owner).await;
-    assert_eq!(refused(queues.queue(name, owner)).await, RoutingErrorKind::NotFound);
+    assert_eq!(refused(host.queue(name, owner)).await, RoutingErrorKind::NotFound);
     assert_eq!(broker.cluster().partition_count(found.topic_name.as_str()), None);
     broker.shutdown().await.expect("stopped");
 }
@@ -178,13 +185,14 @@ async fn exclusive_queues_of_a_killed_node_are_deleted_after_its_restart() {
     let disk = SimDisk::new(1);
     let broker = start(&disk, 1).await;
     let queues = broker.queues();
-    queues.declare_queue("stays", QueueProperties::default()).await.expect("declared");
-    queues.declare_queue("goes", exclusive_to(queues.open_connection())).await.expect("declared");
+    let host = queues.in_host(&"/".into());
+    host.declare_queue("stays", QueueProperties::default()).await.expect("declared");
+    host.declare_queue("goes", exclusive_to(queues.open_connection())).await.expect("declared");
     broker.shutdown().await.expect("stopped");
 
     let broker = start(&disk, 2).await;
     let mine = exclusive_to(broker.queues().open_connection());
-    broker.queues().declare_queue("new", mine).await.expect("declared");
+    broker.queues().in_host(&"/".into()).declare_queue("new", mine).await.expect("declared");
     let names = || -> Vec<String> {
         broker.queues().queues().iter().map(|found| found.queue.name.to_string()).collect()
     };

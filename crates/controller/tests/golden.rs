@@ -112,7 +112,7 @@ fn level_2() -> Vec<MetadataCommand> {
 }
 
 /// Creates a cluster of three nodes that all support the given feature level.
-fn cluster_at(level: FeatureLevel) -> Vec<MetadataCommand> {
+pub(crate) fn cluster_at(level: FeatureLevel) -> Vec<MetadataCommand> {
     let mut commands =
         vec![MetadataCommand::ClusterBorn { cluster: cluster_id(), feature_level: FeatureLevel(1), at: NOW }];
     commands.extend((1..=3).map(|id| {
@@ -176,8 +176,10 @@ fn routing_commands() -> Vec<MetadataCommand> {
         priority_max: Some(5),
         delivery_limit: Some(6),
         has_single_active_consumer: true,
+        ..QueueOptions::default()
     };
     let queue = |id, name: &str, properties| Queue {
+        host: "/".into(),
         name: name.into(),
         topic: topic_id(id),
         owns_topic: true,
@@ -264,6 +266,7 @@ fn level_11() -> Vec<MetadataCommand> {
         overflow: Some(Overflow::DropHead),
         dead_letter_exchange: Some("".into()),
         dead_letter_routing_key: Some("failed".into()),
+        ..PolicySettings::default()
     };
     let set = |name: &str, priority, settings| {
         routing(RoutingChange::SetPolicy(Policy {
@@ -271,9 +274,11 @@ fn level_11() -> Vec<MetadataCommand> {
             queues: "jobs.*".into(),
             priority,
             settings,
+            rule: None,
         }))
     };
     let queue = Queue {
+        host: "/".into(),
         name: "jobs.eu".into(),
         topic: topic_id(11),
         owns_topic: true,
@@ -394,6 +399,11 @@ fn a_log_and_a_snapshot_of_level_11_are_read_and_written_unchanged() {
 #[test]
 fn a_log_and_a_snapshot_of_level_14_are_read_and_written_unchanged() {
     compare("level-14", &level_14());
+}
+
+#[test]
+fn a_log_and_a_snapshot_of_level_19_are_read_and_written_unchanged() {
+    compare("level-19", &[cluster_at(FeatureLevel(19)), crate::hosts::every_change()].concat());
 }
 
 #[test]

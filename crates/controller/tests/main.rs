@@ -9,6 +9,7 @@ mod accounts;
 mod balancer;
 mod commands;
 mod golden;
+mod hosts;
 mod nodes;
 mod plans;
 mod reassignments;

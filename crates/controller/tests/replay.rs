@@ -157,6 +157,7 @@ fn draw_routing(random: &mut Seeded, state: &MetadataState) -> MetadataCommand {
         },
         1 => RoutingChange::DeleteExchange { name: exchange.into(), if_unused: random.below(2) == 0 },
         2 | 3 => RoutingChange::DeclareQueue(Queue {
+            host: "/".into(),
             name: queue.into(),
             topic,
             owns_topic: false,
@@ -166,7 +167,7 @@ fn draw_routing(random: &mut Seeded, state: &MetadataState) -> MetadataCommand {
             },
         }),
         4 => {
-            let topic = state.image().routing().queue(queue).map_or(topic, |queue| queue.topic);
+            let topic = state.image().hosts().queue(&"/".into(), queue).map_or(topic, |queue| queue.topic);
             RoutingChange::DeleteQueue { name: queue.into(), topic }
         }
         5 => RoutingChange::DeleteExclusiveQueues {
@@ -179,17 +180,20 @@ fn draw_routing(random: &mut Seeded, state: &MetadataState) -> MetadataCommand {
             name: queue.into(),
             queues: "*".into(),
             priority: 0,
+            rule: None,
             settings: PolicySettings { message_ttl_ms: Some(topic.0.as_u128() as u64), ..Default::default() },
         }),
-        _ => match state.image().routing().queue(queue).filter(|_| !binding.routing_key.is_empty()) {
-            Some(before) => {
-                let before = Arc::new(before.without_policy());
-                let mut settings = before.properties.options.clone();
-                settings.message_ttl_ms = settings.message_ttl_ms.is_none().then_some(1);
-                RoutingChange::AlterQueue { after: before.altered(&settings).into(), before }
+        _ => {
+            match state.image().hosts().queue(&"/".into(), queue).filter(|_| !binding.routing_key.is_empty()) {
+                Some(before) => {
+                    let before = Arc::new(before.without_policy());
+                    let mut settings = before.properties.options.clone();
+                    settings.message_ttl_ms = settings.message_ttl_ms.is_none().then_some(1);
+                    RoutingChange::AlterQueue { after: before.altered(&settings).into(), before }
+                }
+                None => RoutingChange::Bind(binding),
             }
-            None => RoutingChange::Bind(binding),
-        },
+        }
     };
     let replicas = place(&state.image().placement_nodes(), 1, 2, random.next()).unwrap_or_default();
     MetadataCommand::ChangeRouting { change, replicas: replicas.concat(), at: NOW }
@@ -287,9 +291,9 @@ fn check_invariants(image: &MetadataImage) {
     for node in image.nodes() {
         assert_eq!(image.retired().find(node.id, node.incarnation), None, "{node:?}");
     }
-    for queue in image.routing().queues() {
+    for queue in image.hosts().queues() {
         assert!(image.topic(queue.topic).is_some(), "{queue:?}");
-        assert_eq!(image.routing().queue_of_topic(queue.topic), Some(queue), "a topic has one queue");
+        assert_eq!(image.hosts().queue_of_topic(queue.topic), Some(queue), "a topic has one queue");
     }
 }
 

@@ -21,7 +21,8 @@ fn change(change: RoutingChange) -> MetadataCommand {
 /// Returns the command that declares a queue. Topic `id` is created for the queue unless a topic with the
 /// queue's name exists.
 fn declare_with(id: u128, name: &str, properties: QueueProperties) -> MetadataCommand {
-    let queue = Queue { name: name.into(), topic: topic_id(id), owns_topic: false, properties };
+    let queue =
+        Queue { host: "/".into(), name: name.into(), topic: topic_id(id), owns_topic: false, properties };
     MetadataCommand::ChangeRouting {
         change: RoutingChange::DeclareQueue(queue),
         replicas: nodes(&[1, 2]),
@@ -56,7 +57,7 @@ fn bind(exchange: &str, queue: &str) -> Binding {
 }
 
 fn topic_of<'a>(state: &'a MetadataState, queue: &str) -> &'a TopicRecord {
-    let queue = state.image().routing().queue(queue).expect("a known queue");
+    let queue = state.image().hosts().queue(&"/".into(), queue).expect("a known queue");
     state.image().topic(queue.topic).expect("a queue has a topic")
 }
 
@@ -73,6 +74,7 @@ fn every_change_survives_logs_and_snapshots() {
         priority_max: Some(5),
         delivery_limit: Some(6),
         has_single_active_consumer: true,
+        ..QueueOptions::default()
     };
     let owner = ConnectionId { process: PROCESS, number: 9 };
     let full = QueueProperties {
@@ -110,14 +112,14 @@ fn every_change_survives_logs_and_snapshots() {
         accept(&mut state, &command);
         assert_eq!(MetadataState::restore(&state.snapshot()).as_ref(), Ok(&state), "after {command:?}");
     }
-    assert_eq!(state.image().routing(), cluster().image().routing(), "everything was deleted again");
+    assert_eq!(state.image().hosts(), cluster().image().hosts(), "everything was deleted again");
 }
 
 #[test]
 fn changed_settings_of_a_queue_survive_logs_and_snapshots() {
     let mut state = cluster();
     accept(&mut state, &declare(1, "jobs"));
-    let before = state.image().routing().queue("jobs").cloned().expect("declared");
+    let before = state.image().hosts().queue(&"/".into(), "jobs").cloned().expect("declared");
     let settings = QueueOptions {
         delivery_limit: Some(3),
         dead_letter_exchange: Some("dead".into()),
@@ -130,7 +132,7 @@ fn changed_settings_of_a_queue_survive_logs_and_snapshots() {
     accept(&mut state, &alter);
     let restored = MetadataState::restore(&state.snapshot()).expect("its own snapshot");
     assert_eq!(restored, state);
-    let queue = restored.image().routing().queue("jobs").expect("it is still there");
+    let queue = restored.image().hosts().queue(&"/".into(), "jobs").expect("it is still there");
     assert_eq!(queue.properties.options, settings);
     repeat(&mut state, &alter);
     repeat(&mut state, &declare(2, "jobs"));
@@ -196,7 +198,7 @@ fn a_deleted_topic_takes_its_queue_and_bindings_along() {
     accept(&mut state, &declare(1, "jobs"));
     accept(&mut state, &change(RoutingChange::Bind(bind("amq.topic", "jobs"))));
     accept(&mut state, &delete(1));
-    assert_eq!(state.image().routing(), cluster().image().routing());
+    assert_eq!(state.image().hosts(), cluster().image().hosts());
 }
 
 #[test]

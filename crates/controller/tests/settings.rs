@@ -97,7 +97,8 @@ fn a_default_for_in_sync_replicas_must_be_possible_for_every_topic() {
 
     // The topics of queues keep the built-in default.
     let properties = QueueProperties::default();
-    let queue = Queue { name: "jobs".into(), topic: topic_id(4), owns_topic: true, properties };
+    let queue =
+        Queue { host: "/".into(), name: "jobs".into(), topic: topic_id(4), owns_topic: true, properties };
     let (change, replicas) = (RoutingChange::DeclareQueue(queue), nodes(&[1]));
     accept(&mut state, &MetadataCommand::ChangeRouting { change, replicas, at: NOW });
     assert_eq!(config_on(&state, 1, 4).min_insync_replicas, 1);

@@ -24,7 +24,13 @@ fn declare_queue(name: &str, change: impl FnOnce(&mut QueueProperties)) -> Routi
     let mut properties = QueueProperties::default();
     change(&mut properties);
     let topic = TopicId(Uuid::from_u128(1));
-    RoutingChange::DeclareQueue(Queue { name: name.into(), topic, owns_topic: true, properties })
+    RoutingChange::DeclareQueue(Queue {
+        host: "/".into(),
+        name: name.into(),
+        topic,
+        owns_topic: true,
+        properties,
+    })
 }
 
 fn exclusive(number: u64) -> impl FnOnce(&mut QueueProperties) {
@@ -120,7 +126,13 @@ fn a_queue_with_changed_settings_can_be_declared_as_before_and_as_it_is() {
 }
 
 fn policy(name: &str, queues: &str, priority: i32, settings: PolicySettings) -> RoutingChange {
-    RoutingChange::SetPolicy(Policy { name: name.into(), queues: queues.into(), priority, settings })
+    RoutingChange::SetPolicy(Policy {
+        name: name.into(),
+        queues: queues.into(),
+        priority,
+        settings,
+        rule: None,
+    })
 }
 
 #[test]

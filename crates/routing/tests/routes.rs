@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_routing::{
-    Argument, Arguments, Binding, Destination, ExchangeKind, ExchangeProperties, Queue, QueueProperties,
+    Argument, Arguments, Binding, Destination, ExchangeKind, ExchangeProperties, Field, Queue, QueueProperties,
     Routing, RoutingChange, RoutingErrorKind,
 };
 use highwater_types::TopicId;
@@ -24,7 +24,13 @@ fn exchange(kind: ExchangeKind, name: &str, alternate: Option<&str>) -> RoutingC
 fn queue(name: &str) -> RoutingChange {
     let topic = TopicId(Uuid::from_u128(1));
     let properties = QueueProperties::default();
-    RoutingChange::DeclareQueue(Queue { name: name.into(), topic, owns_topic: true, properties })
+    RoutingChange::DeclareQueue(Queue {
+        host: "/".into(),
+        name: name.into(),
+        topic,
+        owns_topic: true,
+        properties,
+    })
 }
 
 fn to_queue(name: &str) -> Destination {
@@ -114,8 +120,9 @@ fn headers_are_compared_as_x_match_says() {
             arguments: arguments.map(|(name, value)| (name.to_owned(), value)).collect(),
         };
         let routing = routing([queue("q"), RoutingChange::Bind(binding.clone())]);
-        let header =
-            |name: &str| message.iter().find(|(known, _)| *known == name).map(|(_, value)| value.clone());
+        let header = |field: Field<'_>| {
+            message.iter().find(|(known, _)| Field::Header(known) == field).map(|(_, value)| value.clone())
+        };
         let routes = routing.route("amq.headers", [""], &header).expect("a known exchange");
         assert_eq!(!routes.queues.is_empty(), is_match, "{:?}", binding.arguments);
     }
@@ -166,7 +173,8 @@ fn a_delayed_exchange_holds_up_messages_with_a_delay_wherever_they_come_from() {
     ]);
     let names = |queues: Vec<Arc<Queue>>| queues.iter().map(|queue| queue.name.to_string()).collect::<Vec<_>>();
     let routes = |exchange: &str, delay: i64| {
-        let header = move |name: &str| (name == "x-delay").then_some(Argument::Integer(delay));
+        let header =
+            move |field: Field<'_>| (field == Field::Header("x-delay")).then_some(Argument::Integer(delay));
         let routes = routing.route(exchange, ["a"], &header).expect("a known exchange");
         (names(routes.queues), routes.delayed.len())
     };

@@ -5,8 +5,11 @@ use highwater_access::{
     PasswordHash, Pattern, Permission, Permissions, Quota, QuotaEntity, QuotaKind, ResourceKind, RuleUser,
     ScramCredential,
 };
-use highwater_controller::{MetadataCommand, MetadataState};
-use highwater_routing::{Argument, Binding, Destination, Queue, QueueProperties, RoutingChange};
+use highwater_controller::{HostStep, MetadataCommand, MetadataState};
+use highwater_routing::{
+    ApplyTo, Argument, Binding, Destination, HostChange, HostSettings, Policy, PolicyKind, Queue,
+    QueueProperties, RoutingChange,
+};
 use highwater_types::{NodeId, TimestampMs, TopicId};
 
 /// Length of a snapshot header: magic number, version and checksum.
@@ -59,6 +62,7 @@ pub fn command_seeds() -> Vec<Vec<u8>> {
         change: Quota { produce: Some(1 << 20), consume: None },
     };
     let queue = Queue {
+        host: "/".into(),
         name: "jobs".into(),
         topic: TopicId(uuid::Uuid::from_bytes([8; 16])),
         owns_topic: false,
@@ -73,7 +77,15 @@ pub fn command_seeds() -> Vec<Vec<u8>> {
     let [queue, binding] = [RoutingChange::DeclareQueue(queue), RoutingChange::Bind(binding)].map(|change| {
         MetadataCommand::ChangeRouting { change, replicas: vec![NodeId(1)], at: TimestampMs(1_700_000_000_000) }
     });
-    [create, delete, user, account, rules, quota, queue, binding]
+    let definition = [("max-age".to_owned(), Argument::text("7D"))].into();
+    let policy = Policy::parse(PolicyKind::Regular, "week", r"^(?!amq\.)", ApplyTo::All, 1, definition);
+    let changes = [
+        HostChange::Set { name: "shop".into(), settings: HostSettings::default() },
+        HostChange::Routing { host: "shop".into(), change: RoutingChange::SetPolicy(policy.expect("valid")) },
+    ];
+    let steps = changes.map(|change| HostStep { change, replicas: Vec::new() }).into();
+    let hosts = MetadataCommand::ChangeHosts { steps, at: TimestampMs(1_700_000_000_000) };
+    [create, delete, user, account, rules, quota, queue, binding, hosts]
         .iter()
         .map(|command| command.encode().to_vec())
         .collect()
