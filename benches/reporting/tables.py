@@ -16,9 +16,11 @@ from .direct_writes import direct_writes
 from .grpc_stubs import CONFLUENT_KAFKA_VERSION, grpc_stubs
 from .lengths import Lengths
 from .limited_disks import limited_disks
+from .many_queues import many_queues
 from .measurement import SIZES, Comparison, Turns, cluster_options, heading, latency, queue_load, rounded, row, warmed_up
 from .memory_limit import memory_limit
 from .node_replacement import node_replacement
+from .ordered_queues import ordered_queues
 from .round_trip import round_trip
 from .schemas import schemas
 from .servers import Cluster, Servers
@@ -126,6 +128,7 @@ TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
 }
 WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "steady": steady, "schemas": schemas,
+    "ordered-queues": ordered_queues, "many-queues": many_queues,
 }
 # `steady` alone takes as long as all others together.
 ONLY_BY_NAME = {"steady"}

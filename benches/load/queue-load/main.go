@@ -1,6 +1,7 @@
 // Loads a broker that speaks AMQP 0-9-1, to compare Highwater's queues with RabbitMQ's. Prints the results as JSON:
 //
 //	queue-load -url … [-size 100] [-messages 100000]    publishes with confirms, then takes and acknowledges each message
+//	queue-load -url … -workers 16 -keys 1000 -ordered   the same with several consumers; fails if a key is out of order
 //	queue-load -url … -rate 2000 -seconds 10            publishes at a constant rate; the time until a consumer has each message
 //	queue-load -url … -fanout 200 -seconds 5            publishes to this many queues, and waits for each confirm
 //	queue-load -url … -declare 5000                     only declares queues, to measure what idle ones cost
@@ -16,6 +17,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -25,7 +27,14 @@ const (
 	unconfirmedMax = 500
 	prefetch       = 200
 	declarers      = 32
+	keyHeader      = "key"
 )
+
+// backlog describes the messages and the consumers of measureRate.
+type backlog struct {
+	size, messages, workers, keys int
+	ordered                       bool
+}
 
 func main() {
 	log.SetFlags(0)
@@ -36,7 +45,13 @@ func main() {
 	seconds := flag.Int("seconds", 10, "duration of a measurement at a constant rate, or of a fanout")
 	declare := flag.Int("declare", 0, "number of queues to declare, without sending any message")
 	fanout := flag.Int("fanout", 0, "number of queues that get each message")
+	workers := flag.Int("workers", 1, "number of consumers, each with a connection of its own")
+	keys := flag.Int("keys", 0, "number of different values in the header "+keyHeader+"; 0 means no header")
+	ordered := flag.Bool("ordered", false, "declare the queue with an order per key, which only Highwater has")
 	flag.Parse()
+	if *workers < 1 || *ordered && *keys < 1 {
+		log.Fatal("-workers must be at least 1, and -ordered needs -keys")
+	}
 
 	if *declare > 0 {
 		declareIdle(*url, *declare)
@@ -48,11 +63,11 @@ func main() {
 		return
 	}
 	queue := fmt.Sprintf("load-%d", time.Now().UnixNano())
-	declareQueue(channel, queue)
+	declareQueue(channel, queue, *ordered)
 	if *rate > 0 {
 		measureLatency(*url, channel, queue, max(*size, 8), *rate, *rate**seconds)
 	} else {
-		measureRate(*url, channel, queue, *size, *messages)
+		measureRate(*url, channel, queue, backlog{max(*size, 8), *messages, *workers, *keys, *ordered})
 	}
 	_, err := channel.QueueDelete(queue, false, false, false)
 	check(err)
@@ -66,7 +81,7 @@ func declareIdle(url string, queues int) {
 		connections.Go(func() {
 			channel := open(url)
 			for number := first; number < queues; number += declarers {
-				declareQueue(channel, fmt.Sprintf("idle-%d", number))
+				declareQueue(channel, fmt.Sprintf("idle-%d", number), false)
 			}
 		})
 	}
@@ -80,13 +95,13 @@ func measureFanout(channel *amqp.Channel, queues, size int, duration time.Durati
 	check(channel.ExchangeDeclare(exchange, amqp.ExchangeFanout, true, false, false, false, nil))
 	for number := range queues {
 		queue := fmt.Sprintf("%s-%d", exchange, number)
-		declareQueue(channel, queue)
+		declareQueue(channel, queue, false)
 		check(channel.QueueBind(queue, "", exchange, false, nil))
 	}
 	check(channel.Confirm(false))
 	began, messages := time.Now(), 0.0
 	for ; time.Since(began) < duration; messages++ {
-		if !publish(channel, exchange, "", make([]byte, size)).Wait() {
+		if !publish(channel, exchange, "", make([]byte, size), nil).Wait() {
 			log.Fatal("the broker rejected a message")
 		}
 	}
@@ -94,7 +109,8 @@ func measureFanout(channel *amqp.Channel, queues, size int, duration time.Durati
 }
 
 // measureRate publishes all messages, and then consumes them.
-func measureRate(url string, channel *amqp.Channel, queue string, size, messages int) {
+func measureRate(url string, channel *amqp.Channel, queue string, load backlog) {
+	messages := load.messages
 	confirms := make(chan *amqp.DeferredConfirmation, unconfirmedMax)
 	allConfirmed := make(chan struct{})
 	go func() {
@@ -107,28 +123,64 @@ func measureRate(url string, channel *amqp.Channel, queue string, size, messages
 	}()
 	check(channel.Confirm(false))
 	began := time.Now()
-	for range messages {
-		confirms <- publish(channel, "", queue, make([]byte, size))
+	for number := range messages {
+		body := make([]byte, load.size)
+		binary.LittleEndian.PutUint64(body, uint64(number))
+		var headers amqp.Table
+		if load.keys > 0 {
+			headers = amqp.Table{keyHeader: fmt.Sprint(number % load.keys)}
+		}
+		confirms <- publish(channel, "", queue, body, headers)
 	}
 	close(confirms)
 	<-allConfirmed
 	published := time.Since(began)
 
-	began = time.Now()
-	deliveries := consume(url, queue)
-	for range messages {
-		delivery := <-deliveries
-		check(delivery.Ack(false))
+	workers := make([]*amqp.Channel, load.workers)
+	for number := range workers {
+		workers[number] = open(url)
 	}
+	began = time.Now()
+	consumeAll(workers, queue, load)
 	consumed := time.Since(began)
 	perSecond := func(spent time.Duration) float64 { return float64(messages) / spent.Seconds() }
 	report(map[string]float64{"records": float64(messages), "publish_rate": perSecond(published), "consume_rate": perSecond(consumed)})
 }
 
+// consumeAll returns when the workers have acknowledged all messages.
+func consumeAll(workers []*amqp.Channel, queue string, load backlog) {
+	var acknowledged atomic.Int64
+	seenOfKey := make([]atomic.Int64, load.keys)
+	done := make(chan struct{})
+	var started sync.WaitGroup
+	started.Add(len(workers))
+	for _, worker := range workers {
+		go func() {
+			deliveries := consume(worker, queue)
+			started.Done()
+			for delivery := range deliveries {
+				number := int(binary.LittleEndian.Uint64(delivery.Body))
+				if load.ordered && seenOfKey[number%load.keys].Add(1) != int64(number/load.keys+1) {
+					log.Fatalf("message %d is repeated or out of order", number)
+				}
+				check(delivery.Ack(false))
+				if acknowledged.Add(1) == int64(load.messages) {
+					close(done)
+				}
+			}
+			if acknowledged.Load() < int64(load.messages) {
+				log.Fatal("the broker ended a consumer")
+			}
+		}()
+	}
+	started.Wait()
+	<-done
+}
+
 // measureLatency publishes messages that contain the time at which they were due. A late message therefore counts with its
 // delay.
 func measureLatency(url string, channel *amqp.Channel, queue string, size, rate, messages int) {
-	deliveries := consume(url, queue)
+	deliveries := consume(open(url), queue)
 	began := time.Now()
 	go func() {
 		for number := range messages {
@@ -136,7 +188,7 @@ func measureLatency(url string, channel *amqp.Channel, queue string, size, rate,
 			time.Sleep(time.Until(began.Add(due)))
 			body := make([]byte, size)
 			binary.LittleEndian.PutUint64(body, uint64(due))
-			publish(channel, "", queue, body)
+			publish(channel, "", queue, body, nil)
 		}
 	}()
 	latencies := make([]time.Duration, 0, messages)
@@ -164,21 +216,23 @@ func open(url string) *amqp.Channel {
 }
 
 // declareQueue declares a replicated queue.
-func declareQueue(channel *amqp.Channel, name string) {
-	_, err := channel.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": "quorum"})
+func declareQueue(channel *amqp.Channel, name string, ordered bool) {
+	arguments := amqp.Table{"x-queue-type": "quorum"}
+	if ordered {
+		arguments["x-order-by"] = "header:" + keyHeader
+	}
+	_, err := channel.QueueDeclare(name, true, false, false, false, arguments)
 	check(err)
 }
 
-func publish(channel *amqp.Channel, exchange, key string, body []byte) *amqp.DeferredConfirmation {
-	message := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body}
+func publish(channel *amqp.Channel, exchange, key string, body []byte, headers amqp.Table) *amqp.DeferredConfirmation {
+	message := amqp.Publishing{DeliveryMode: amqp.Persistent, Headers: headers, Body: body}
 	confirm, err := channel.PublishWithDeferredConfirmWithContext(context.Background(), exchange, key, false, false, message)
 	check(err)
 	return confirm
 }
 
-// consume starts a consumer on a connection of its own.
-func consume(url, queue string) <-chan amqp.Delivery {
-	channel := open(url)
+func consume(channel *amqp.Channel, queue string) <-chan amqp.Delivery {
 	check(channel.Qos(prefetch, 0, false))
 	deliveries, err := channel.Consume(queue, "", false, false, false, false, nil)
 	check(err)
