@@ -71,15 +71,11 @@ impl AccessRecords {
 
     /// Removes all permissions in a host, so that a new host of the same name starts without any.
     pub(crate) fn remove_host(&mut self, host: &HostName) {
-        self.retain_hosts(&|other| other != host);
-    }
-
-    pub(crate) fn retain_hosts(&mut self, keeps: &dyn Fn(&HostName) -> bool) {
         for account in self.accounts.values_mut() {
-            if !account.permissions.keys().chain(account.topic_permissions.keys()).all(keeps) {
+            if account.permissions.contains_key(host) || account.topic_permissions.contains_key(host) {
                 let account = Arc::make_mut(account);
-                account.permissions.retain(|host, _| keeps(host));
-                account.topic_permissions.retain(|host, _| keeps(host));
+                account.permissions.remove(host);
+                account.topic_permissions.remove(host);
             }
         }
     }
