@@ -67,7 +67,12 @@ pub(crate) async fn run(broker: Arc<Broker>, calls: CoordinatorCalls) {
             let found = led.iter().filter_map(|partition| broker.queues().queue_of_topic(partition.topic));
             // A Kafka share group with the name of a stream's topic must not delete what it has finished.
             let with_seen = found.filter(|found| !found.queue.is_stream()).map(|queue| {
-                let seen = queues.remove(&queue.queue.topic).and_then(|before| before.seen);
+                // If a policy changes the expiry, the period without use starts again.
+                let expiry = |found: &QueueOnTopic| found.queue.properties.options.expires_ms;
+                let before = queues.remove(&queue.queue.topic);
+                let seen = before
+                    .filter(|before| expiry(&before.queue) == expiry(&queue))
+                    .and_then(|before| before.seen);
                 (queue.queue.topic, LedQueue { queue, seen })
             });
             queues = with_seen.gather();

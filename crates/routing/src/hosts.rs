@@ -56,11 +56,6 @@ impl VirtualHosts {
         self.get(name).ok_or_else(|| RoutingError::UnknownHost { name: name.clone() })
     }
 
-    /// Returns the host `/`.
-    pub fn default_host(&self) -> &Arc<VirtualHost> {
-        self.get(&HostName::default()).expect("it cannot be deleted")
-    }
-
     /// Returns `None` if the host was deleted, even if there is a new one with its name.
     pub fn by_id(&self, id: HostId) -> Option<&Arc<VirtualHost>> {
         self.iter().find(|host| host.id == id)
