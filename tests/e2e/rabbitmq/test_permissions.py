@@ -319,6 +319,8 @@ def test_an_administrator_manages_accounts_but_no_user_with_rules(node):
         assert administrator.send("PUT", path("users", user), json={"password": "mine", "tags": ""}).status_code in {400, 401}
     assert not administrator.get(path("users", ruled)).get("password_hash")
     assert node.api(node.account(tags="monitoring,policymaker")).send("GET", "/users").status_code == 401
+    node.run("acl add", restricted := node.account(tags="administrator"), "read", "--topic", "ledger", "--deny")
+    assert node.api(restricted).send("PUT", "/users/second", json={"password": "mine", "tags": ""}).status_code == 401
 
 
 def test_a_restore_brings_accounts_back_and_gives_a_new_one_no_saved_rule(tmp_path):

@@ -64,9 +64,20 @@ impl Rights {
     }
 
     pub(crate) fn authority(&self) -> Result<Authority, BrokerError> {
-        match self.alters_cluster() {
-            true => Ok(Authority::Cluster),
-            false => self.require_role(Role::Administrator).map(|()| Authority::Administrator),
+        if self.alters_cluster() {
+            return Ok(Authority::Cluster);
+        }
+        self.require_role(Role::Administrator)?;
+        // The client could otherwise create an account to which its deny rules do not apply.
+        let is_restricted = self.0.as_ref().zip(self.user()).is_some_and(|(limited, user)| {
+            limited.records().rules.naming(user).any(|rule| rule.permission == Permission::Deny)
+        });
+        match is_restricted {
+            true => {
+                Err(self
+                    .denied(ResourceKind::Cluster, &"manage users or definitions while a deny rule names it"))
+            }
+            false => Ok(Authority::Administrator),
         }
     }
 
