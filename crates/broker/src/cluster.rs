@@ -186,6 +186,11 @@ impl Cluster {
         node == self.own.id || self.host.is_reachable(node)
     }
 
+    /// Returns whether a node is in maintenance, or about to be removed.
+    pub fn is_drained(&self, node: NodeId) -> bool {
+        self.image().node(node).is_some_and(|node| !may_lead(node.mode))
+    }
+
     /// Returns the client address of a node if the node is alive, reachable in both directions, and not this
     /// node.
     pub fn reachable_node(&self, node: NodeId) -> Option<LeaderHint> {

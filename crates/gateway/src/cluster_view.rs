@@ -19,6 +19,7 @@ impl<'a> ClusterView<'a> {
             fn describe() -> Result<ClusterDescription, BrokerError>;
             fn read_only() -> Option<String>;
             fn is_reachable(node: NodeId) -> bool;
+            fn is_drained(node: NodeId) -> bool;
     fn is_out_of_touch() -> bool;
             fn topic_name(topic: TopicId) -> Option<String>;
             fn kafka_brokers(listener: KafkaListener) -> Vec<KafkaBroker>;

@@ -18,7 +18,6 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use highwater_gateway::access::Login;
 use highwater_listener::connection::ConnectionInfo;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, Request};
@@ -30,7 +29,7 @@ pub(crate) use self::refusal::Refusal;
 use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::response::Response;
-use crate::{HttpApi, browser_guard, routes};
+use crate::{HttpApi, routes};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
@@ -98,12 +97,7 @@ pub(crate) async fn respond(api: Arc<HttpApi>, request: Request<Body>, connectio
 
 async fn execute(api: Arc<HttpApi>, request: Request<Body>, connection: ConnectionInfo) -> Outcome {
     let (head, body) = request.into_parts();
-    browser_guard::check_origin(&head.headers)?;
-    // Serializers reach a node under any name, such as that of its container.
-    if api.gateway.access().login() == Login::NotRequired && browser_guard::is_browser(&head.headers) {
-        browser_guard::check_host(&head.headers, &api.hosts)?;
-    }
-    let rights = api.log_in(&head.headers, &connection).await?;
+    let rights = api.admit_tool(&head.headers, &connection).await?;
     let path = names::relative_path(head.uri.path());
     let method = if head.method == Method::HEAD { "GET" } else { head.method.as_str() };
     let route = routes_at(path).find(|route| route.method == method).ok_or_else(|| {

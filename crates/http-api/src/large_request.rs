@@ -36,7 +36,7 @@ pub(crate) async fn execute(
     let effort = Effort::long_if(route.input != Input::Raw);
     let (surveyed, received) = PARSERS.run(effort, move || (survey(route, body), received)).await;
     let Survey { body, list, values_at_once } = surveyed?;
-    let bytes = body.len() * MEMORY_PER_BYTE + values_at_once * MEMORY_PER_VALUE;
+    let bytes = parsed_bytes(body.len(), values_at_once);
     let memory = request_body::reserve(&caller.api.budgets.http_parsed, bytes).await?;
     drop(received);
     let Some(list) = list else {
@@ -49,6 +49,11 @@ pub(crate) async fn execute(
     };
     let (envelope, list, memory) = PARSERS.run(Effort::Long, parse).await;
     records::write_list(&caller, envelope?, list, memory).await.map(response::with_json)
+}
+
+/// Estimates the memory for executing a request.
+pub(crate) fn parsed_bytes(body_bytes: usize, values: usize) -> usize {
+    body_bytes * MEMORY_PER_BYTE + values * MEMORY_PER_VALUE
 }
 
 /// What one pass over a body tells without parsing it.

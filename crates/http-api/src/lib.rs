@@ -3,6 +3,7 @@
 //! ```text
 //! request ─▶ browser_guard ─▶ login ─┬─▶ routes ─▶ binding ─┬─────────────────────▶ caller ─▶ the gRPC services
 //!                                    │                      └─▶ records, queues ──▶
+//!                                    ├─▶ rabbitmq ─▶ the management API
 //!                                    └─▶ confluent ───────────────────────────────▶
 //! ```
 //!
@@ -23,6 +24,7 @@ mod large_request;
 mod login;
 mod openapi;
 mod queues;
+mod rabbitmq;
 mod record_list;
 mod records;
 mod repeated_names;
@@ -53,6 +55,7 @@ use self::caller::Caller;
 pub use self::caller::{Services, Tracker};
 use self::confluent::Refusal;
 use self::failure::Failure;
+pub use self::rabbitmq::{ManagementHandler, is_management_path};
 pub use self::records::finds_field;
 pub use self::response::Response;
 
@@ -61,6 +64,7 @@ pub struct HttpApi {
     gateway: Gateway,
     registry: Registry,
     services: Services,
+    management: ManagementHandler,
     tracker: Tracker,
     budgets: Budgets,
     /// Names by which clients may reach a node without logins.
@@ -78,6 +82,7 @@ impl HttpApi {
         gateway: Gateway,
         registry: Registry,
         services: Services,
+        management: ManagementHandler,
         tracker: Tracker,
         budgets: Budgets,
         held_bytes_max: usize,
@@ -89,6 +94,7 @@ impl HttpApi {
             gateway,
             registry,
             services,
+            management,
             tracker,
             budgets,
             hosts,
@@ -105,6 +111,7 @@ impl HttpApi {
             || path.starts_with("/v1/")
             || path.starts_with("/console/")
             || confluent::serves(path)
+            || is_management_path(path)
     }
 
     /// Returns the response of a node whose API is switched off.
@@ -123,12 +130,19 @@ impl HttpApi {
     /// Returns the response for a path that nothing serves. Confluent's serializers try paths such as `/associations`,
     /// and go on only after a 404 in the shape of their registry.
     pub fn unknown_path() -> Response {
-        let message = "no such path: there is /healthz, /readyz, /metrics, /subjects and /v1/openapi.json";
+        let message =
+            "no such path: there is /healthz, /readyz, /metrics, /subjects, /api/overview and /v1/openapi.json";
         Refusal::from(Failure::not_found(message)).into_response()
     }
 
     fn refuse(path: &str, failure: Failure) -> Response {
-        if confluent::serves(path) { Refusal::from(failure).into_response() } else { failure.into_response() }
+        if is_management_path(path) {
+            rabbitmq::refusal(failure)
+        } else if confluent::serves(path) {
+            Refusal::from(failure).into_response()
+        } else {
+            failure.into_response()
+        }
     }
 
     /// Executes a request. If the future is dropped, a change may or may not take effect.
@@ -141,6 +155,8 @@ impl HttpApi {
             let is_of_script = request.headers().contains_key("x-requested-with");
             let mut response = if confluent::serves(request.uri().path()) {
                 confluent::respond(self, request, connection).await
+            } else if is_management_path(request.uri().path()) {
+                rabbitmq::execute(self, request, connection).await.unwrap_or_else(rabbitmq::refusal)
             } else {
                 self.execute(request, connection).await.unwrap_or_else(Failure::into_response)
             };

@@ -8,9 +8,9 @@ use http::header::{AUTHORIZATION, COOKIE, ORIGIN, SET_COOKIE};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use serde_json::json;
 
-use crate::HttpApi;
 use crate::failure::Failure;
 use crate::response::{self, Response};
+use crate::{HttpApi, browser_guard};
 
 /// Beside `/v1`, so that the cookie's default path covers the API, also below the prefix of a proxy.
 pub(crate) const PATH: &str = "/login";
@@ -41,6 +41,19 @@ impl HttpApi {
         // A token can expire while its connection stays open. HTTP clients renew theirs after 401, not after 503.
         rights.check_login().map_err(|error| Failure::new(ErrorCode::Unauthenticated, error.message))?;
         Ok(rights)
+    }
+
+    /// For the APIs of other products, whose tools reach a node under any name, such as that of its container.
+    pub(crate) async fn admit_tool(
+        &self,
+        headers: &HeaderMap,
+        connection: &ConnectionInfo,
+    ) -> Result<Rights, Failure> {
+        browser_guard::check_origin(headers)?;
+        if self.gateway.access().login() == Login::NotRequired && browser_guard::is_browser(headers) {
+            browser_guard::check_host(headers, &self.hosts)?;
+        }
+        self.log_in(headers, connection).await
     }
 
     /// `GET` tells who is logged in, `POST` exchanges the `Authorization` header for a cookie, and `DELETE` logs out.

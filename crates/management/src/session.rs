@@ -72,6 +72,14 @@ impl ManagementSession {
             .collect()
     }
 
+    /// Returns the global parameter `cluster_name`, which every client may know.
+    pub fn cluster_name(&self) -> Option<String> {
+        let hosts = self.broker.queues().hosts();
+        let name =
+            highwater_definitions::parse(hosts.global_parameters().get("cluster_name")?.as_bytes()).ok()?;
+        name.as_str().map(str::to_owned)
+    }
+
     /// Like [`Self::known_hosts`], but fails instead of returning an old state.
     pub fn hosts(&self) -> Answer<'_, Vec<Arc<VirtualHost>>> {
         Box::pin(async move {
@@ -153,7 +161,9 @@ impl ManagementSession {
         if matches!(kind, Kind::User | Kind::Permission | Kind::TopicPermission) {
             return self.accounts(kind, hosts);
         }
-        if !matches!(kind, Kind::Policy | Kind::OperatorPolicy | Kind::GlobalParameter) {
+        // As in RabbitMQ, the tag `management` shows the policies. A user without an account needs an access rule.
+        let is_policy = matches!(kind, Kind::Policy | Kind::OperatorPolicy);
+        if kind != Kind::GlobalParameter && (!is_policy || rights.account().is_some()) {
             rights.require_role(Role::Management)?;
         } else if !rights.has_role(Role::Monitoring) {
             rights.require_role(Role::Policymaker)?;

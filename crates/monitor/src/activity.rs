@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_gateway::BrokerError;
 use highwater_gateway::forward::PooledClient;
+use highwater_gateway::{BrokerError, StopCheck};
 use highwater_proto::internal::v1;
 use highwater_routing::HostName;
 use highwater_types::{ErrorCode, NodeId};
@@ -155,6 +155,11 @@ impl Monitor {
                 .map(|(node, report)| (node, report.and_then(|report| report.figures)))
                 .collect()
         })
+    }
+
+    /// Returns what would lose its majority if this node stopped.
+    pub fn stop_check(&self) -> BoxFuture<'_, Result<StopCheck, BrokerError>> {
+        Box::pin(async move { Ok(self.broker.admin().describe_node(self.node()).await?.stop_check) })
     }
 
     /// Only the coordinator of a queue knows its single active consumer.

@@ -16,9 +16,11 @@ use highwater_listener::connection_limit::Slots;
 use highwater_listener::open_connections::OpenConnections;
 use highwater_listener::{Budgets, Incoming};
 use highwater_management::Management;
+use highwater_management_api::ManagementApi;
 use highwater_monitor::Monitor;
 use highwater_queues::{QueueEngine, add_coordinator_service};
 use highwater_registry::Registry;
+use highwater_tls::NodeTls;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -26,6 +28,7 @@ use crate::bootstrap::Bootstrap;
 use crate::cluster_service::Cluster;
 use crate::config::{KAFKA_PORT, NodeConfig};
 use crate::error::StartError;
+use crate::http::Readiness;
 use crate::memory_plan::MemoryPlan;
 use crate::metrics::ListenerStats;
 
@@ -133,12 +136,35 @@ impl FrontEnds {
         Ok(Grpc::build(backends, for_nodes, budgets.clone(), stats, stopping).await?)
     }
 
-    pub(crate) fn http_api(&self, config: &NodeConfig, grpc: &Grpc) -> Arc<HttpApi> {
+    pub(crate) fn management_api(
+        &self,
+        listeners: Vec<(&'static str, SocketAddr)>,
+        tls: Option<NodeTls>,
+        readiness: Readiness,
+    ) -> Arc<ManagementApi> {
+        Arc::new(ManagementApi {
+            management: self.management.clone(),
+            engine: self.engine.clone(),
+            monitor: Arc::clone(&self.monitor),
+            clock: Arc::clone(self.broker.clock()),
+            listeners,
+            certificate_expiry: Box::new(move || tls.as_ref().map(NodeTls::expires_at)),
+            is_ready: Box::new(move || readiness.is_ready()),
+        })
+    }
+
+    pub(crate) fn http_api(
+        &self,
+        config: &NodeConfig,
+        grpc: &Grpc,
+        management: Arc<ManagementApi>,
+    ) -> Arc<HttpApi> {
         let (services, hosts) = (Box::new(grpc.in_process()), config.http_hosts.clone());
         HttpApi::new(
             self.gateway.clone(),
             self.registry.clone(),
             services,
+            Box::new(move |request, session| Arc::clone(&management).respond(request, session)),
             Box::new(grpc.tracker()),
             self.budgets.clone(),
             self.plan.http_taken_bytes,

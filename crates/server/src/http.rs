@@ -11,7 +11,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use highwater_gateway::access::{Access, Login};
 use highwater_gateway::to;
-use highwater_http_api::{HttpApi, refuse_rebound_browser};
+use highwater_http_api::{HttpApi, is_management_path, refuse_rebound_browser};
 use highwater_listener::connection::ConnectionInfo;
 use highwater_listener::{ClientConnection, serve_each};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT, WWW_AUTHENTICATE};
@@ -141,6 +141,18 @@ impl HttpPort {
     async fn route(self: Arc<Self>, request: Request<Incoming>, client: ConnectionInfo) -> Response<Body> {
         if let Some(agent) = request.headers().get(USER_AGENT) {
             client.set_client_name(agent.as_bytes());
+        }
+        // `amqp.allow_plaintext_passwords` lets such a client connect, but only for RabbitMQ's tools.
+        let is_remote = client.peer.is_some_and(|peer| !peer.ip().to_canonical().is_loopback());
+        if self.login == Login::Required
+            && is_remote
+            && !client.owner.is_encrypted()
+            && !is_management_path(request.uri().path())
+        {
+            let mut refusal =
+                Response::new(Body::new("without TLS, this port serves only /api: use https\n".to_owned()));
+            *refusal.status_mut() = StatusCode::FORBIDDEN;
+            return refusal;
         }
         if HttpApi::serves(request.uri().path()) {
             return match self.api.as_ref().map(OnceLock::get) {

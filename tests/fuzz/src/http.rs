@@ -1,4 +1,4 @@
-//! Fuzz targets for the requests of the HTTP API, and for its searches.
+//! Fuzz targets for the requests of the HTTP API and the management API, and for searches.
 
 /// Decodes a request: its method, its target and its body, separated by spaces.
 pub fn http_request(input: &[u8]) {
@@ -9,6 +9,9 @@ pub fn http_request(input: &[u8]) {
 pub fn request_seeds() -> Vec<Vec<u8>> {
     let seeds = [
         "GET /v1/topics/a%2Db/records?partitions=1,2&from=-10&limit=5&contains=a+b",
+        "GET /api/queues/%2F/?page=2&page_size=5&name=a+b&columns=name,message_stats.ack",
+        r#"POST /api/exchanges/v/x/publish {"payload":"/w==","payload_encoding":"base64","properties":{"priority":1,"type":"t","headers":{"a":[{"b":1.5}]}}}"#,
+        "POST /api/definitions --b\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\n\r\n--b--",
         "DELETE /v1/nodes/3?force=true",
         "POST /v1/topics/t/record?key=k&partition=0 bytes",
         r#"POST /v1/topics {"name":"t","partitions":3,"configs":{"retention.ms":"-1"}}"#,
@@ -21,6 +24,10 @@ pub fn request_seeds() -> Vec<Vec<u8>> {
 fn decodes(input: &[u8]) -> bool {
     let mut parts = input.splitn(3, |byte| *byte == b' ');
     let [method, target, body] = [(); 3].map(|()| parts.next().unwrap_or_default());
+    if target.starts_with(b"/api/") {
+        let [method, target] = [method, target].map(String::from_utf8_lossy);
+        return highwater_management_api::is_well_formed(&method, &target, body);
+    }
     highwater_http_api::is_well_formed(method, target, body)
 }
 

@@ -116,7 +116,8 @@ impl Rights {
         self.0.as_ref()?.principal.user()
     }
 
-    fn claimed_user(&self) -> Option<&str> {
+    /// Like [`Rights::user`], but a node without logins believes the client.
+    pub fn claimed_user(&self) -> Option<&str> {
         self.0.as_ref()?.principal.claimed_user()
     }
 

@@ -250,7 +250,9 @@ impl StartingNode {
         self.readiness.set_access(front_ends.gateway.access().clone());
         let console_url = console_url(&self.config, self.addresses.http);
         let grpc = front_ends.grpc(Arc::clone(&contacts.bootstrap), console_url).await?;
-        http_port.set_api(front_ends.http_api(&self.config, &grpc));
+        let listeners = self.addresses.by_protocol(&self.config);
+        let management = front_ends.management_api(listeners, self.tls.clone(), self.readiness.clone());
+        http_port.set_api(front_ends.http_api(&self.config, &grpc, management));
         front_ends.engine.start_upkeep();
         Ok((front_ends, grpc))
     }

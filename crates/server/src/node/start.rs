@@ -74,6 +74,26 @@ impl Addresses {
             amqp: environment.amqp.as_ref().map(Listener::address),
         }
     }
+
+    /// Names the protocols as RabbitMQ does. A port that takes clients with and without TLS has two names.
+    pub(super) fn by_protocol(&self, config: &NodeConfig) -> Vec<(&'static str, SocketAddr)> {
+        let has_tls = config.tls.files().is_some();
+        let is_plain = !has_tls || config.insecure;
+        let is_rabbitmq_plain = is_plain || config.amqp_allows_plaintext_passwords;
+        let all = [
+            ("amqp", self.amqp.filter(|_| is_rabbitmq_plain)),
+            ("amqp/ssl", self.amqp.filter(|_| has_tls)),
+            ("clustering", Some(self.peer)),
+            ("grpc", Some(self.grpc)),
+            ("http", is_plain.then_some(self.http)),
+            ("http", self.management.filter(|_| is_rabbitmq_plain)),
+            ("https", has_tls.then_some(self.http)),
+            ("https", self.management.filter(|_| has_tls)),
+            ("kafka", self.kafka),
+            ("kafka", self.kafka_external),
+        ];
+        all.into_iter().filter_map(|(protocol, address)| Some((protocol, address?))).collect()
+    }
 }
 
 /// Result of a successful startup.
