@@ -20,7 +20,6 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 pub(crate) use self::feed::Feed;
 use self::session::Session;
 use crate::coordinator_calls::CoordinatorCalls;
-use crate::ordered::Tenure;
 use crate::places::SharedPlaces;
 use crate::queue_log::QueueLog;
 use crate::settler::{Held, Outcomes};
@@ -59,8 +58,6 @@ pub struct Message {
     /// The log from which the record was read. `None` for a stream, whose messages are never needed again.
     pub(crate) log: Option<Arc<QueueLog>>,
     pub(crate) held: Held,
-    /// Only in an ordered queue. Once it is over, no client may get the message.
-    pub(crate) tenure: Option<Tenure>,
 }
 
 /// Messages that are passed to the client's task together. Passing each one on its own would cost a switch between tasks

@@ -12,7 +12,6 @@ use highwater_records::Record;
 use crate::dead_letters::{DeadLetters, NoCopy, Original};
 use crate::death_header::Death;
 use crate::message::{PublishedMessage, content_bytes, read_stored, set_number};
-use crate::ordered::Tenure;
 use crate::settler::Held;
 use crate::when_to_dead_letter::{Attempt, death_before_delivery};
 use crate::{Confirmation, Message, QueueGrant, QueueSession, Rejectable, STREAM_OFFSET};
@@ -64,8 +63,7 @@ impl Deliverer {
     ) -> Result<Option<Delivery>, BrokerError> {
         self.queues.check_found_queue(to::Consume, &queue.found)?;
         let queue = queue.queue();
-        if message.tenure.as_ref().is_some_and(Tenure::is_over) {
-            // Dropping it returns it to the queue, unless another consumer has it by now.
+        if message.held.is_stale() {
             return Ok(None);
         }
         let rejectable = Rejectable::new(queue, &message, &self.queues.engine.0.memory);

@@ -20,6 +20,7 @@ use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::coordinator_calls::CoordinatorCalls;
+use crate::ordered::Tenure;
 use crate::places::Places;
 use crate::traffic::QueueCounters;
 
@@ -51,6 +52,8 @@ pub struct Held {
     unreported: Option<TaskTracker>,
     /// `None` once the message has an outcome.
     outcomes: Option<Arc<Outcomes>>,
+    /// Only in an ordered queue.
+    tenure: Option<Tenure>,
 }
 
 /// Receives the outcomes of a consumer's messages. Exists as long as the consumer is open or its client holds messages.
@@ -114,7 +117,18 @@ impl Held {
         outcomes: Arc<Outcomes>,
     ) -> Self {
         outcomes.places.take();
-        Self { offset, number, epoch, unreported: None, outcomes: Some(outcomes) }
+        Self { offset, number, epoch, unreported: None, outcomes: Some(outcomes), tenure: None }
+    }
+
+    pub(crate) fn during(mut self, tenure: Option<Tenure>) -> Self {
+        self.tenure = tenure;
+        self
+    }
+
+    /// Returns whether an ordered queue may have given the message to another consumer by now. It must then be dropped
+    /// instead of being sent to a client.
+    pub fn is_stale(&self) -> bool {
+        self.tenure.as_ref().is_some_and(Tenure::is_over)
     }
 
     /// Records that the message was delivered to a client. `unreported` tracks its outcome until it is reported to

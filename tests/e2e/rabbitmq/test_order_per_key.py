@@ -191,7 +191,7 @@ def test_killing_the_leader_and_the_coordinator_under_load_repeats_and_reorders_
         nodes.run("queue describe load")
 
         def leader(topic: str) -> int:
-            return int(wait_for(f"{topic} has a leader", lambda: nodes.json("topic describe", topic)["partitions"][0]["leader"]))
+            return int(wait_for(f"{topic} has a leader", lambda: nodes.json("partition describe", f"{topic}-0")["leader_node_id"]))
 
         victims = {leader("load"), leader("__groups")}
         load, home = Load(), min(set(nodes.nodes) - victims)

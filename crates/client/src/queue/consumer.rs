@@ -53,6 +53,8 @@ impl QueueConsumer {
                     Some(Err(_)) => Err(ClientError::Closed),
                 },
                 Some(stream) => match stream.next().await {
+                    // The queue has taken this message back. Others may be working on it, or on later ones with its key.
+                    Some(_) if stream.has_ended() => continue,
                     Some(message) => {
                         self.backoff.reset();
                         return Ok(message);

@@ -92,6 +92,10 @@ impl TakeStream {
         self.messages.recv().await
     }
 
+    pub(super) fn has_ended(&self) -> bool {
+        self.messages.is_closed()
+    }
+
     /// Waits until the stream has ended, and returns the reason. Cancel-safe. Must not be called again after it has
     /// returned.
     pub(super) async fn ended(&mut self) -> Result<(), ClientError> {

@@ -256,6 +256,10 @@ where
         measured: Measured,
     ) -> Result<(), StreamEnd> {
         let Unsent { taken, mut delivered } = unsent;
+        // A large message may have waited for a long time.
+        if delivered.held.is_stale() {
+            return Ok(());
+        }
         delivered.held.note_delivery(&deliveries.delivered);
         delivered.overdue_at =
             consumer_timeout(deliveries.grant.queue(), None).map(|timeout| Instant::now() + timeout);

@@ -235,7 +235,7 @@ impl Session {
         let ShareDelivery { number, offset, epoch, .. } = delivery;
         self.received.store(number, Relaxed);
         self.held.lock().insert(offset, (number, epoch));
-        Some((delivery, Held::new(offset, number, epoch, outcomes)))
+        Some((delivery, Held::new(offset, number, epoch, outcomes).during(self.tenure.clone())))
     }
 
     /// Passes the next messages to the client, which must have a place: those that are in memory, but at least one.
@@ -292,13 +292,7 @@ impl Session {
             && let Some((delivery, held)) = self.hold_next(Arc::clone(outcomes))
         {
             bytes += record.value.as_ref().map_or(0, Bytes::len);
-            batch.push(Message {
-                record,
-                delivery,
-                log: Some(Arc::clone(&self.log)),
-                held,
-                tenure: self.tenure.clone(),
-            });
+            batch.push(Message { record, delivery, log: Some(Arc::clone(&self.log)), held });
             let has_room = batch.len() < messages_max && bytes < BATCH_BYTES_MAX;
             next = self.waiting.front().filter(|_| has_room).and_then(|(next, _)| self.log.find(next));
         }

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// An unbroken period in which a consumer's session certainly lives. Each of its messages has a clone.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub(crate) struct Tenure {
     end: Arc<Mutex<Instant>>,
     /// Two thirds of the session timeout. The rest is for the way to the client.

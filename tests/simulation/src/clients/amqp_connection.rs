@@ -59,7 +59,7 @@ impl AmqpConnection {
 
     pub(super) async fn publish(&mut self, method: BasicPublish, content: &Content) -> io::Result<()> {
         let mut frames = FrameWriter::new(LIMITS.frame_bytes_max);
-        frames.message(self.channel, method, content);
+        frames.method_with_content(self.channel, method, content);
         self.stream.write_all(&frames.take().concat()).await
     }
 
