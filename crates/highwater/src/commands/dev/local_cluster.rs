@@ -201,7 +201,8 @@ async fn wait_until_ready(layout: &Layout, node: u8) -> Result<(), CliError> {
 /// Returns the error with which a node's log ends, with its hints. If the log ends with something else, returns the last
 /// line, which is empty if there is no log.
 pub(super) fn final_error(log: &Path) -> String {
-    const LINES_MAX: usize = 10;
+    // A refused definitions file has a line for each problem.
+    const LINES_MAX: usize = 1000;
     let end = log_tail(log, LINES_MAX);
     let lines: Vec<&str> = end.lines().collect();
     let error = lines.iter().rposition(|line| line.starts_with("error: "));
