@@ -7,7 +7,9 @@ use highwater_consumer_groups::classic::{
     ClassicJoin, ClassicLeave, ClassicProtocol, ClassicSync, LeavingMember, encode_subscription,
 };
 use highwater_consumer_groups::codec::{decode_records, encode_records};
-use highwater_consumer_groups::share::{EpochStart, Lease, LeaseId, LedgerChange, RecordCopy, Returned};
+use highwater_consumer_groups::share::{
+    Assignment, EpochStart, Lease, LeaseId, LedgerChange, RecordCopy, Returned,
+};
 use highwater_consumer_groups::{
     Assignor, CommitRequest, Committer, Epoch, GroupChange, GroupName, GroupRecord, GroupTimeouts,
     GroupsConfig, GroupsError, GroupsState, HeartbeatRequest, InstanceId, JoinRequest, Leave, LeaveRequest,
@@ -223,6 +225,22 @@ fn share_group_with_leases() -> (GroupsState, Vec<GroupRecord>) {
     group_with_ledger("l", changes)
 }
 
+/// An ordered queue whose latest assignments have ended.
+fn ordered_queue() -> (GroupsState, Vec<GroupRecord>) {
+    let held = |offset, consumer, number| {
+        (Offset(offset), Assignment { consumer: MemberId::new(consumer).unwrap(), number })
+    };
+    let records = vec![held(5, "b", 2), held(6, "a", 1), held(7, "b", 3), held(9, "a", 4)];
+    let changes = [
+        LedgerChange::Started(Offset(5)),
+        LedgerChange::Reached(Offset(1029)),
+        LedgerChange::Assigned { records, last: 4 },
+        LedgerChange::Unleased(vec![Offset(7)]),
+        LedgerChange::Finished(vec![Offset(9)..Offset(10)]),
+    ];
+    group_with_ledger("o", changes)
+}
+
 fn group_with_ledger(
     name: &str,
     changes: impl IntoIterator<Item = LedgerChange>,
@@ -297,6 +315,7 @@ fn all_groups() -> (GroupsState, Vec<GroupRecord>) {
         share_group_with_epochs(),
         share_group_with_copies(),
         share_group_with_leases(),
+        ordered_queue(),
         group_with_session_timeout(),
     ];
     for (_, others) in others {
@@ -341,6 +360,7 @@ fn the_golden_files_of_each_version_are_read_and_written_unchanged() {
         group_with_session_timeout(),
         share_group_with_copies(),
         share_group_with_leases(),
+        ordered_queue(),
     ];
     for (version, (state, records)) in (1..).zip(versions) {
         let encoded = encode_records(&records);
