@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use highwater_access::{
-    AccessRule, Mechanism, Operation, Pattern, Permission, Quota, QuotaEntity, QuotaKind, ResourceKind,
-    RuleUser, ScramCredential,
+    AccessRule, AccountChange, AccountEdit, AccountLimits, Authority, HashAlgorithm, Mechanism, Operation,
+    PasswordChange, PasswordHash, Pattern, Permission, Permissions, Quota, QuotaEntity, QuotaKind,
+    ResourceKind, RuleUser, ScramCredential, TopicPermissions,
 };
 use highwater_controller::{
     ConfigChange, FeatureLevel, MetadataCommand, MetadataState, MetadataVersion, MoveReason, NodeMode,
@@ -327,6 +328,21 @@ fn level_14() -> Vec<MetadataCommand> {
     commands
 }
 
+/// Command history that covers virtual hosts and accounts, which were added in feature level 19.
+fn level_19() -> Vec<MetadataCommand> {
+    let password = PasswordChange::Set(PasswordHash::new(HashAlgorithm::Sha512, "secret", [1; 4]).into());
+    let permissions = Some(TopicPermissions::new("ada", &"shop".into(), "^{username}", ".*").unwrap());
+    let edits = [
+        AccountEdit::Put { password, tags: vec!["management".into()] },
+        AccountEdit::SetLimits(AccountLimits { connections_max: Some(1), channels_max: Some(2) }),
+        AccountEdit::SetPermissions { host: "shop".into(), permissions: Permissions::new("", "^a", "b").ok() },
+        AccountEdit::SetTopicPermissions { host: "shop".into(), exchange: "amq.topic".into(), permissions },
+    ];
+    let changes = edits.map(|edit| AccountChange { user: "ada".into(), edit }).into();
+    let accounts = MetadataCommand::ChangeAccounts { changes, by: Authority::Cluster };
+    [cluster_at(FeatureLevel(19)), crate::hosts::every_change(), vec![accounts]].concat()
+}
+
 fn golden(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name)
 }
@@ -403,7 +419,7 @@ fn a_log_and_a_snapshot_of_level_14_are_read_and_written_unchanged() {
 
 #[test]
 fn a_log_and_a_snapshot_of_level_19_are_read_and_written_unchanged() {
-    compare("level-19", &[cluster_at(FeatureLevel(19)), crate::hosts::every_change()].concat());
+    compare("level-19", &level_19());
 }
 
 #[test]

@@ -199,8 +199,14 @@ impl Policy {
                 && target.1 == Some(&queue.name);
             if own_target.0.is_some() || is_to_itself { own_target } else { target }
         };
-        let has_overflow = own.overflow != Overflow::default()
-            || (self.rule.is_some() && queue.properties.arguments.contains_key("x-overflow"));
+        let keeps_overflow = match self.rule {
+            None => own.overflow != Overflow::default(),
+            // RabbitMQ's quorum queues prefer the policy, and its classic queues the argument.
+            Some(_) if own.queue_type == QueueType::Quorum => false,
+            Some(_) => {
+                own.overflow != Overflow::default() || queue.properties.arguments.contains_key("x-overflow")
+            }
+        };
         QueueOptions {
             message_ttl_ms: lower(own.message_ttl_ms, settings.message_ttl_ms),
             messages_max: lower(own.messages_max, settings.messages_max),
@@ -210,7 +216,7 @@ impl Policy {
                 false => lower(own.bytes_max, settings.bytes_max),
             },
             delivery_limit: lower(own.delivery_limit, settings.delivery_limit),
-            overflow: if has_overflow { own.overflow } else { settings.overflow.unwrap_or_default() },
+            overflow: settings.overflow.filter(|_| !keeps_overflow).unwrap_or(own.overflow),
             dead_letter_exchange: exchange.cloned(),
             dead_letter_routing_key: routing_key.cloned(),
             expires_ms: lower(own.expires_ms, settings.expires_ms),

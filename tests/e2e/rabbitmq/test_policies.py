@@ -1,5 +1,6 @@
 """Policies with patterns. RabbitMQ 4.2 gives the same results."""
 
+import pika
 import pytest
 from harness import wait_for
 
@@ -50,6 +51,18 @@ def test_a_queue_skips_a_policy_with_a_key_that_its_type_lacks(api, host, channe
     for kind, key in {"classic": "max-length-bytes", "quorum": "delivery-limit", "stream": "max-age"}.items():
         channel.queue_declare(kind, durable=True, arguments={"x-queue-type": kind})
         assert list(wait_for_policy(api, host, kind, key)["effective_policy_definition"]) == [key]
+
+
+def test_the_overflow_of_a_policy_replaces_the_argument_only_for_a_quorum_queue(api, host, channel):
+    def overfill(kind):
+        channel.queue_declare(kind, durable=True, arguments={"x-queue-type": kind, "x-overflow": "drop-head"})
+        for _ in range(5):
+            channel.basic_publish("", kind, b"")
+
+    api.put(path("policies", host, "full"), pattern="", definition={"overflow": "reject-publish", "max-length": 1})
+    overfill("classic")
+    with pytest.raises(pika.exceptions.NackError):
+        overfill("quorum")
 
 
 def test_a_policy_lets_an_existing_queue_expire(api, host, channel):
