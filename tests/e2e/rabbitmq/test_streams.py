@@ -114,7 +114,7 @@ def test_other_protocols_fill_and_show_a_stream_but_remove_nothing(broker, host,
     Subscription(channel, "log", FIRST).until(b"b")
     for command in ["get log", "purge log --yes", "redrive log"]:
         assert "is a stream" in broker.attempt(f"{queue} {command}").stderr, command
-    assert "is a stream" in requests.post(f"{url}/take", json={"virtual_host": host}).text
+    assert "is a stream" in requests.post(f"{url}/take", params={"virtual_host": host}).text
     assert len(requests.get(f"{url}/messages", {"virtual_host": host}).json()["messages"]) == 2
     described, listed = broker.json(f"{queue} describe log"), management(broker).get(path("queues", host, "log"))
     assert counts(channel) == (described["waiting"], described["consumers"]) == (listed["messages"], listed["consumers"]) == (2, 1)
