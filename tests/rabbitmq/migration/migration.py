@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 import pika
-from harness import PATIENCE_SECONDS, ROOT, Cluster, DevCluster, Failure, Program, Programs, python_with, wait_for, workspace
+from harness import PATIENCE_SECONDS, ROOT, Cluster, Failure, Program, Programs, python_with, wait_for, workspace
 from harness.rabbitmq import RabbitMq
-from rabbitmq.brokers import Management, path
+from rabbitmq.brokers import Management, PasswordCluster, path
 
 QUEUE_TYPES = {"shop": "quorum", "billing": "classic"}
 TASKS_PER_STEP = 200
@@ -168,7 +168,7 @@ if __name__ == "__main__":
     with (
         workspace("migration") as folder,
         RabbitMq(folder / "rabbitmq") as source,
-        DevCluster(folder / "highwater", 3, "--secure", environment={"HIGHWATER_AMQP_ALLOW_PLAINTEXT_PASSWORDS": "true"}) as target,
+        PasswordCluster(folder / "highwater", 3) as target,
         Programs(folder) as running,
     ):
         migrate(source, target, running)
