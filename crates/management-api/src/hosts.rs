@@ -36,15 +36,6 @@ pub(crate) async fn put(call: &Call) -> Outcome {
         ));
     }
     body["name"] = call.variable("vhost").into();
-    // Programs repeat this request without a body at each start, and must not reset the settings.
-    if let Ok(known) = call.host().await {
-        let mut known = Object::of_host(&known).to_json();
-        for field in ["description", "tags", "default_queue_type"] {
-            if body[field].is_null() && body["metadata"][field].is_null() {
-                body[field] = known[field].take();
-            }
-        }
-    }
     let (is_new, rights) =
         (call.management.put(Object::read(Kind::Host, &body)?).await?, call.session.rights());
     // As in RabbitMQ, the creator of a host gets all permissions there.

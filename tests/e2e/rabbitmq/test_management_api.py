@@ -113,9 +113,6 @@ def test_terraform_reads_back_what_it_writes_and_deletes_it(api):
     for target, body in objects.items():
         assert [status(api, "PUT", target, body) for _ in range(2)] == [201, 204], target
         assert api.get(target).items() >= body.items()
-    # MassTransit and rascal send no body.
-    assert status(api, "PUT", "/vhosts/terra%2Fform") == 204
-    assert api.get("/vhosts/terra%2Fform")["default_queue_type"] == "quorum"
     api.put("/vhost-limits/terra%2Fform/max-queues", value=7)
     assert api.get("/vhost-limits/terra%2Fform") == [{"vhost": "terra/form", "value": {"max-queues": 7}}]
     api.put("/topic-permissions/terra%2Fform/terraform", exchange="amq.topic", write="^a", read="")
