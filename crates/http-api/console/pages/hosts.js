@@ -52,7 +52,11 @@ export async function hostPage({ name, may }) {
 /** Returns a choice of hosts, if there is any but `/`. Leads a user who cannot use `/` to their first one. */
 export async function hostChoice() {
   const { section, query } = here();
-  const hosts = await api.hosts();
+  const hosts = await api.hosts().catch((error) => {
+    // The list of queues matters most while the cluster is in trouble.
+    if (!api.asFailure(error).isTransient) throw error;
+    return [query.vhost || DEFAULT_HOST];
+  });
   const isStillHere = here().section === section && !here().name && !here().query.vhost;
   if (isStillHere && hosts.length && !hosts.includes(DEFAULT_HOST)) {
     location.replace(href([section], { ...query, vhost: hosts[0] }));
