@@ -6,13 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use highwater_types::limits::SHARE_RANKED_RECORDS_MAX;
+use highwater_types::limits::{SHARE_RANKED_RECORDS_MAX, SHARE_WINDOW_RECORDS};
 use highwater_types::{Offset, mutant};
 
 use super::Ledger;
 
 /// A key with a smaller part of a full window is not the reason why it is full.
 const CROWDING_RECORDS_MIN: usize = SHARE_RANKED_RECORDS_MAX / 10;
+// One report can double the window, and the ledger must have room for all these records.
+const _: () = assert!(2 * SHARE_RANKED_RECORDS_MAX <= SHARE_WINDOW_RECORDS);
 
 /// Hash of a record's key. Two keys with the same hash share a line, which keeps the order of both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,7 +58,9 @@ impl KeyOrder {
         if self.first_unread().is_none() {
             return;
         }
-        for (offset, key) in (offsets.start.0..offsets.end.0).map(Offset).zip(keys) {
+        for (offset, key) in
+            (offsets.start.0..offsets.end.0).map(Offset).zip(keys).take(SHARE_RANKED_RECORDS_MAX)
+        {
             if offset != self.end {
                 continue;
             }
