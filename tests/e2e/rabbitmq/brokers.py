@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import ssl
+import subprocess
 import tomllib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
 import pika
 import requests
-from harness import PATIENCE_SECONDS, Cluster, DevCluster, wait_for
+from harness import PATIENCE_SECONDS, Cluster, DevCluster, free_ports, wait_for
 
 PASSWORD = "correct horse battery staple"
 
@@ -43,6 +45,36 @@ class Management:
 
     def delete(self, target: str) -> None:
         self.call("DELETE", target)
+
+
+class PasswordCluster(Cluster):
+    """Requires logins, and lets RabbitMQ's clients and tools connect without TLS. Commands and `admin` have full access."""
+
+    def __init__(self, folder: Path, size: int = 1, settings: Mapping[str, object] = {}) -> None:
+        super().__init__(folder, size, {"amqp.allow_plaintext_passwords": "true", "http.api": "true", **settings})
+        self.secrets = folder / "secrets"
+        self.ports["management"] = free_ports(size)
+        servers = self.addresses("grpc").split(",")
+        subprocess.run([self.binary, "cluster", "prepare", *servers, "--out", self.secrets], check=True, capture_output=True)
+        for node in self.nodes:
+            self.settings[node]["listen.management"] = self.address("management", node)
+            for name, text in tomllib.loads((self.secrets / f"node-{node}.toml").read_text())["tls"].items():
+                self.settings[node][f"tls.{name}"] = self._save(f"node-{node}-{name}.pem", text)
+        profile = tomllib.loads((self.secrets / "admin.toml").read_text())
+        identity = self._save("admin.pem", profile["certificate"] + profile["key"])
+        self.admin = Management(f"https://{self.address('http')}/api", verify=str(self.secrets / "ca.pem"), cert=identity)
+
+    def api(self, user: str, password: str = PASSWORD) -> Management:
+        return Management(f"http://{self.address('management')}/api", auth=(user, password))
+
+    def _save(self, name: str, text: str) -> str:
+        file = self.secrets / name
+        file.touch(0o600)
+        file.write_text(text)
+        return str(file)
+
+    def _access(self) -> str:
+        return f"--profile={self.secrets}/admin.toml"
 
 
 def path(*names: str) -> str:

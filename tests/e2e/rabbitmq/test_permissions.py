@@ -5,41 +5,22 @@ import hashlib
 import http.client
 import itertools
 import subprocess
-import tomllib
 from contextlib import closing, contextmanager
 
 import pika
 import pytest
 from confluent_kafka.admin import AdminClient
-from harness import BINARY, PATIENCE_SECONDS, Cluster, free_ports, wait_for
+from harness import PATIENCE_SECONDS, wait_for
 from pika.exceptions import AMQPConnectionError, ChannelClosedByBroker
 
-from rabbitmq.brokers import PASSWORD, Management, confirming, connection, drain, next_message, path
+from rabbitmq.brokers import PASSWORD, Management, PasswordCluster, confirming, connection, drain, next_message, path
 
 NUMBERS = itertools.count(1)
 
 
-class Node(Cluster):
-    """Requires logins, and lets RabbitMQ's clients and tools connect without TLS."""
-
+class Node(PasswordCluster):
     def __init__(self, folder, bucket=None):
-        super().__init__(folder)
-        self.secrets = folder / "secrets"
-        self.ports["management"] = free_ports(1)
-        prepare = [BINARY, "cluster", "prepare", self.address("grpc"), "--out", self.secrets]
-        subprocess.run(prepare, check=True, capture_output=True)
-        for name, text in tomllib.loads((self.secrets / "node-1.toml").read_text())["tls"].items():
-            self.settings[1][f"tls.{name}"] = self._save(f"node-{name}.pem", text)
-        self.settings[1] |= {
-            "amqp.allow_plaintext_passwords": "true", "listen.management": self.address("management"),
-            "http.api": "true", "groups.shards": 1, "storage.url": bucket,
-        }
-        profile = tomllib.loads((self.secrets / "admin.toml").read_text())
-        identity = self._save("admin.pem", profile["certificate"] + profile["key"])
-        self.admin = Management(f"https://{self.address('http')}/api", verify=str(self.secrets / "ca.pem"), cert=identity)
-
-    def api(self, user, password=PASSWORD):
-        return Management(f"http://{self.address('management')}/api", auth=(user, password))
+        super().__init__(folder, 1, {"groups.shards": 1, "storage.url": bucket})
 
     def own_api(self, **options):
         return Management(f"http://{self.address('http')}", **options)
@@ -59,15 +40,6 @@ class Node(Cluster):
         self.create_topic(name, 1)
         self.run("queue create", name)
         return name
-
-    def _save(self, name, text):
-        file = self.secrets / name
-        file.touch(0o600)
-        file.write_text(text)
-        return str(file)
-
-    def _access(self):
-        return f"--profile={self.secrets}/admin.toml"
 
 
 def unique(prefix):
