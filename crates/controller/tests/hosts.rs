@@ -233,17 +233,25 @@ fn read_only_streams_share_a_topic_take_no_messages_and_end_with_it() {
 }
 
 #[test]
-fn a_policy_replaces_the_default_delivery_limit_of_a_quorum_queue() {
+fn the_default_delivery_limit_yields_to_a_policy_and_needs_a_dead_letter_exchange() {
     let mut state = cluster();
-    commit(&mut state, &[queue("/", 1, "jobs", "x-queue-type=quorum x-dead-letter-exchange=dead")]);
-    for (definition, limit) in
-        [("max-length=1", Some(20)), ("delivery-limit=900", Some(900)), ("delivery-limit=-1", None)]
-    {
+    commit(
+        &mut state,
+        &[
+            policy("/", PolicyKind::Regular, "dead-letter-exchange=dead"),
+            queue("/", 1, "own", "x-queue-type=quorum x-dead-letter-exchange=dead"),
+            queue("/", 2, "plain", "x-queue-type=quorum"),
+        ],
+    );
+    for (definition, expected) in [
+        ("max-length=1", [Some(20), None]),
+        ("dead-letter-exchange=dead", [Some(20); 2]),
+        ("delivery-limit=900", [Some(900); 2]),
+        ("delivery-limit=-1 dead-letter-exchange=dead", [None; 2]),
+    ] {
         commit(&mut state, &[policy("/", PolicyKind::Regular, definition)]);
-        assert_eq!(
-            state.image().hosts().queue_of_topic(topic_id(1)).unwrap().properties.options.delivery_limit,
-            limit
-        );
+        let limits = state.image().hosts().queues().map(|queue| queue.properties.options.delivery_limit);
+        assert_eq!(limits.collect::<Vec<_>>(), expected, "{definition}");
     }
 }
 

@@ -11,7 +11,7 @@ use crate::session::Answer;
 use crate::{ManagementError, ManagementSession};
 
 /// The rights are checked again for each batch, and its queues have leaders before the next one starts.
-const STEPS_PER_BATCH: usize = 256;
+const STEPS_PER_BATCH: usize = highwater_types::limits::HOST_CHANGES_PER_COMMAND_MAX;
 
 impl ManagementSession {
     /// Imports a file for an administrator. If the report has a problem, nothing was changed. After an error, or if the

@@ -326,13 +326,11 @@ impl Queue {
         let mut options = own.clone();
         let policies = || regular.iter().chain(&operator);
         // A policy can raise or lift the limit that a quorum queue has only by default.
-        let has_default_limit =
-            self.properties.expects_delivery_limit() && own.delivery_limit == Some(QUORUM_DELIVERY_LIMIT);
-        if has_default_limit
-            && policies()
-                .filter_map(|policy| policy.rule.as_ref())
-                .any(|rule| rule.definition.contains_key("delivery-limit"))
-        {
+        let expects_limit = self.properties.expects_delivery_limit();
+        let sets_limit = policies()
+            .filter_map(|policy| policy.rule.as_ref())
+            .any(|rule| rule.definition.contains_key("delivery-limit"));
+        if expects_limit && sets_limit && own.delivery_limit == Some(QUORUM_DELIVERY_LIMIT) {
             options.delivery_limit = None;
         }
         for policy in policies() {
@@ -341,6 +339,10 @@ impl Queue {
                 options.overflow = own.overflow;
             }
             options = policy.applied_to(self, &options);
+        }
+        // The default comes and goes with the policy's exchange. Without one, it would drop a confirmed message.
+        if expects_limit && !sets_limit && options.dead_letter_exchange != own.dead_letter_exchange {
+            options.delivery_limit.get_or_insert(QUORUM_DELIVERY_LIMIT);
         }
         let policy = Some(Arc::new(AppliedPolicy { regular, operator, own }));
         Self { properties: QueueProperties { options, policy, ..self.properties.clone() }, ..self.clone() }

@@ -192,15 +192,15 @@ impl Draft {
     }
 }
 
-/// Adds a queue, and returns it with the settings of its policies. A quorum queue gets RabbitMQ's default delivery limit,
-/// but only if it keeps dead letters. Otherwise, the limit would drop a confirmed message.
+/// Adds a queue, and returns it with the settings of its policies. A quorum queue with a dead-letter exchange of its own
+/// gets RabbitMQ's default delivery limit. It is stored, so that an operator can remove it.
 fn declare(hosts: &mut VirtualHosts, queue: Queue) -> Result<Arc<Queue>, RoutingError> {
     let (host, name) = (queue.host.clone(), queue.name.clone());
     hosts.change(&HostChange::Routing { host: host.clone(), change: RoutingChange::DeclareQueue(queue) })?;
     let queue = Arc::clone(hosts.queue(&host, &name).expect("it was just declared"));
     let options = &queue.properties.options;
     if queue.properties.expects_delivery_limit()
-        && options.dead_letter_exchange.is_some()
+        && queue.own_options().dead_letter_exchange.is_some()
         && options.delivery_limit.is_none()
     {
         let limited =
