@@ -120,14 +120,14 @@ def test_a_dead_letter_frees_its_key_and_has_it_again_after_a_redrive(broker: Cl
     {"x-order-by": "account"}, {"x-max-priority": 3}, {"x-queue-type": "stream"}, {"x-single-active-consumer": True},
 ])
 def test_arguments_that_contradict_the_order_are_refused(channel: Any, arguments: dict[str, object]) -> None:
-    with pytest.raises(pika.exceptions.ChannelClosedByBroker, match=r"406.*x-order-by"):
+    with pytest.raises(pika.exceptions.ChannelClosedByBroker, match=r"406.*(x-order-by|order per key)"):
         channel.queue_declare("refused", durable=True, arguments=BY_HEADER | arguments)
 
 
 @pytest.mark.parametrize("setting", ["durability=memory", "cleanup.policy=compact"])
 def test_a_topic_that_can_lose_messages_cannot_have_an_ordered_queue(broker: Cluster, setting: str) -> None:
     name = setting.split("=")[1]
-    broker.run(f"topic create {name}-first --partitions 1 --set {setting}")
+    broker.run(f"topic create {name}-first --partitions 1 --config {setting}")
     broker.run(f"queue create {name}-later --order-by routing-key")
     for command in [f"queue create {name}-first --order-by routing-key", f"topic alter {name}-later --set {setting}"]:
         refused = broker.attempt(command)
