@@ -93,7 +93,7 @@ impl<'a> Fields<'a> {
     /// Reads an object with these two limits. A negative one is no limit.
     pub(crate) fn limits(&mut self, name: &str, known: [&str; 2]) -> Option<[Option<u64>; 2]> {
         let mut limits = [None; 2];
-        for (limit, value) in self.map(name)? {
+        for (limit, value) in self.map(name)?.iter().filter(|(_, value)| !value.is_null()) {
             let number = self.expect(limit, value.as_i64(), "a whole number");
             match known.iter().position(|known| known == limit) {
                 Some(index) => limits[index] = number.and_then(|number| number.try_into().ok()),

@@ -73,6 +73,14 @@ impl DefinitionsFile {
                     steps.push(step);
                 }
                 (Err(_), Some(lacking)) => self.report.skip(&format!("{key}: it needs {lacking}")),
+                // RabbitMQ creates this user by itself, so a file need not have it.
+                (Err(_), None)
+                    if matches!(key.kind, Kind::Permission | Kind::TopicPermission)
+                        && key.name == GUEST
+                        && !plan.has_user(GUEST) =>
+                {
+                    self.report.note(&format!("{key} is left out, because there is no such user by default"));
+                }
                 (Err(problems), None) => {
                     problems
                         .0

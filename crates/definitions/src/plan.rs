@@ -67,6 +67,10 @@ impl Plan {
         &self.hosts
     }
 
+    pub(crate) fn has_user(&self, name: &str) -> bool {
+        self.access.accounts.contains_key(name)
+    }
+
     /// Plans to create or change an object.
     ///
     /// # Errors

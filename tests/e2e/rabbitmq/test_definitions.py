@@ -125,7 +125,8 @@ def test_the_file_of_one_host_goes_into_the_named_host(broker, host):
 def test_a_bad_file_changes_nothing_and_every_cause_is_named(broker):
     file = installation("bad")
     file["users"] += [{"name": "damaged", "password_hash": "?", "tags": []}, 7]
-    file["permissions"] += [permission("bad", "nobody"), permission("bad", "damaged"), permission("/", "bad") | {"read": "("}]
+    file["permissions"] += [permission("bad", "nobody"), permission("bad", "damaged"), permission("bad", "guest")]
+    file["permissions"].append(permission("/", "bad") | {"write": "(open", "read": "[open"})
     file["queues"] += [
         queue("bad", "typed", {"x-message-ttl": "soon", "x-overflow": "up"}), queue("bad", "fits"), queue("bad", "surplus"),
         queue("nowhere", "q"), queue("/", "view", {"x-queue-type": "stream", "x-topic": "absent", "x-partition": 0}),
@@ -133,7 +134,7 @@ def test_a_bad_file_changes_nothing_and_every_cause_is_named(broker):
     file["bindings"] += [binding("bad", "from", "to"), binding("bad", "events", "typed")]
     assert_each_is_named(
         load(broker, file, "--skip-unsupported")["problems"],
-        "damaged", "entry 3 of 'users'", "nobody", "entry 4 of 'permissions'", "x-message-ttl", "x-overflow", "surplus",
+        "damaged", "entry 3 of 'users'", "nobody", "(open", "[open", "x-message-ttl", "x-overflow", "surplus",
         "nowhere", "absent", "no exchange 'from'", "no queue 'to'",
     )
     assert '"bad"' not in broker.run("rabbitmq export")

@@ -7,7 +7,7 @@ use highwater_access::{
     AccountLimits, HashAlgorithm, PasswordChange, PasswordHash, Permissions, TopicPermissions,
 };
 use highwater_routing::{
-    ApplyTo, Binding, Destination, ExchangeProperties, Policy, PolicyKind, QueueType, RoutingError,
+    ApplyTo, Binding, Destination, ExchangeProperties, Pattern, Policy, PolicyKind, QueueType, RoutingError,
 };
 use serde_json::Value;
 
@@ -146,7 +146,16 @@ fn permission(fields: &mut Fields<'_>, kind: Kind) -> Option<Object> {
             permissions,
         })
     };
-    object.map_err(|error| refuse(fields, &error)).ok()
+    // The error names only the first bad pattern.
+    let error = match object {
+        Ok(object) => return Some(object),
+        Err(error) => error,
+    };
+    refuse(fields, &error);
+    let patterns = ["configure", "write", "read"].map(|name| fields.get(name).and_then(Value::as_str));
+    let errors = patterns.into_iter().flatten().filter_map(|pattern| Pattern::new(pattern).err());
+    errors.skip(1).for_each(|error| refuse(fields, &error));
+    None
 }
 
 fn policy(fields: &mut Fields<'_>, kind: PolicyKind) -> Option<Object> {
