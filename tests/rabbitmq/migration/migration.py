@@ -3,7 +3,6 @@
 import json
 import os
 import signal
-import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -58,8 +57,7 @@ def url(host: str, port: int) -> str:
     return f"amqp://{host}-app:{host}-password@127.0.0.1:{port}/{host}"
 
 
-def define(rabbit: RabbitMq) -> None:
-    api = Management(f"http://127.0.0.1:{rabbit.http_port}/api", auth=("guest", "guest"))
+def define(api: Management) -> None:
     api.put("/users/ops", password="ops-password", tags="monitoring")
     for host in QUEUE_TYPES:
         api.put(path("vhosts", host))
@@ -119,7 +117,8 @@ def kill_each(mover: Program, rabbit: RabbitMq, nodes: Cluster) -> None:
 
 
 def migrate(rabbit: RabbitMq, nodes: Cluster, programs: Programs) -> None:
-    define(rabbit)
+    api = Management(f"http://127.0.0.1:{rabbit.http_port}/api", auth=("guest", "guest"))
+    define(api)
     applications = [Application(host, programs, rabbit.amqp_port) for host in QUEUE_TYPES]
     fill_backlog(rabbit.amqp_port)
     for application in applications:
@@ -128,7 +127,7 @@ def migrate(rabbit: RabbitMq, nodes: Cluster, programs: Programs) -> None:
 
     print("1. importing the definitions")
     definitions, port = programs.folder / "definitions.json", nodes.ports["amqp"][1]
-    subprocess.run(["rabbitmqctl", "-q", "export_definitions", definitions], env=os.environ | rabbit.environment, check=True)
+    definitions.write_text(api.send("GET", "/definitions").text)
     nodes.run("rabbitmq import --dry-run", definitions)
     print(nodes.run("rabbitmq import", definitions))
 
