@@ -97,7 +97,8 @@ def test_only_guest_needs_a_loopback_address(node):
 
     guest, other = node.account(name="guest", tags="management"), node.account(tags="management")
     assert status("127.0.0.1", "/api/whoami", guest) == status(own[0], "/api/whoami", other) == 200
-    assert status(own[0], "/api/whoami", guest) == status(own[0], "/api/whoami") == status(own[0], "/metrics") == 401
+    assert status(own[0], "/api/whoami", guest) == status(own[0], "/api/whoami") == 401
+    assert status(own[0], "/metrics") == 403
 
 
 # The names that a request needs each right for. The queue `q` and the exchanges `x` and `y` exist.
@@ -154,6 +155,19 @@ def test_topic_permissions_limit_the_routing_keys_of_messages_copies_and_binding
         channel.exchange_bind("amq.fanout", "amq.topic", "#")
 
 
+def test_permissions_also_apply_over_http_and_no_consumer_sees_the_sender(node, shop, connect):
+    channel = connect(node, shop, node.account(shop)).channel()
+    channel.queue_declare("jobs", durable=True)
+    writer, reader = (node.own_api(auth=(node.account(shop, **{lacks: ""}), PASSWORD)) for lacks in ["read", "write"])
+    put, take = (f"/v1/queues/jobs/{verb}?virtual_host={shop}" for verb in ["message", "take"])
+    assert reader.send("POST", put, data="job").status_code == writer.send("POST", take).status_code == 403
+    for _ in range(2):
+        writer.call("POST", put, data="job")
+    taken = reader.send("POST", take)
+    assert taken.status_code == 200 and "sender" not in f"{taken.text}{taken.headers}"
+    assert next_message(channel, "jobs")[1].headers is None
+
+
 def test_only_an_impersonator_names_another_user(node, connect):
     message = ("amq.fanout", "", b"", pika.BasicProperties(user_id="other"))
     confirming(connect(node, "/", node.account(tags="impersonator"))).basic_publish(*message)
@@ -161,7 +175,7 @@ def test_only_an_impersonator_names_another_user(node, connect):
         confirming(connect(node, "/", node.account(tags="administrator"))).basic_publish(*message)
 
 
-def test_a_running_consumer_gets_nothing_after_it_has_lost_its_permission(node, shop, connect):
+def test_a_running_consumer_is_cancelled_after_it_has_lost_its_permission(node, shop, connect):
     publisher = confirming(connect(node, shop, node.account(shop)))
     publisher.queue_declare("jobs", durable=True)
     messages = connect(node, shop, user := node.account(shop)).channel().consume("jobs", True, inactivity_timeout=PATIENCE_SECONDS)
@@ -169,8 +183,7 @@ def test_a_running_consumer_gets_nothing_after_it_has_lost_its_permission(node, 
     assert next(messages)[2] == b"first"
     node.admin.delete(path("permissions", shop, user))
     publisher.basic_publish("", "jobs", b"second")
-    with refused():
-        next(messages)
+    assert next(messages, "cancelled") == "cancelled"
     assert next_message(publisher, "jobs")[2] == b"second"
 
 
@@ -301,7 +314,8 @@ def test_a_restore_brings_accounts_back_and_gives_a_new_one_no_saved_rule(tmp_pa
         saved.admin.put("/vhosts/shop")
         saved.account("shop", "clerk", configure="^own")
         saved.run("acl add billing all --cluster")
-        wait_for("it takes a point", lambda: saved.attempt("backup create").returncode == 0)
+        saved.run("cluster set backup.enable=true")
+        saved.run("backup create")
     with Node(tmp_path / "restored", bucket.as_uri()) as restored:
         restored.account(name="billing")
         restored.run("backup restore --yes")

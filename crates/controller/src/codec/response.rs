@@ -85,6 +85,7 @@ fn write_code(code: ErrorCode) -> RefusalCode {
         ErrorCode::Unavailable => RefusalCode::Unavailable,
         ErrorCode::Unsupported => RefusalCode::Unsupported,
         ErrorCode::NodeRemoved => RefusalCode::NodeRemoved,
+        ErrorCode::AccessDenied => RefusalCode::AccessDenied,
         _ => RefusalCode::Internal,
     }
 }
@@ -103,6 +104,7 @@ fn read_code(code: RefusalCode) -> ErrorCode {
         RefusalCode::Unavailable => ErrorCode::Unavailable,
         RefusalCode::Unsupported => ErrorCode::Unsupported,
         RefusalCode::NodeRemoved => ErrorCode::NodeRemoved,
+        RefusalCode::AccessDenied => ErrorCode::AccessDenied,
         RefusalCode::Unspecified | RefusalCode::Internal => ErrorCode::Internal,
     }
 }

@@ -75,4 +75,5 @@ pub(in crate::codec) enum RefusalCode {
     Unsupported = 10,
     Internal = 11,
     NodeRemoved = 12,
+    AccessDenied = 13,
 }
