@@ -112,7 +112,7 @@ def test_other_protocols_fill_and_show_a_stream_but_remove_nothing(broker, host,
     queue, url = f"queue --vhost={host}", f"http://{broker.address('http')}/v1/queues/log"
     broker.run(f"{queue} put log", input="a\nb\n")
     Subscription(channel, "log", FIRST).until(b"b")
-    for command in ["get log", "purge log --yes", "redrive log"]:
+    for command in ["take log --count=1", "purge log --yes", "redrive log"]:
         assert "is a stream" in broker.attempt(f"{queue} {command}").stderr, command
     assert "is a stream" in requests.post(f"{url}/take", params={"virtual_host": host}).text
     assert len(requests.get(f"{url}/messages", {"virtual_host": host}).json()["messages"]) == 2
@@ -138,13 +138,13 @@ def test_a_stream_on_a_partition_delivers_only_what_kafka_has_committed(broker, 
         assert Subscription(channel, "log", {OFFSET: start}).until(new).bodies == [new], start
 
 
-def test_a_read_only_stream_never_changes_its_topic(broker, host, channel):
+def test_a_read_only_stream_never_changes_its_topic(broker, host, connect, channel):
     broker.create_topic(host, 1)
     broker.run("produce", host, input="kept\n")
     declare(channel, topic=host, partition=0)
     for attempt in [lambda other: publish(other, "new"), lambda other: other.queue_bind("log", "amq.fanout")]:
         with pytest.raises(ChannelClosedByBroker, match="403"):
-            attempt(confirming(channel.connection))
+            attempt(confirming(connect(broker, host)))
     assert "read" in broker.attempt(f"queue --vhost={host} put log", input="new\n").stderr
     channel.queue_declare("jobs", durable=True, arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "log"})
     channel.basic_publish("", "jobs", "poison")
@@ -178,10 +178,10 @@ def test_permissions_open_a_stream_but_no_topic(guarded, new_host, connect):
     guarded.create_topic(host, 1)
     channel = confirming(connect(guarded, host, host))
     with pytest.raises(ChannelClosedByBroker, match="403"):
-        declare(channel.connection.channel(), "own", topic=host, partition=0)
+        declare(connect(guarded, host, host).channel(), "own", topic=host, partition=0)
     api.put(path("queues", host, "given"), durable=True, arguments={"x-queue-type": "stream", "x-topic": host, "x-partition": 0})
     with pytest.raises(ChannelClosedByBroker, match="403"):
-        Subscription(channel.connection.channel(), "given")
+        Subscription(connect(guarded, host, host).channel(), "given")
     declare(channel)
     publish(channel, "open")
     consumer = Subscription(channel, "log", FIRST).until(b"open")

@@ -56,7 +56,7 @@ def highwater(definitions: Path) -> Iterator[None]:
     tls = tomllib.loads(next(folder.glob("*/node-*.toml")).read_text())["tls"]
     settings = {
         "listen.amqp": AMQP, "listen.management": MANAGEMENT, "http.api": "true",
-        "amqp.allow_plaintext_passwords": "true", "amqp.definitions": definitions,
+        "amqp.allow_plaintext_passwords": "true", "definitions.file": definitions,
         **{f"tls.{name}": text for name, text in tls.items()},
     }
     with closing(Cluster(folder, 1, settings, first_port=FIRST_PORT)) as node:
