@@ -76,6 +76,8 @@ struct State {
     epoch: Option<LeaderEpoch>,
     /// Offset of the records that consumers will need next.
     next: Option<Offset>,
+    /// Whether a consumer has needed a record since the last look for new ones.
+    is_in_use: bool,
 }
 
 impl State {
@@ -141,7 +143,8 @@ impl QueueLog {
     ) -> Arc<Self> {
         let state = State {
             ends,
-            recent: RecentRecords::new(memory.clone()),
+            recent: RecentRecords::new(memory.clone()).ordered(queue.is_ordered),
+            is_in_use: false,
             epoch: ends.epoch,
             next: None,
             gap: Range::default(),
@@ -179,6 +182,7 @@ impl QueueLog {
     pub(crate) fn find(&self, delivery: &ShareDelivery) -> Option<Record> {
         let mut state = self.reader.state.lock();
         state.note_epoch(delivery.epoch);
+        state.is_in_use = true;
         let (record, next) = state.recent.find(delivery.offset)?;
         if next.is_some_and(|next| next < state.ends.end) {
             state.next = next;
@@ -290,8 +294,10 @@ impl Reader {
                     let gaps = if is_gapless { before.gaps } else { Gaps::Possible };
                     let ends = PartitionLog { start: log_start, end: next, epoch, gaps, ..before };
                     let mut state = state.lock();
-                    // No new messages are arriving, so free the memory of the old ones.
-                    if records.is_empty() {
+                    // No new messages are arriving, so free the memory of the old ones. A busy ordered queue would
+                    // have to read all of them again.
+                    let is_needed = std::mem::take(&mut state.is_in_use) && source.queue.is_ordered;
+                    if records.is_empty() && !is_needed {
                         state.recent.clear();
                     }
                     if state.note_epoch(epoch) && source.memory.has_room() {

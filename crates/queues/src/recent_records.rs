@@ -1,6 +1,9 @@
 //! The records of a queue that this node has read recently, in chunks of consecutive records.
 //!
 //! All queues of a node share one budget. While that is used up, a queue keeps only the chunk that it has read last.
+//!
+//! In an ordered queue, some keys are far ahead of others, so its consumers need many chunks at once. It keeps those that
+//! they have used last, as long as half of the budget is free.
 
 use std::collections::VecDeque;
 
@@ -11,6 +14,8 @@ use highwater_types::Offset;
 
 /// Maximum number of chunks.
 const CHUNKS_MAX: usize = 8;
+/// The same for an ordered queue. Enough for its whole window of small messages.
+const ORDERED_CHUNKS_MAX: usize = 256;
 /// Large messages leave fewer chunks, but at least two: the one in use, and the one that was read ahead.
 const BYTES_MAX: usize = 8 << 20;
 /// Size up to which a chunk gets further records, in bytes.
@@ -23,6 +28,7 @@ pub(crate) struct RecentRecords {
     budget: OutboundBudget,
     /// The newest chunk comes first.
     chunks: VecDeque<Chunk>,
+    is_ordered: bool,
 }
 
 /// Consecutive records, at least one.
@@ -35,6 +41,9 @@ struct Chunk {
 
 impl Chunk {
     fn get(&self, offset: Offset) -> Option<&Record> {
+        if offset < self.records.first()?.offset || offset > self.records.last()?.offset {
+            return None;
+        }
         self.records.get(self.records.binary_search_by_key(&offset, |record| record.offset).ok()?)
     }
 
@@ -46,12 +55,22 @@ impl Chunk {
 
 impl RecentRecords {
     pub(crate) fn new(budget: OutboundBudget) -> Self {
-        Self { budget, chunks: VecDeque::new() }
+        Self { budget, chunks: VecDeque::new(), is_ordered: false }
+    }
+
+    pub(crate) fn ordered(self, is_ordered: bool) -> Self {
+        Self { is_ordered, ..self }
     }
 
     /// Adds consecutive records.
-    pub(crate) fn add(&mut self, records: Vec<Record>) {
+    pub(crate) fn add(&mut self, mut records: Vec<Record>) {
         let Some(first) = records.first().map(|first| first.offset) else { return };
+        if self.is_ordered {
+            // Reads begin anywhere, and would fill the memory with copies.
+            let starts = self.chunks.iter().filter_map(|chunk| Some(chunk.records.first()?.offset));
+            let known = starts.filter(|start| *start > first).min();
+            records.retain(|record| known.is_none_or(|known| record.offset < known));
+        }
         let bytes: usize = records.iter().map(size).sum();
         if !self.budget.has_room() {
             self.clear();
@@ -68,9 +87,10 @@ impl RecentRecords {
             chunk.is_used = false;
             return;
         }
-        self.chunks.truncate(CHUNKS_MAX - 1);
+        self.chunks.truncate(if self.is_ordered { ORDERED_CHUNKS_MAX } else { CHUNKS_MAX } - 1);
         self.chunks.push_front(Chunk { records, memory: self.budget.count(bytes), is_used: false });
         while self.chunks.len() > 2
+            && (!self.is_ordered || self.budget.held_bytes() > self.budget.capacity_bytes() / 2)
             && self.chunks.iter().map(|chunk| chunk.memory.bytes()).sum::<usize>() > BYTES_MAX
         {
             self.chunks.pop_back();
@@ -85,10 +105,19 @@ impl RecentRecords {
     /// Returns a record. If it is the first one of its chunk that a consumer needs, also returns the offset after the chunk,
     /// unless the record there is here too.
     pub(crate) fn find(&mut self, offset: Offset) -> Option<(Record, Option<Offset>)> {
-        let (record, chunk) =
-            self.chunks.iter_mut().find_map(|chunk| Some((chunk.get(offset)?.clone(), chunk)))?;
+        let (record, place) = self
+            .chunks
+            .iter()
+            .enumerate()
+            .find_map(|(place, chunk)| Some((chunk.get(offset)?.clone(), place)))?;
+        let chunk = &mut self.chunks[place];
         let is_first = !std::mem::replace(&mut chunk.is_used, true);
         let next = chunk.end().filter(|_| is_first);
+        if self.is_ordered
+            && let Some(used) = self.chunks.remove(place)
+        {
+            self.chunks.push_front(used);
+        }
         Some((record, next.filter(|next| !self.contains(*next))))
     }
 
@@ -154,6 +183,18 @@ mod tests {
         assert_eq!([0, 10].map(|offset| recent.contains(Offset(offset))), [false, true]);
         drop((recent, other));
         assert_eq!(budget.held_bytes(), 0);
+    }
+
+    #[test]
+    fn an_ordered_queue_keeps_the_chunks_in_use_within_half_of_the_budget() {
+        let budget = OutboundBudget::new(4 * BYTES_MAX);
+        let mut recent = RecentRecords::new(budget.clone()).ordered(true);
+        for first in (0..100_000).step_by(1000) {
+            recent.add(records(first..first + 1000));
+            assert!(recent.find(Offset(0)).is_some());
+        }
+        assert_eq!([1000, 30_000].map(|offset| recent.contains(Offset(offset))), [false, true]);
+        assert!(budget.held_bytes() <= 2 * BYTES_MAX);
     }
 
     #[test]

@@ -534,11 +534,11 @@ impl DecisionBuilder<'_> {
         }
     }
 
-    fn finish_records(&mut self, group: &GroupName, partition: PartitionId, first: Offset, end: Offset) {
+    fn finish_records(&mut self, group: &GroupName, partition: PartitionId, ranges: &[Range<Offset>]) {
         let Some(ledger) = self.ledger(group, partition) else { return };
-        let finished = ledger.unfinished_in(first..end);
+        let finished: Vec<_> = ranges.iter().flat_map(|range| ledger.unfinished_in(range.clone())).collect();
         if let Some(dispatcher) = self.coordinator.shares.get_mut(group) {
-            dispatcher.release(partition, first..end, None);
+            ranges.iter().for_each(|range| drop(dispatcher.release(partition, range.clone(), None)));
         }
         if !finished.is_empty() {
             self.log_share(group, partition, LedgerChange::Finished(finished));

@@ -63,7 +63,7 @@ impl DecisionBuilder<'_> {
         let kept: Vec<Offset> = ledger.copies_in(deleted.clone()).map(|copy| copy.original).collect();
         let mut first = deleted.start;
         for end in kept.into_iter().chain([deleted.end]) {
-            self.finish_records(group, partition, first, end);
+            self.finish_records(group, partition, std::slice::from_ref(&(first..end)));
             first = end.next();
         }
     }

@@ -15,6 +15,8 @@ impl DecisionBuilder<'_> {
     pub(super) fn store_outcomes(&mut self, request: &ShareSettle) {
         let ShareSettle { group, consumer, outcomes, deliveries } = request;
         let ordered = self.queue(group).filter(|(_, rules)| rules.is_ordered).map(|(queue, _)| queue);
+        // The messages of an ordered queue are rarely consecutive, and a record in the log for each would be expensive.
+        let mut finished = Vec::new();
         for (records, outcome) in outcomes {
             let DeliveredRecords { partition, offsets: Range { start, end }, epoch } = records.clone();
             let Some(ledger) = self.ledger(group, partition) else { continue };
@@ -28,9 +30,15 @@ impl DecisionBuilder<'_> {
                 self.store_outcome(request, partition, start..end, *outcome);
             } else if let Some(dispatcher) = self.coordinator.shares.get(group) {
                 for part in dispatcher.unfenced(partition, start..end, consumer, deliveries) {
-                    self.store_outcome(request, partition, part, *outcome);
+                    match *outcome == Outcome::Finished && ordered == Some(partition) {
+                        true => finished.push(part),
+                        false => self.store_outcome(request, partition, part, *outcome),
+                    }
                 }
             }
+        }
+        if let Some(partition) = ordered {
+            self.finish_records(group, partition, &finished);
         }
     }
 
@@ -43,7 +51,7 @@ impl DecisionBuilder<'_> {
     ) {
         let group = &request.group;
         if outcome == Outcome::Finished {
-            return self.finish_records(group, partition, offsets.start, offsets.end);
+            return self.finish_records(group, partition, &[offsets]);
         }
         let Some(dispatcher) = self.coordinator.shares.get_mut(group) else { return };
         let released = dispatcher.release(partition, offsets, Some(&request.consumer));
