@@ -99,6 +99,7 @@ impl QueueSession {
             let options = &declared.queue.properties.options;
             if is_new
                 && expects_limit
+                && declared.queue.properties.arguments.is_empty()
                 && options.dead_letter_exchange.is_some()
                 && options.delivery_limit.is_none()
             {

@@ -27,6 +27,7 @@ mod pattern;
 mod policies;
 mod policy;
 mod policy_definition;
+mod prefix_search;
 mod queue;
 mod queue_arguments;
 mod route;

@@ -12,6 +12,7 @@ use highwater_types::limits::{
 };
 
 use crate::error::RoutingError;
+use crate::prefix_search::ANY;
 use crate::routing::check_bytes;
 
 /// Characters that stand for themselves only after a backslash.
@@ -23,7 +24,6 @@ pub struct Pattern(Arc<Parsed>);
 
 struct Parsed {
     text: String,
-    /// Every matching name starts with this.
     prefix: String,
     matcher: Matcher,
 }
@@ -58,7 +58,7 @@ impl Pattern {
             (true, true) => characters.len(),
             (true, false) => characters.len().saturating_sub(1),
         };
-        let prefix = characters[..required].iter().map_while(|character| *character).collect();
+        let prefix = characters[..required].iter().map(|character| character.unwrap_or(ANY)).collect();
         let matcher = match is_plain {
             true => Matcher::Plain { characters, at_start, at_end: rest == "$" },
             false => Matcher::Compiled(Box::new(compile(text)?)),
@@ -103,7 +103,7 @@ impl Pattern {
         })
     }
 
-    /// Returns a text with which every matching name starts.
+    /// Returns a text with which every matching name starts. It can contain [`ANY`].
     pub(crate) fn prefix(&self) -> &str {
         &self.0.prefix
     }
@@ -157,7 +157,9 @@ mod tests {
             let pattern = Pattern::new(&text).expect("it compiles");
             for name in names {
                 assert_eq!(pattern.matches(&name), compiled.is_match(name.as_str()).ok(), "{name:?}");
-                assert!(pattern.matches(&name) == Some(false) || name.starts_with(pattern.prefix()), "{name:?}");
+                let mut rest = name.chars();
+                let has_prefix = pattern.prefix().chars().all(|wanted| rest.next().is_some_and(|next| [next, ANY].contains(&wanted)));
+                assert!(pattern.matches(&name) == Some(false) || has_prefix, "{name:?}");
             }
         }
     }

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use crate::policy::Policy;
+use crate::prefix_search::prefixes_of;
 use crate::routing::SharedMap;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -52,7 +53,7 @@ impl Policies {
 
     /// Returns the policy for a queue or an exchange, among those for which `is_for` returns true.
     pub(crate) fn best(&self, name: &str, is_for: &dyn Fn(&Policy) -> bool) -> Option<Arc<Policy>> {
-        let lists = (0..=name.len()).filter_map(|end| self.by_prefix.get(name.get(..end)?));
+        let lists = prefixes_of(&self.by_prefix, name).into_iter();
         let found = lists
             .filter_map(|list| list.iter().find(|policy| policy.matches(name) == Some(true) && is_for(policy)));
         found.min_by(|a, b| rank(a).cmp(&rank(b))).cloned()

@@ -146,7 +146,7 @@ impl Policy {
         }
     }
 
-    /// Returns a text with which every matching name starts.
+    /// Returns a text with which every matching name starts. A dot in it may stand for any character.
     pub(crate) fn prefix(&self) -> &str {
         match &self.rule {
             Some(rule) => rule.pattern.prefix(),

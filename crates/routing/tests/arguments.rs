@@ -90,7 +90,7 @@ fn a_pattern_that_backtracks_without_end_is_undecided_and_its_policy_is_refused(
 proptest::proptest! {
     #[test]
     fn after_any_changes_each_queue_has_its_best_policy(
-        steps in proptest::collection::vec((0..4, "[ab]{1,2}", r"\^?[ab.]{0,2}\$?", 0..2), 0..20),
+        steps in proptest::collection::vec((0..4, "[aä.]{1,3}", r"\^?[aä.]{0,3}\$?", 0..2), 0..20),
     ) {
         let mut routing = Routing::default();
         for (kind, name, pattern, priority) in steps {

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use highwater_types::limits::POLICIES_MAX;
 
-use super::{Counts, Routing, SharedMap, check_count, check_dead_letter_target, check_name};
+use super::{Counts, Routing, check_count, check_dead_letter_target, check_name};
 use crate::DEFAULT_EXCHANGE;
 use crate::error::RoutingError;
 use crate::policy::{Policy, PolicyKind};
+use crate::prefix_search::starting_with;
 use crate::queue::Queue;
 
 impl Routing {
@@ -48,9 +49,11 @@ impl Routing {
         Arc::make_mut(&mut self.policies[kind as usize]).remove(&policy);
         let is_it = |applied: Option<&Arc<Policy>>| applied == Some(&policy);
         let queues = starting_with(&self.queues, policy.prefix())
+            .into_iter()
             .filter(|queue| is_it(queue.policy()) || is_it(queue.operator_policy()));
-        let exchanges =
-            starting_with(&self.exchanges, policy.prefix()).filter(|exchange| is_it(exchange.policy.as_ref()));
+        let exchanges = starting_with(&self.exchanges, policy.prefix())
+            .into_iter()
+            .filter(|exchange| is_it(exchange.policy.as_ref()));
         let names = queues
             .map(|queue| queue.name.clone())
             .chain(exchanges.map(|exchange| exchange.name.clone()))
@@ -60,9 +63,10 @@ impl Routing {
 
     /// Returns the names of the queues and exchanges that a policy matches.
     fn matched_by(&self, policy: &Policy) -> Result<Vec<Arc<str>>, RoutingError> {
-        let queues = starting_with(&self.queues, policy.prefix()).map(|queue| &queue.name);
-        let exchanges =
-            starting_with(&self.exchanges, policy.prefix()).take_while(|_| policy.is_for_exchanges());
+        let queues = starting_with(&self.queues, policy.prefix()).into_iter().map(|queue| &queue.name);
+        let exchanges = starting_with(&self.exchanges, policy.prefix())
+            .into_iter()
+            .take_while(|_| policy.is_for_exchanges());
         let too_costly = || RoutingError::InvalidPattern {
             pattern: policy.pattern(),
             reason: "it backtracks too often for an existing name; simplify it".to_owned(),
@@ -91,12 +95,4 @@ impl Routing {
             }
         }
     }
-}
-
-fn starting_with<'a, T: Clone>(
-    map: &'a SharedMap<Arc<str>, T>,
-    prefix: &'a str,
-) -> impl Iterator<Item = &'a T> {
-    let from_prefix = map.range::<Arc<str>, _>(Arc::<str>::from(prefix)..);
-    from_prefix.take_while(move |(name, _)| name.starts_with(prefix)).map(|(_, value)| value)
 }
