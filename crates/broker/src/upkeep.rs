@@ -74,6 +74,8 @@ use supervise_partitions::PartitionSupervisor;
 /// Delay between a change and the check that it triggers. A single event, such as a node failure, can change many Raft
 /// groups at once. The delay lets one check cover all of them.
 const SETTLE: Duration = Duration::from_millis(20);
+/// Ratio of the pause after a check to the duration of the check. Limits the CPU time on a node with thousands of partitions.
+const PAUSE_FACTOR: u32 = 20;
 
 /// Dependencies of the background tasks. Each task receives only those it needs, and ends when the broker stops.
 #[derive(Clone)]

@@ -1,4 +1,4 @@
-//! Finds the names that start with a prefix, and the prefixes with which a name starts, without scanning a sorted map.
+//! Finds the names that start with a prefix, without scanning a sorted map.
 //!
 //! A dot in a prefix stands for any character. Programs build patterns such as `^Sales.Billing$` without escaping, and
 //! thousands of them can differ only after their first dot.
@@ -28,24 +28,6 @@ pub(crate) fn starting_with<'a, T: Clone>(names: &'a SharedMap<Arc<str>, T>, pre
     for start in starts {
         let from_start = names.range::<Arc<str>, _>(Arc::<str>::from(start.as_str())..);
         found.extend(from_start.take_while(|(name, _)| name.starts_with(&start)).map(|(_, value)| value));
-    }
-    found
-}
-
-/// Returns the values whose keys are prefixes of a name.
-pub(crate) fn prefixes_of<'a, T: Clone>(prefixes: &'a SharedMap<Arc<str>, T>, name: &str) -> Vec<&'a T> {
-    let (mut found, mut open) = (Vec::new(), vec![(String::new(), name.chars())]);
-    while let Some((mut start, mut rest)) = open.pop() {
-        let Some(key) = first_key(prefixes, &start).filter(|key| key.starts_with(&start)) else { continue };
-        if key == start {
-            found.extend(prefixes.get(key));
-        }
-        let Some(next) = rest.next() else { continue };
-        if next != ANY {
-            open.push((format!("{start}{ANY}"), rest.clone()));
-        }
-        start.push(next);
-        open.push((start, rest));
     }
     found
 }

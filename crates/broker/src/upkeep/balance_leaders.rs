@@ -26,7 +26,7 @@ use highwater_controller::{MetadataImage, NodeMode};
 use highwater_types::{NodeId, PartitionId};
 use tokio::time::{Instant, sleep_until};
 
-use super::SETTLE;
+use super::{PAUSE_FACTOR, SETTLE};
 use crate::cluster::Cluster;
 use crate::leaders::Leaders;
 use crate::replicas::LocalReplicas;
@@ -77,8 +77,8 @@ impl LeaderBalancer {
         let mut changes = self.replicas.host().changes();
         let mut disks = self.leaders.watch_disks();
         let mut working = FuturesUnordered::new();
-        let mut looked_at = Instant::now();
-        let mut look_at = looked_at;
+        let mut look_at = Instant::now();
+        let mut rests_until = look_at + LOOK_INTERVAL_MIN;
         loop {
             while working.len() < AT_ONCE
                 && let Some(partition) = self.waiting.pop_front()
@@ -91,8 +91,9 @@ impl LeaderBalancer {
                     continue;
                 }
                 () = sleep_until(look_at) => {
-                    looked_at = Instant::now();
+                    let looked_at = Instant::now();
                     look_at = looked_at + self.look();
+                    rests_until = looked_at + (looked_at.elapsed() * PAUSE_FACTOR).clamp(LOOK_INTERVAL_MIN, LOOK_AGAIN);
                     continue;
                 }
                 changed = images.changed() => changed,
@@ -102,7 +103,7 @@ impl LeaderBalancer {
             if changed.is_err() {
                 return;
             }
-            look_at = look_at.min((Instant::now() + SETTLE).max(looked_at + LOOK_INTERVAL_MIN));
+            look_at = look_at.min((Instant::now() + SETTLE).max(rests_until));
         }
     }
 

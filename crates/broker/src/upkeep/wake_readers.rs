@@ -7,11 +7,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::SETTLE;
+use super::{PAUSE_FACTOR, SETTLE};
 use crate::replicas::LocalReplicas;
 
-/// Ratio of the pause after a check to the duration of the check. Limits the CPU time on a node with thousands of partitions.
-const PAUSE_FACTOR: u32 = 20;
 /// Maximum pause after a check, and therefore the maximum additional delay for a reader.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
