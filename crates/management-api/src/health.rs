@@ -1,6 +1,6 @@
 //! Health checks. Each responds with 200, or with 503 and a reason.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use highwater_types::NodeId;
 use http::StatusCode;
@@ -77,7 +77,7 @@ pub(crate) async fn quorum(call: &Call) -> Outcome {
 
 pub(crate) async fn port(call: &Call) -> Outcome {
     let port: u16 = call.name().parse().map_err(|_| Reply::bad_request("a port is a number up to 65535"))?;
-    let ports: Vec<_> = call.api.listeners.iter().map(|(_, address)| address.port()).collect();
+    let ports: BTreeSet<_> = call.api.listeners.iter().map(|(_, address)| address.port()).collect();
     match ports.contains(&port) {
         true => passed(json!({ "port": port })),
         false => failed("No active listener", json!({ "missing": port, "ports": ports })),
@@ -85,7 +85,7 @@ pub(crate) async fn port(call: &Call) -> Outcome {
 }
 
 pub(crate) async fn protocol(call: &Call) -> Outcome {
-    let protocols: Vec<_> = call.api.listeners.iter().map(|(protocol, _)| *protocol).collect();
+    let protocols: BTreeSet<_> = call.api.listeners.iter().map(|(protocol, _)| *protocol).collect();
     let names = call.name().to_lowercase();
     let wanted = names.split(',').map(|name| match name {
         "amqp091" | "amqp0.9.1" | "amqp0-9-1" => "amqp",

@@ -37,7 +37,10 @@ pub(crate) async fn one(call: &Call, kind: Kind) -> Outcome {
 pub(crate) async fn put(call: &Call, kind: Kind) -> Outcome {
     let mut body = call.body()?;
     if call.variable("vhost").is_some() && call.variable("user").is_none() {
-        call.host().await?;
+        let host = call.host().await?;
+        if kind == Kind::Queue && call.name().starts_with("amq.") && host.routing.queue(call.name()).is_none() {
+            return Err(Reply::denied("names that begin with 'amq.' are reserved: choose another name"));
+        }
     }
     // RabbitMQ has another default here than in a definitions file.
     if body["durable"].is_null() {

@@ -44,7 +44,9 @@ def test_nservicebus_checks_the_broker_and_raises_the_delivery_limit(api, host, 
     queue = path("queues", host, "Sales")
     assert api.send("GET", queue).json() == NOT_FOUND
     channel.queue_declare("Sales", durable=True, arguments={"x-queue-type": "quorum"})
-    assert api.get(queue).items() >= {"type": "quorum", "delivery_limit": 20, "effective_policy_definition": {}}.items()
+    found = api.get(queue)
+    # RabbitMQ has 20. Here, that default needs a dead-letter exchange.
+    assert (found["type"], found["delivery_limit"], found["effective_policy_definition"]) == ("quorum", "unlimited", {})
 
     policy = {"pattern": "^Sales$", "apply-to": "quorum_queues", "definition": {"delivery-limit": 100000}, "priority": 0}
     api.put(path("policies", host, "nsb.Sales.delivery-limit"), **policy)
