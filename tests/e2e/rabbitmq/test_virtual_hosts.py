@@ -148,7 +148,7 @@ def test_the_http_api_works_in_a_host(broker, host, channel, is_held_without_lea
 
 
 def test_queues_are_listed_across_hosts_and_a_policy_stays_in_its_own(broker):
-    api, hosts = Api(broker), ["#1", "/", "2:Zürich/a.b"]
+    api, hosts = Api(broker), ["/", "#1", "2:Zürich/a.b"]
     for host in hosts:
         management(broker).put(path("vhosts", host))
         broker.run("queue create listed --vhost", host)
@@ -156,7 +156,7 @@ def test_queues_are_listed_across_hosts_and_a_policy_stays_in_its_own(broker):
     listed = broker.json("queue list listed --all-vhosts")
     assert [(queue["vhost"], queue["max_messages"]) for queue in listed] == list(zip(hosts, [None, None, 1]))
     assert [queue["vhost"] for queue in broker.json("queue list listed")] == ["/"]
-    assert [len(broker.json("queue policy list --vhost", host)) for host in hosts[::2]] == [0, 1]
+    assert [len(broker.json("queue policy list --vhost", host)) for host in hosts[1:]] == [0, 1]
     token = ""
     for queue in listed:
         page = api.get("/queues", all_virtual_hosts=True, name_prefix="listed", page_size=1, page_token=token)
