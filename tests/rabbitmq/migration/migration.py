@@ -101,7 +101,7 @@ def check_backlog(port: int, queue: str) -> None:
 
 def kill_each(mover: Program, rabbit: RabbitMq, nodes: Cluster) -> None:
     def moved() -> int:
-        return sum(queue.get("waiting") or 0 for queue in nodes.json("queue list --vhost=shop") if queue["name"] in BACKLOG_QUEUES)
+        return sum(queue.get("waiting") or 0 for queue in nodes.json("queue list --vhost=shop") if queue["queue"] in BACKLOG_QUEUES)
 
     victims: dict[str, Any] = {
         "the mover": (mover.kill, mover.start),
