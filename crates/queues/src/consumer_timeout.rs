@@ -17,3 +17,20 @@ pub fn consumer_timeout(queue: &Queue, own_ms: Option<u64>) -> Option<Duration> 
     let timeout_ms = own_ms.or(options.consumer_timeout_ms).or(default_ms)?;
     (1..=TIMEOUT_MS_MAX).contains(&timeout_ms).then(|| Duration::from_millis(timeout_ms))
 }
+
+#[cfg(test)]
+mod tests {
+    use highwater_routing::{HostName, OrderBy, QueueProperties, QueueType};
+
+    use super::*;
+
+    #[test]
+    fn only_an_ordered_queue_has_a_default() {
+        let mut queue = Queue::new(HostName::default(), "jobs", QueueProperties::default());
+        queue.properties.options.queue_type = QueueType::Quorum;
+        assert_eq!(consumer_timeout(&queue, None), None);
+        queue.properties.options.order_by = Some(OrderBy::RoutingKey);
+        assert_eq!(consumer_timeout(&queue, None), Some(Duration::from_secs(1800)));
+        assert_eq!(consumer_timeout(&queue, Some(0)), None);
+    }
+}

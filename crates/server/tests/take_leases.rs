@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use highwater_amqp_wire::Value;
 use highwater_harness::soon;
 use highwater_proto::v1;
 use highwater_proto::v1::take_messages_request::Message as Wanted;
@@ -55,5 +56,23 @@ fn the_lease_expires_while_responses_wait_for_a_frozen_consumer() {
         let mut healthy = Taker::start(&mut queues, "jobs", 100).await;
         let returned = async { while healthy.next().await.returns == 0 {} };
         tokio::time::timeout(10 * LEASE, returned).await.expect("long before a slow client is disconnected");
+    });
+}
+
+#[test]
+fn no_request_renews_the_consumer_timeout_of_a_queue() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        let arguments = [("x-consumer-timeout", Value::I32(2000))].into_iter().collect();
+        node.amqp_client().await.declare("jobs", arguments).await;
+        let mut queues = Queues::new(node.channel());
+        put(&mut queues, "jobs", &["stuck"]).await;
+        let mut taker = leased(&node).await;
+        taker.next().await;
+        sleep(LEASE / 2).await;
+        taker.send(Wanted::Finish(v1::FinishMessages::default()));
+        let end = soon("the timeout is over", taker.responses.message()).await.expect_err("the stream ends");
+        assert!(end.message().contains("consumer timeout"), "{end}");
+        assert_eq!(Taker::start(&mut queues, "jobs", 1).await.next().await.returns, 1);
     });
 }

@@ -14,8 +14,12 @@ from runner.managed_broker import USER, ManagedBroker
 from runner.suite import MANAGEMENT_PAGE, Commands, Stage, Suite
 
 VERSION = "3.5.0"
+FEDERATION = "they create an upstream, and Highwater has no federation"
 FAILURES = {
-    r"(?i)shovel|federation": "shovels and federation are not supported",
+    r"declares a shovel|reports status of Shovels": "they create a shovel, and Highwater has none",
+    r"(the upstream|list of (upstreams|links))$|upstream definition is bad": FEDERATION,
+    r"^PUT /api/parameters/.* creates the parameter$|^GET /api/parameters when there are runtime": FEDERATION,
+    r"lists deprecated feature flags$": "expects a deprecated feature, and Highwater plans to remove none",
 }
 VERDICTS = {"passed": Verdict.PASSED, "pending": Verdict.SKIPPED, "skipped": Verdict.SKIPPED}
 SECONDS_MAX = 1800

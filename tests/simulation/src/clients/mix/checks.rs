@@ -25,7 +25,7 @@ impl Calls<'_> {
             self.compare(log, "Kafka", &self.kafka.read_committed(log, start).await?).await
         };
         self.until_ok(over_kafka).await;
-        // The topic of a queue is not open to streams. A stream's consumer is slow, so it may miss a tombstone.
+        // A stream's consumer is slow, so it may miss a tombstone.
         if !matches!(log.kind, Kind::Queue { .. }) {
             self.until_ok(|| async { self.compare_offsets(log, "AMQP", &self.streams.read(log).await?).await })
                 .await;
