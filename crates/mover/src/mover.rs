@@ -57,7 +57,10 @@ impl Mover {
             options,
             target,
             turns,
-            progress: Mutex::default(),
+            progress: Mutex::new(Progress {
+                obstacle: Some("still counting".to_owned()),
+                ..Progress::default()
+            }),
             is_stopping: AtomicBool::new(false),
         })
     }
@@ -72,6 +75,7 @@ impl Mover {
                 (inventory::list(&self.options, &self.target).await?, Instant::now());
             let (mut transfers, mut busy) = (JoinSet::new(), BTreeSet::new());
             let mut due = self.survey(&queues, &busy).await?;
+            self.progress.lock().obstacle = None;
             let held = queues_with_held(&self.options.state_folder)?;
             due.extend(held.into_iter().map(|(virtual_host, queue)| QueueName { virtual_host, queue }));
             loop {
@@ -141,7 +145,12 @@ impl Mover {
             for &(name, kind) in host {
                 let may_have_messages = match connection.count(&name.queue).await {
                     // RabbitMQ updates the length of a stream only every few seconds.
-                    Ok(_) if kind.is_stream => true,
+                    Ok(counts) if kind.is_stream => {
+                        let whole =
+                            QueueProgress { left: counts.message_count.into(), ..QueueProgress::default() };
+                        self.progress.lock().queues.entry(name.clone()).or_insert(whole);
+                        true
+                    }
                     Ok(counts) => self.note(name, |queue| {
                         (queue.left, queue.consumers) = (counts.message_count.into(), counts.consumer_count);
                         queue.obstacle = None;

@@ -10,7 +10,7 @@ use highwater_client::v1;
 use crate::MoveError;
 use crate::connection::{ANSWER_TIMEOUT, Connection};
 
-/// Also the most messages of a queue that an interruption repeats.
+/// Larger batches need fewer syncs, but an interruption repeats a whole batch.
 const BATCH_MESSAGES_MAX: u16 = 500;
 /// A batch ends with the message that exceeds this size.
 const BATCH_BYTES: usize = 16 << 20;

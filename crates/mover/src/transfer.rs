@@ -123,6 +123,9 @@ impl Transfer<'_> {
         if end < next {
             return Err(MoveError::ShorterStream { next, file: files.offset.clone() });
         }
+        let (mover, name) = (self.mover, self.name);
+        let note_left = |next: i64| mover.note(name, |queue| queue.left = end.max(next).abs_diff(next));
+        note_left(next);
         let mut reader = Reader::consuming(connection, &self.name.queue, Some(Value::I64(next))).await?;
         while next < end {
             let mut batch = reader.batch(u64::MAX).await?;
@@ -133,8 +136,7 @@ impl Transfer<'_> {
                 let stored = self.store(batch.iter().map(|delivery| &delivery.message).collect()).await?;
                 next = offset_after(&batch[stored - 1]);
                 files.save_offset(next)?;
-                self.mover
-                    .note(self.name, |queue| queue.left = end.saturating_sub(next).try_into().unwrap_or(0));
+                note_left(next);
                 reader.acknowledge(batch[stored - 1].tag).await;
                 batch.drain(..stored);
             }

@@ -87,8 +87,10 @@ fn not_begun(error: MoveError) -> CliError {
 fn status(progress: &Progress) -> String {
     let moved: u64 = progress.queues.values().map(|queue| queue.moved).sum();
     let left: u64 = progress.queues.values().map(|queue| queue.left).sum();
+    // Operators wait for "0 left", so an outdated count must not show.
+    let left = if progress.obstacle.is_some() { String::new() } else { format!(", {left} left") };
     let problem = problems(progress).next().map(|problem| format!("; {problem}")).unwrap_or_default();
-    format!("moved {}, {left} left{problem}", counted(moved, "message"))
+    format!("moved {}{left}{problem}", counted(moved, "message"))
 }
 
 fn problems(progress: &Progress) -> impl Iterator<Item = String> {
