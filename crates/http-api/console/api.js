@@ -152,8 +152,14 @@ export const queue = (name, options) => get(["queues", name], { ...inHost(), ...
 export const messages = (name, from_offset) => get(["queues", name, "messages"], { ...inHost(), from_offset });
 /** @type {(name: string) => Promise<Api.ListBindingsResponse>} */
 export const bindings = (name) => get(["queues", name, "bindings"], inHost());
-/** @type {() => Promise<Api.ListPoliciesResponse>} */
-export const policies = () => get(["policies"], inHost());
+
+/** Returns the policies of the page's virtual host. */
+export async function policies(host = here().query.vhost || "/") {
+  /** @type {Api.ListPoliciesResponse} */
+  const listed = await get(["policies"], { all_virtual_hosts: host !== "/" });
+  return listed.policies.filter(({ virtual_host }) => (virtual_host || "/") === host);
+}
+
 /** @type {(exchange?: string) => Promise<Api.ListExchangesResponse>} */
 export const exchanges = (exchange) => get(["exchanges"], { ...inHost(), exchange });
 /** @type {() => Promise<string[]>} */

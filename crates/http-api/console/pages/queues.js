@@ -30,7 +30,7 @@ export async function queuesPage({ may }) {
   const choice = await hostChoice();
   const mayCreate = may.has("CreateTopic") || may.has("UsePermissions");
   const { queues, next_page_token } = await api.queues();
-  const [history, listed] = await Promise.all([
+  const [history, policies] = await Promise.all([
     api.history(LISTED, queues.map(({ name }) => name)),
     may.has("DescribeCluster") && api.policies(),
   ]);
@@ -38,7 +38,7 @@ export async function queuesPage({ may }) {
     heading("Queues", choice, filter(), mayCreate && action("Create queue", createQueue, "primary")),
     gaps(history),
     card("", queueTable(queues, history), pager(next_page_token)),
-    listed && listed.policies.length > 0 && policyCard(listed.policies),
+    policies && policies.length > 0 && policyCard(policies),
   ];
 }
 
