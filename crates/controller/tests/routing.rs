@@ -83,7 +83,7 @@ fn every_change_survives_logs_and_snapshots() {
         exclusive_to: Some(owner),
         options,
         declared: None,
-        policy: None,
+        ..QueueProperties::default()
     };
     let exchange = ExchangeProperties {
         is_auto_delete: true,

@@ -228,6 +228,7 @@ fn route_slowly<'a>(
         ExchangeKind::Direct => *binding.routing_key == *key,
         ExchangeKind::Topic => pattern_matches(&words(&binding.routing_key), &words(key)),
         ExchangeKind::Fanout | ExchangeKind::Headers => true,
+        ExchangeKind::ConsistentHash => unreachable!("the test declares none"),
     };
     let of_exchange = routing.bindings().filter(|binding| *binding.exchange == *exchange);
     let matching: Vec<_> = of_exchange.filter(matches).collect();
