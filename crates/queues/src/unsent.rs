@@ -311,7 +311,8 @@ mod tests {
 
     fn queue(name: &str) -> QueueTopic {
         let (topic, properties) = (TopicId(Uuid::nil()), QueueProperties::default());
-        let queue = Arc::new(Queue { name: name.into(), topic, owns_topic: true, properties });
+        let queue =
+            Arc::new(Queue { host: "/".into(), name: name.into(), topic, owns_topic: true, properties });
         QueueOnTopic { queue, topic_name: TopicName::new(name).unwrap() }.into()
     }
 
