@@ -3,7 +3,9 @@
 
 use highwater_access::Authority;
 use highwater_controller::AccessRecords;
-use highwater_routing::{Destination, HostName, Queue, QueueType, VirtualHosts};
+use highwater_routing::{
+    Destination, HostName, QUORUM_DELIVERY_LIMIT, Queue, QueueOptions, QueueType, VirtualHosts,
+};
 use serde_json::{Value, json};
 
 use crate::key::{Key, Kind};
@@ -132,6 +134,16 @@ impl Export {
             (entry["durable"], entry["auto_delete"]) = (true.into(), false.into());
             self.notes
                 .push(format!("{key} is written as durable and without auto-delete, as RabbitMQ requires"));
+        }
+        // The cluster itself gives some quorum queues RabbitMQ's default limit.
+        let is_altered = |declared: &QueueOptions| {
+            let own = queue.own_options();
+            let default = own.delivery_limit.filter(|limit| *limit == QUORUM_DELIVERY_LIMIT);
+            *own != QueueOptions { delivery_limit: declared.delivery_limit.or(default), ..declared.clone() }
+        };
+        if !properties.arguments.is_empty() && properties.declared.as_deref().is_some_and(is_altered) {
+            self.notes
+                .push(format!("{key} is written as it was declared, without the changes of `queue alter`"));
         }
         if options.order_by.is_some() {
             self.notes.push(format!("{key}: RabbitMQ ignores x-order-by"));

@@ -16,6 +16,8 @@ use crate::text::parse;
 const RESERVED_PREFIX: &str = "amq.";
 /// Prefix of the exchanges for RabbitMQ's own log, traces and events.
 const EVENTS_PREFIX: &str = "amq.rabbitmq.";
+const DANGLING_ADVICE: &str = " (`rabbitmqctl export_definitions` writes such bindings for exclusive queues: export with \
+    GET /api/definitions, or use `highwater rabbitmq import --skip-dangling-bindings`)";
 
 /// The usable objects of a file, and a report on the others.
 #[derive(Default)]
@@ -38,6 +40,8 @@ pub struct ImportOptions {
     pub is_dry_run: bool,
     /// Whether to leave out what is not supported, instead of refusing the file.
     pub skips_unsupported: bool,
+    /// The same for bindings whose queue or exchange does not exist.
+    pub skips_dangling_bindings: bool,
 }
 
 impl DefinitionsFile {
@@ -54,10 +58,11 @@ impl DefinitionsFile {
 
     /// Tries all objects on a plan. Returns a step for each one that it accepts.
     pub fn plan(mut self, plan: &mut Plan) -> (Vec<Step>, Report) {
-        let mut steps = Vec::new();
+        let (mut steps, mut advice) = (Vec::new(), DANGLING_ADVICE);
         for object in self.objects {
             let key = object.key();
             let lacking = needed_by(&object).into_iter().find(|needed| self.left_out.contains(needed));
+            let missing_ends = plan.missing_ends(&object);
             match (plan.add(object), lacking) {
                 (Ok(step), _) => {
                     let count = self.report.counts.entry(key.kind).or_default();
@@ -73,6 +78,15 @@ impl DefinitionsFile {
                     steps.push(step);
                 }
                 (Err(_), Some(lacking)) => self.report.skip(&format!("{key}: it needs {lacking}")),
+                (Err(_), None) if !missing_ends.is_empty() => {
+                    for end in missing_ends {
+                        let cause = format!("{key}: there is no {end}");
+                        match self.options.skips_dangling_bindings {
+                            true => self.report.skip(&cause),
+                            false => self.report.problems.add(&(cause + std::mem::take(&mut advice))),
+                        }
+                    }
+                }
                 // RabbitMQ creates this user by itself, so a file need not have it.
                 (Err(_), None)
                     if matches!(key.kind, Kind::Permission | Kind::TopicPermission)

@@ -67,6 +67,18 @@ impl Plan {
         &self.hosts
     }
 
+    /// Returns the queues and exchanges that a binding names, and that its host does not have.
+    pub(crate) fn missing_ends(&self, object: &Object) -> Vec<Destination> {
+        let Object::Binding(host, binding) = object else { return Vec::new() };
+        let Ok(routing) = self.routing(host) else { return Vec::new() };
+        let mut ends = vec![Destination::Exchange(binding.exchange.clone()), binding.destination.clone()];
+        ends.retain(|end| match end {
+            Destination::Queue(name) => routing.queue(name).is_none(),
+            Destination::Exchange(name) => routing.exchange(name).is_none(),
+        });
+        ends
+    }
+
     pub(crate) fn has_user(&self, name: &str) -> bool {
         self.access.accounts.contains_key(name)
     }
@@ -188,19 +200,6 @@ impl Plan {
 
     fn binding(&mut self, host: HostName, binding: Binding) -> Planned {
         let routing = self.routing(&host)?;
-        let mut problems = Problems::default();
-        for end in [&Destination::Exchange(binding.exchange.clone()), &binding.destination] {
-            let exists = match end {
-                Destination::Queue(name) => routing.queue(name).is_some(),
-                Destination::Exchange(name) => routing.exchange(name).is_some(),
-            };
-            if !exists {
-                problems.add(&format!("there is no {end}; add it, or remove the binding"));
-            }
-        }
-        if !problems.is_empty() {
-            return Err(problems);
-        }
         let outcome = Outcome::of(routing.has_binding(&binding).then_some(true));
         self.change_routing(host, RoutingChange::Bind(binding), outcome)
     }

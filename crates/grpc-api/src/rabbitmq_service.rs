@@ -33,6 +33,7 @@ impl RabbitMqService for Api {
             host: chosen_host(&request.virtual_host),
             is_dry_run: request.validate_only,
             skips_unsupported: request.skip_unsupported,
+            skips_dangling_bindings: request.skip_dangling_bindings,
         };
         let report = session.import(&request.file, &options).await.map_err(failed)?;
         let counts = report.counts.iter().map(|(kind, count)| v1::DefinitionCount {

@@ -105,11 +105,12 @@ def test_an_export_recreates_the_installation_with_its_passwords(broker, guarded
 def test_an_export_leaves_out_what_rabbitmq_4_refuses_and_says_so(broker, host):
     mirrored = {"vhost": host, "name": "ha", "pattern": "", "definition": {"ha-mode": "all", "max-length": 1}}
     load(broker, {"policies": [mirrored], "queues": [queue(host, "q", {"x-delivery-limit": 3})]})
+    broker.run("queue alter q --max-messages 7 --vhost", host)
     done = broker.attempt("rabbitmq export --vhost", host)
     export = json.loads(done.stdout)
     assert export["policies"][0]["definition"] == {"max-length": 1}
     assert export["queues"][0]["arguments"] == {"x-queue-type": "classic"}
-    assert_each_is_named(done.stderr.splitlines(), "ha-mode", "x-delivery-limit")
+    assert_each_is_named(done.stderr.splitlines(), "ha-mode", "x-delivery-limit", "queue alter")
 
 
 def test_the_file_of_one_host_goes_into_the_named_host(broker, host):
@@ -150,6 +151,14 @@ def test_what_is_unsupported_fails_the_import_unless_it_is_skipped(broker):
     report = load(broker, file, "--skip-unsupported")
     assert changes(report) == 11
     assert_each_is_named(report["skipped"], "shovel", "federation", "x-random", "binding from 'dice'")
+
+
+def test_bindings_to_missing_queues_fail_the_import_unless_they_are_skipped(broker, host):
+    file = {"queues": [queue(host, "here")], "bindings": [binding(host, "amq.topic", to) for to in ["a", "here", "b"]]}
+    assert ["--skip-dangling-bindings" in line for line in load(broker, file)["problems"]] == [True, False]
+    report = load(broker, file, "--skip-dangling-bindings")
+    assert changes(report) == 2
+    assert_each_is_named(report["skipped"], "no queue 'a'", "no queue 'b'")
 
 
 def test_an_existing_queue_stays_and_its_difference_is_reported(broker, host, channel):

@@ -146,7 +146,11 @@ fn client_hint(error: &ClientError) -> Option<String> {
                     "see `highwater topic list`, or create it with `highwater topic create {topic}`"
                 ));
             }
-            if code == ErrorCode::UnknownQueue && detail.message.starts_with("there is no virtual host") {
+            if code == ErrorCode::UnknownQueue
+                && ["there is no virtual host", "there is no vhost"]
+                    .iter()
+                    .any(|start| detail.message.starts_with(start))
+            {
                 return Some("`highwater rabbitmq vhost list` shows all virtual hosts".to_owned());
             }
             code_hint(code)?

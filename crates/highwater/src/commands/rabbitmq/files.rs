@@ -27,6 +27,9 @@ pub(crate) struct ImportArgs {
     /// Leave out shovels, federation and exchanges of unknown types, instead of refusing the file
     #[arg(long)]
     skip_unsupported: bool,
+    /// Leave out the bindings whose queue or exchange does not exist, instead of refusing the file
+    #[arg(long)]
+    skip_dangling_bindings: bool,
     /// Import the export of a single virtual host into this one, which must exist
     #[arg(long, value_name = "HOST")]
     vhost: Option<String>,
@@ -47,6 +50,7 @@ pub(super) async fn import(args: ImportArgs, client: &Client, format: OutputForm
                 virtual_host: args.vhost.unwrap_or_default(),
                 validate_only: args.dry_run,
                 skip_unsupported: args.skip_unsupported,
+                skip_dangling_bindings: args.skip_dangling_bindings,
             };
             client.admin().import_definitions(&request).await?
         }
