@@ -14423,6 +14423,9 @@ pub struct ImportDefinitionsRequest {
     /// Leave out what Highwater does not support, instead of refusing the file.
     #[prost(bool, tag = "4")]
     pub skip_unsupported: bool,
+    /// Leave out the bindings whose queue or exchange does not exist, instead of refusing the file.
+    #[prost(bool, tag = "5")]
+    pub skip_dangling_bindings: bool,
 }
 /// Response of ImportDefinitions.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -14433,7 +14436,7 @@ pub struct ImportDefinitionsResponse {
     /// The objects in the file, by kind.
     #[prost(message, repeated, tag = "2")]
     pub counts: ::prost::alloc::vec::Vec<DefinitionCount>,
-    /// What was left out because of "skip_unsupported".
+    /// What was left out of the file.
     #[prost(string, repeated, tag = "3")]
     pub skipped: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Where the result differs from the file, such as a renamed user.
