@@ -18,7 +18,7 @@ export async function connectionsPage({ query }) {
     ["Open for", ({ age_ms }) => duration(age_ms), "number"],
   ], unlessUnknown(listed, "No connection matches."));
   return [
-    heading("Connections", filter("Client, user, host or address")),
+    heading("Connections", filter("Client, user or address")),
     gaps(listed),
     card("", connections, omitted(listed.connections, listed.total)),
   ];

@@ -64,8 +64,8 @@ function clusterCharts(history) {
     chart("Write latency", history, duration, { median: "METRIC_PRODUCE_P50_MS", p99: "METRIC_PRODUCE_P99_MS" }),
     chart("Lag of all groups", history, compact, { records: "METRIC_LAG" }),
     chart("Messages in queues", history, compact, { waiting: "METRIC_WAITING_MESSAGES", held: "METRIC_HELD_MESSAGES" }),
-    chart("Message rates of queues", history, rate, MESSAGE_RATES),
-    chart(diskTitle, history, bytes, { "in all replicas": "METRIC_STORED_BYTES" }));
+    chart(diskTitle, history, bytes, { "in all replicas": "METRIC_STORED_BYTES" }),
+    chart("Message rates of queues", history, rate, MESSAGE_RATES));
 }
 
 /** @param {string} advice - From the node, with commands in backticks. */
