@@ -4,6 +4,7 @@
 //! A read therefore sees the changes made through any node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::lock::Mutex;
@@ -14,8 +15,13 @@ use highwater_gateway::Session;
 use highwater_gateway::access::Rights;
 use highwater_queues::{QueueEngine, QueueSession};
 use highwater_routing::{Binding, Destination, HostName, Policy, VirtualHost};
+use highwater_types::ErrorCode;
+use tokio::time::timeout;
 
 use crate::ManagementError;
+
+/// Outlasts an election. Without a majority, the console and monitoring tools should get an answer before they give up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) type Answer<'a, T> = BoxFuture<'a, Result<T, ManagementError>>;
 
@@ -83,7 +89,7 @@ impl ManagementSession {
     /// Like [`Self::known_hosts`], but fails instead of returning an old state.
     pub fn hosts(&self) -> Answer<'_, Vec<Arc<VirtualHost>>> {
         Box::pin(async move {
-            self.broker.queues().catch_up().await?;
+            self.catch_up_for_read().await?;
             Ok(self.known_hosts())
         })
     }
@@ -91,12 +97,20 @@ impl ManagementSession {
     /// Returns one of [`Self::hosts`]. A client without access does not learn whether it exists.
     pub fn host<'a>(&'a self, name: &'a HostName) -> Answer<'a, Arc<VirtualHost>> {
         Box::pin(async move {
-            self.broker.queues().catch_up().await?;
+            self.catch_up_for_read().await?;
             if !self.rights().lists_host(name) {
                 self.rights().require_host(name)?;
             }
             let found = self.broker.queues().hosts().get(name).cloned();
             found.ok_or_else(|| ManagementError::missing(&Key::new(Kind::Host, name, "")))
+        })
+    }
+
+    async fn catch_up_for_read(&self) -> Result<bool, BrokerError> {
+        timeout(CATCH_UP_TIMEOUT, self.broker.queues().catch_up()).await.unwrap_or_else(|_| {
+            let message =
+                "this node cannot bring its metadata up to date; check that a majority of the nodes runs";
+            Err(BrokerError::new(ErrorCode::Unavailable, message))
         })
     }
 
