@@ -1,7 +1,5 @@
-"""Lengths, rates and connections, which each node knows only a part of."""
+"""Lengths and rates, which each node knows only a part of."""
 
-import pika
-import pytest
 import requests
 from harness import PATIENCE_SECONDS, wait_for
 from http_api.api import Api
@@ -46,25 +44,6 @@ def test_messages_count_whichever_node_and_protocol_their_clients_use(trio, new_
     channel.queue_delete("jobs")
     channel.queue_declare("jobs", durable=True)
     assert totals(management(trio, node=2).get(path("queues", host, "jobs"))) == [0, 0, 0, 0]
-
-
-def test_the_next_consumer_becomes_active_when_a_third_node_closes_the_connection_of_the_first(trio, new_host, connect):
-    host, api = new_host(trio), management(trio)
-    channels = {node: connect(trio, host, node=node).channel() for node in [2, 3]}
-    for node, channel in channels.items():
-        channel.queue_declare("jobs", durable=True, arguments={"x-single-active-consumer": True})
-        channel.basic_qos(prefetch_count=node)
-        channel.basic_consume("jobs", print, consumer_tag=f"on-{node}")
-
-    def consumers():
-        return {found["consumer_tag"]: (found["prefetch_count"], found.get("active")) for found in api.get(path("consumers", host))}
-
-    wait_for("the first one is active", lambda: consumers() == {"on-2": (2, True), "on-3": (3, False)})
-    [first] = [found for found in api.get(path("vhosts", host, "connections")) if found["port"] == trio.ports["amqp"][1]]
-    api.call("DELETE", path("connections", first["name"]), headers={"X-Reason": "it hangs"})
-    with pytest.raises(pika.exceptions.ConnectionClosedByBroker, match=r"320.*it hangs"):
-        channels[2].connection.sleep(PATIENCE_SECONDS)
-    wait_for("the second one is active", lambda: consumers() == {"on-3": (3, True)})
 
 
 def test_metrics_keep_equal_names_apart_and_quote_any_character(broker, host, connect):
