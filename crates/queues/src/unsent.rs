@@ -301,7 +301,7 @@ mod tests {
     use std::sync::Arc;
 
     use highwater_broker::QueueOnTopic;
-    use highwater_routing::{HostName, Queue, QueueProperties};
+    use highwater_routing::{Queue, QueueProperties};
     use highwater_types::{TopicId, TopicName};
     use tokio::time::advance;
     use uuid::Uuid;
