@@ -102,7 +102,7 @@ def connection(
     """Opens a blocking connection, with TLS if the nodes have it. The options are those of pika."""
     if authority := _authority(nodes):
         options["ssl_options"] = pika.SSLOptions(ssl.create_default_context(cafile=authority), "127.0.0.1")
-    patient = {"heartbeat": 0, "socket_timeout": PATIENCE_SECONDS, "stack_timeout": PATIENCE_SECONDS}
+    patient: dict[str, Any] = {"heartbeat": 0, "socket_timeout": PATIENCE_SECONDS, "stack_timeout": PATIENCE_SECONDS}
     opened = pika.BlockingConnection(pika.ConnectionParameters(
         "127.0.0.1", nodes.ports["amqp"][node - 1], host, pika.PlainCredentials(user, password), **(patient | options)
     ))
