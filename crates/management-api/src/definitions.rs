@@ -16,15 +16,17 @@ pub(crate) async fn export(call: &Call) -> Outcome {
 }
 
 pub(crate) async fn import(call: &Call) -> Outcome {
-    let [is_dry_run, skips_unsupported] =
-        ["dry_run", "skip_unsupported"].map(|name| call.query.get(name).is_some_and(|value| value != "false"));
-    let options = ImportOptions { host: call.host_name(), is_dry_run, skips_unsupported };
+    let [is_dry_run, skips_unsupported, skips_dangling_bindings] =
+        ["dry_run", "skip_unsupported", "skip_dangling_bindings"]
+            .map(|name| call.query.get(name).is_some_and(|value| value != "false"));
+    let options =
+        ImportOptions { host: call.host_name(), is_dry_run, skips_unsupported, skips_dangling_bindings };
     let body = &call.request.body()[..];
     let report = call.management.import(file_in_form(body).unwrap_or(body), &options).await?;
     if !report.problems.is_empty() {
         return Err(report.problems.into());
     }
-    if is_dry_run || skips_unsupported {
+    if is_dry_run || skips_unsupported || skips_dangling_bindings {
         return Ok(Reply::json(
             &json!({ "changes": report.changes(), "notes": report.notes, "skipped": report.skipped }),
         ));
