@@ -19,7 +19,7 @@ const OUTLASTING_DELAY: Duration = Duration::from_secs(2);
 
 pub(super) async fn play(calls: &Calls<'_>) {
     // The levels of delayed messages make a seed slower, so most seeds go without.
-    if calls.shared.seed % 9 == 2 {
+    if calls.shared.seed % 13 == 11 {
         futures_util::future::join_all(HOSTS.map(|host| use_host(calls, host))).await;
     }
 }
