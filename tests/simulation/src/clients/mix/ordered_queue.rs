@@ -129,7 +129,12 @@ impl OrderedQueue<'_> {
     async fn work(&self) -> io::Result<Infallible> {
         let prefetch = || Method::from(BasicQos { prefetch_count: 1, ..Default::default() });
         let mut connection = self.connect(prefetch()).await?;
-        connection.send(BasicConsume { queue: QUEUE.to_owned(), ..Default::default() }.into()).await?;
+        // The simulated network repeats no lost packet, so a node may never learn that its worker has gone.
+        let arguments =
+            [("x-consumer-timeout", Value::I64(CALL_TIMEOUT.as_millis() as i64))].into_iter().collect();
+        connection
+            .send(BasicConsume { queue: QUEUE.to_owned(), arguments, ..Default::default() }.into())
+            .await?;
         loop {
             let Command { method: Method::BasicDeliver(deliver), content: Some(content) } =
                 timeout(CALL_TIMEOUT, connection.next()).await??
