@@ -20,7 +20,7 @@ use crate::death_header::{Death, add_death, is_cycle};
 use crate::message::{PublishedMessage, header, write_sender, write_unattended_deaths};
 use crate::ordered::keep_key;
 use crate::publishing::{Outgoing, Publishing};
-use crate::rights::remove_forbidden;
+use crate::rights::{remove_forbidden, remove_unnamed_topics};
 use crate::schema_check::check_schemas;
 use crate::{Confirmation, Held, Published, QueueEngine, Reservation};
 
@@ -115,7 +115,11 @@ fn dead_letters(
     }
     let mut routes = found.unwrap_or_default();
     routes.queues.retain(|target| !is_cycle(&message, &target.queue.name));
-    if remove_forbidden(broker, message.sender.as_deref(), &mut routes.queues) && routes.is_empty() {
+    let is_refused = match message.sender.as_deref() {
+        None => remove_unnamed_topics(queue, &mut routes.queues),
+        sender => remove_forbidden(broker, sender, &mut routes.queues),
+    };
+    if is_refused && routes.is_empty() {
         return None;
     }
     let mut letters = copies(broker, host, routes, exchange, &routing_keys, &message.content);

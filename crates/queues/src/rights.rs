@@ -18,7 +18,7 @@ use highwater_routing::{topic_names_in_host, topic_names_of_queue};
 use highwater_types::TopicId;
 use highwater_types::limits::NAME_KEPT_BYTES_MAX;
 
-pub(crate) use self::messages::remove_forbidden;
+pub(crate) use self::messages::{remove_forbidden, remove_unnamed_topics};
 use crate::QueueSession;
 
 /// What permissions call the exchange without a name.

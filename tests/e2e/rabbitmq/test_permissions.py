@@ -295,6 +295,15 @@ def test_a_dead_letter_and_a_delayed_message_wait_until_their_queue_is_opened(no
     assert {next_message(channel, queue)[2] for _ in range(2)} == {b"dead", b"delayed"}
 
 
+def test_an_account_cannot_steer_the_dead_letters_of_others_into_a_topic(node, connect):
+    channel, topic = confirming(connect(node, "/", node.account())), node.adopted_queue()
+    channel.queue_declare(own := unique("own"), durable=True, arguments={"x-dead-letter-exchange": ""})
+    channel.queue_bind(own, "amq.direct", topic)
+    node.admin.post("/exchanges/%2F/amq.direct/publish", routing_key=topic, payload="a", payload_encoding="string", properties={})
+    channel.basic_reject(next_message(channel, own, auto_ack=False)[0].delivery_tag, requeue=False)
+    assert wait_for("the message is somewhere", lambda: node.records(topic) or drain(channel, own)) == [b"a"]
+
+
 def test_an_administrator_manages_accounts_but_no_user_with_rules(node):
     administrator, ruled = node.api(node.account(tags="administrator")), node.account()
     administrator.put(path("users", ruled), password="allowed", tags="")

@@ -11,7 +11,7 @@ use highwater_amqp_wire::Properties;
 use highwater_broker::{Broker, BrokerError, QueueError, QueueOnTopic, REPLY_ADDRESS_PREFIX, Routes};
 use highwater_gateway::access::{AUDIT, HostPermissions};
 use highwater_gateway::to;
-use highwater_routing::{ExchangeKind, message_delay};
+use highwater_routing::{DEFAULT_EXCHANGE, ExchangeKind, Queue, message_delay};
 
 use super::{Named, denied_names};
 use crate::QueueSession;
@@ -171,5 +171,23 @@ pub(crate) fn remove_forbidden(broker: &Broker, sender: Option<&[u8]>, queues: &
         }
         is_allowed
     });
+    queues.len() < before
+}
+
+/// Removes the adopted topics from the targets of a dead letter, unless somebody with an access rule has led it there.
+/// Returns whether there were any. The default exchange without a fixed key reaches every queue, and a permission is enough
+/// to give such a route to a queue or a policy. An account could then write the messages of others to any of these topics.
+pub(crate) fn remove_unnamed_topics(source: &Queue, queues: &mut Vec<QueueOnTopic>) -> bool {
+    let (options, before) = (&source.properties.options, queues.len());
+    let reaches_all = options.dead_letter_exchange.as_deref() == Some(DEFAULT_EXCHANGE)
+        && options.dead_letter_routing_key.is_none();
+    if reaches_all && (source.properties.never_adopts || source.own_options().dead_letter_exchange.is_none()) {
+        for target in queues.extract_if(.., |target| !target.queue.owns_topic) {
+            tracing::info!(
+                target: AUDIT, queue = ?source.name, topic = %target.topic_name,
+                "access denied for a dead letter: name the topic's queue in x-dead-letter-routing-key"
+            );
+        }
+    }
     queues.len() < before
 }
