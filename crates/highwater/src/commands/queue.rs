@@ -52,7 +52,7 @@ enum QueueCommand {
         #[arg(default_value = "")]
         prefix: String,
         /// List the queues of all virtual hosts
-        #[arg(long, conflicts_with = "vhost")]
+        #[arg(long)]
         all_vhosts: bool,
     },
     /// Show how old the oldest message is, who holds which message, and why messages failed
@@ -102,6 +102,10 @@ pub(crate) async fn run(args: QueueArgs, client: &Client, format: OutputFormat) 
         QueueCommand::Alter(args) => alter::run(args, client, format).await,
         QueueCommand::Put(args) => put::run(args, client, format).await,
         QueueCommand::Take(args) => take::run(args, client, format).await,
+        // clap would see the conflict only if both options follow the subcommand.
+        QueueCommand::List { all_vhosts: true, .. } if args.vhost.is_some() => {
+            Err(CliError::Options { reason: "use either --vhost or --all-vhosts" })
+        }
         QueueCommand::List { prefix, all_vhosts } => list::run(&prefix, all_vhosts, client, format).await,
         QueueCommand::Describe { queue } => describe::run(&queue, client, format).await,
         QueueCommand::Purge(args) => purge(args, client, format).await,
