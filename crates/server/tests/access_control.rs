@@ -48,7 +48,7 @@ const CLERK: Client = Client::User("clerk");
 
 /// The calls for which a login is enough. They list only what the user is allowed to see, or return only replies to the
 /// user's own requests, or a link with the user's own rights. `schemas.rs` tests the rights to a schema's id.
-const OPEN_TO_USERS: [&str; 14] = [
+const OPEN_TO_USERS: [&str; 16] = [
     "/highwater.v1.AccessService/CreateConsoleLink",
     "/highwater.v1.MonitorService/GetMetricHistory",
     "/highwater.v1.MonitorService/ListLags",
@@ -59,6 +59,8 @@ const OPEN_TO_USERS: [&str; 14] = [
     "/highwater.v1.GroupService/ListGroups",
     "/highwater.v1.QueueService/ListQueues",
     "/highwater.v1.QueueService/ReceiveReplies",
+    "/highwater.v1.RabbitMqService/ListExchanges",
+    "/highwater.v1.RabbitMqService/ListVirtualHosts",
     "/highwater.v1.SchemaService/GetSchema",
     "/highwater.v1.SchemaService/GetSchemaSettings",
     "/highwater.v1.SchemaService/ListSchemaVersions",
@@ -128,6 +130,16 @@ fn request(path: &str) -> Bytes {
         "DescribeTopics" => v1::DescribeTopicsRequest { names: topics(), ..Default::default() }.encode_to_vec(),
         "GetSchemaVersion" => {
             v1::GetSchemaVersionRequest { subject: "orders-value".to_owned(), ..Default::default() }
+                .encode_to_vec()
+        }
+        "ListDefinitions" => {
+            v1::ListDefinitionsRequest { kind: "users".to_owned(), ..Default::default() }.encode_to_vec()
+        }
+        "DeleteDefinition" => {
+            v1::DeleteDefinitionRequest { kind: "users".to_owned(), ..Default::default() }.encode_to_vec()
+        }
+        "SetDefinition" => {
+            v1::SetDefinitionRequest { kind: "vhosts".to_owned(), definition: r#"{"name": "shop"}"#.to_owned() }
                 .encode_to_vec()
         }
         "ProduceStream" => {

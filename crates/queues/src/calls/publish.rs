@@ -33,7 +33,7 @@ impl QueueSession {
     /// Publishes messages to an exchange. Returns the number of queues that got any of them.
     pub fn publish(&self, request: v1::PublishMessagesRequest) -> BoxFuture<'_, Result<u32, BrokerError>> {
         Box::pin(async move {
-            self.check_publish(&request.exchange)?;
+            self.check_exchange(to::DescribeTopic, &request.exchange)?;
             let counted = self.session.count_or_reject(prost::Message::encoded_len(&request))?;
             let v1::PublishMessagesRequest { exchange, routing_key, messages, .. } = request;
             if exchange == DEFAULT_EXCHANGE {
