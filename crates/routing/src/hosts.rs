@@ -135,6 +135,7 @@ impl VirtualHosts {
         for queue in deleted.iter().filter(|queue| !queue.is_read_only()) {
             Arc::make_mut(&mut self.queues_by_topic).remove_cow(&queue.topic);
         }
+        assert!(self.get(&HostName::default()).is_some(), "the host / was deleted");
         Ok(deleted)
     }
 

@@ -55,6 +55,8 @@ impl AccessRecords {
         {
             return Err(AccountError::TooMany { what: "permissions", max: PERMISSIONS_MAX });
         }
+        let mut hosts = after.permissions.keys().chain(after.topic_permissions.keys());
+        debug_assert!(hosts.all(has_host), "user {user} has permissions in a host that does not exist");
         self.accounts.insert(user, Arc::new(after));
         Ok(())
     }

@@ -39,6 +39,10 @@ impl Dispatcher {
             for (offset, holder) in
                 deliveries.held.of(id).into_iter().flat_map(|own| deliveries.held.within(own))
             {
+                debug_assert!(
+                    ledger.assignments().get(offset).is_none_or(|logged| logged.consumer == *id),
+                    "record {offset} is assigned to another consumer than the one that holds it"
+                );
                 unconfirmed.push(deliveries.delivery(partition, ledger, *offset, holder.number));
             }
         }
