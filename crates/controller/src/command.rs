@@ -58,6 +58,7 @@ pub struct HostStep {
 /// A command that changes cluster metadata. Strings are exactly as the client sent them, and are validated
 /// when the command is applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "commands are decoded and applied one at a time")]
 pub enum MetadataCommand {
     /// Creates the cluster. Must be the first command.
     ClusterBorn {
