@@ -87,7 +87,9 @@ def check_backlog(port: int, queue: str) -> None:
         length = channel.queue_declare(queue, passive=True).method.message_count
         arguments = {"x-stream-offset": "first"} if queue == "stream" else {}
         for method, properties, body in channel.consume(queue, arguments=arguments, inactivity_timeout=PATIENCE_SECONDS):
-            if not method or (method.exchange, method.routing_key, properties.app_id) != ("amq.topic", "order.new", "till"):
+            if not (method and method.delivery_tag and properties and body):
+                raise Failure(f"{queue} delivers nothing after {len(numbers)} of {length} messages")
+            if (method.exchange, method.routing_key, properties.app_id) != ("amq.topic", "order.new", "till"):
                 raise Failure(f"{queue} has delivered {method} with {properties}")
             numbers.append(int(body))
             if len(numbers) % 500 == 0:
