@@ -191,9 +191,14 @@ impl Cluster {
         let beside = self.machine(id).disk.mounted_at().with_file_name("twin");
         let mut twin = create_node(id, beside.clone(), configuration);
         twin.set_log(beside.with_extension("log"));
-        for (listener, port) in
-            [("GRPC", 7500), ("PEER", 7501), ("HTTP", 7502), ("KAFKA", 7503), ("AMQP", 7504)]
-        {
+        for (listener, port) in [
+            ("GRPC", 7500),
+            ("PEER", 7501),
+            ("HTTP", 7502),
+            ("KAFKA", 7503),
+            ("AMQP", 7504),
+            ("MANAGEMENT", 7505),
+        ] {
             twin.set_environment(
                 format!("HIGHWATER_LISTEN_{listener}"),
                 format!("{}:{port}", Party::Node(id).address()),
