@@ -23,8 +23,8 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::QueueTopic;
 use crate::coordinator_service::{leases, share_groups as messages};
+use crate::leader_calls::{Extent, end_of_epoch, find_extent};
 use crate::ordered::is_ordered_for;
-use crate::queue_log::{Extent, end_of_epoch, find_extent};
 
 type Client = ShareGroupServiceClient<Channel>;
 

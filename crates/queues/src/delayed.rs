@@ -24,7 +24,7 @@ use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs, TopicId, T
 use prost::Message as _;
 
 use crate::engine::READ_BYTES;
-use crate::queue_log::{append_records, fetch_records};
+use crate::leader_calls::{append_records, fetch_records};
 use crate::{QueueEngine, QueueTopic};
 
 /// In level n, a message waits for this time multiplied by 2^n. In level 0, it waits for the rest of its delay instead. When

@@ -24,12 +24,13 @@ use tokio_util::task::TaskTracker;
 use crate::consumer::{Consumer, ConsumerOptions, Message};
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::growth_reports::GrowthReports;
+use crate::leader_calls::{self, read_records};
 use crate::length_limit::{LengthLimit, Reservation, rejects_messages};
 use crate::offset_gaps::{MEASURED_OFFSETS_MAX, measure_each};
 use crate::oldest_messages::OldestMessages;
 use crate::ordered::Producer;
 use crate::publisher::{PublishResults, Publisher};
-use crate::queue_log::{self, QueueLog, read_records};
+use crate::queue_log::QueueLog;
 use crate::release_delayed::deliver_delayed;
 use crate::retry::retry;
 use crate::share_consumer::ReportedLogs;
@@ -327,7 +328,7 @@ impl QueueEngine {
             queue.check_removable()?;
             let shared = &*self.0;
             let purge = move || async move {
-                let log = queue_log::find_ends(&shared.broker, &shared.forwarding, queue).await?;
+                let log = leader_calls::find_ends(&shared.broker, &shared.forwarding, queue).await?;
                 shared.calls.purge(&queue.name, log).await
             };
             retry(LEADER_TIMEOUT, purge).await
@@ -483,7 +484,7 @@ impl QueueEngine {
     /// Returns an error if the queue was deleted, or has had no leader for some seconds.
     pub(crate) async fn find_ends(&self, queue: &QueueTopic) -> Result<PartitionLog, BrokerError> {
         let shared = &*self.0;
-        let find = move || queue_log::find_ends(&shared.broker, &shared.forwarding, queue);
+        let find = move || leader_calls::find_ends(&shared.broker, &shared.forwarding, queue);
         retry(LEADER_TIMEOUT, find).await
     }
 

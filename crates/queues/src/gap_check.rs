@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::QueueTopic;
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::engine::READ_BYTES;
-use crate::queue_log::fetch_records;
+use crate::leader_calls::fetch_records;
 
 /// Time after which a check starts no further read, because a client may be waiting. The next check continues there.
 const CHECK_TIME: Duration = Duration::from_secs(1);

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::QueueTopic;
 use crate::coordinator_calls::CoordinatorCalls;
-use crate::queue_log::find_ends;
+use crate::leader_calls::find_ends;
 
 /// Time in which further messages to a queue share one report.
 const INTERVAL: Duration = Duration::from_millis(5);

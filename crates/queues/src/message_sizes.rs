@@ -10,8 +10,8 @@ use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_proto::v1;
 use highwater_types::{LeaderEpoch, Offset};
 
+use crate::leader_calls::end_of_epoch;
 use crate::offset_gaps::measure_each;
-use crate::queue_log::end_of_epoch;
 use crate::{QueueEngine, QueueTopic};
 
 /// Sizes of the messages that are not finished.

@@ -28,7 +28,7 @@ use prost::Message as _;
 
 use crate::QueueTopic;
 use crate::coordinator_calls::CoordinatorCalls;
-use crate::queue_log::{append_records, read_records};
+use crate::leader_calls::{append_records, read_records};
 
 /// Maximum time that the topic has to store copies.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -26,7 +26,8 @@ pub use self::filter::StreamFilter;
 use self::reader::Reader;
 pub use self::start::StreamStart;
 use crate::engine::{LEADER_TIMEOUT, Shared};
-use crate::queue_log::{Extent, Source, find_ends, find_extent};
+use crate::leader_calls::{Extent, find_ends, find_extent};
+use crate::record_source::Source;
 use crate::{Consumer, ConsumerOptions, QueueEngine, QueueGrant, QueueSession, QueueTopic, retry};
 
 /// The header with the offset of a delivered message, and the argument with which a consumer chooses its first one.

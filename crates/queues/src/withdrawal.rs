@@ -13,7 +13,8 @@ use highwater_records::Record;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset};
 use tokio::sync::mpsc;
 
-use crate::queue_log::{fetch_records, stored};
+use crate::leader_calls::fetch_records;
+use crate::record_source::stored;
 use crate::settler::{Held, HeldMessages, Outcomes, Settler};
 use crate::{QueueEngine, QueueTopic};
 

@@ -16,7 +16,7 @@ use highwater_types::{ErrorCode, Offset};
 
 use crate::calls::broker_error;
 use crate::coordinator_calls::CoordinatorCalls;
-use crate::queue_log::find_ends;
+use crate::leader_calls::find_ends;
 use crate::{QueueGrant, QueueSession, QueueTopic, RulesByOffset};
 
 pub use self::receipt::is_receipt;

@@ -17,7 +17,8 @@ use tokio::time::sleep;
 
 use super::key_of;
 use crate::offset_gaps::MEASURED_OFFSETS_MAX;
-use crate::queue_log::{RETRY_INTERVAL, Source};
+use crate::queue_log::RETRY_INTERVAL;
+use crate::record_source::Source;
 use crate::{QueueEngine, QueueTopic, stored};
 
 /// Number of fetches for one report. Its answer waits for the coordinator's writes, so with one fetch, fast consumers

@@ -11,7 +11,8 @@ use highwater_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampM
 use tokio::time::{Instant, sleep};
 
 use crate::engine::LEADER_TIMEOUT;
-use crate::queue_log::{RETRY_INTERVAL, append_data};
+use crate::leader_calls::append_data;
+use crate::queue_log::RETRY_INTERVAL;
 use crate::{QueueEngine, QueueTopic, retry};
 
 /// Number of producers that wait for their next call. A new one for each call would push others out of the partition's

@@ -17,7 +17,7 @@ use super::{Original, append, copies_topic};
 use crate::QueueTopic;
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::engine::READ_BYTES;
-use crate::queue_log::{find_ends, read_records};
+use crate::leader_calls::{find_ends, read_records};
 
 /// Interval between checks of the log's size.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -13,7 +13,7 @@ use super::{append, copy_of};
 use crate::QueueTopic;
 use crate::coordinator_calls::CoordinatorCalls;
 use crate::engine::READ_BYTES;
-use crate::queue_log::read_records;
+use crate::leader_calls::read_records;
 
 /// Stragglers are copied when they keep this many bytes in the log, or `segment.bytes` if that is less.
 const PINNED_BYTES: u64 = 64 << 20;

@@ -17,8 +17,10 @@ use tokio::time::sleep;
 
 use super::StreamFilter;
 use crate::consumer::{BATCH_BYTES_MAX, BATCH_MESSAGES_MAX, Batch, Feed};
-use crate::queue_log::{FETCH_WAIT, RETRY_INTERVAL, Read, Source, end_of_epoch, find_ends};
+use crate::leader_calls::{end_of_epoch, find_ends};
+use crate::queue_log::{FETCH_WAIT, RETRY_INTERVAL};
 use crate::recent_records::size;
+use crate::record_source::{Read, Source};
 use crate::{Held, Message};
 
 /// Number of lasting errors in a row that end a consumer. They take long enough for a leader with a damaged log to be

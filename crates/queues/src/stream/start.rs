@@ -10,7 +10,8 @@ use highwater_types::{ErrorCode, Offset, TimestampMs};
 
 use super::reader::Position;
 use crate::engine::READ_BYTES;
-use crate::queue_log::{Query, Source, find_ends, find_offset};
+use crate::leader_calls::{Query, find_ends, find_offset};
+use crate::record_source::Source;
 
 /// The first message that a consumer of a stream wants.
 #[derive(Debug, Clone, Copy)]
