@@ -305,6 +305,18 @@ impl CoordinatorCalls {
         messages::read_unfinished(self.call(&coordinator, Duration::ZERO, request, call).await?)
     }
 
+    /// Returns those of the records that are not finished, in the same order. Sends no request for an empty list.
+    pub(crate) async fn unfinished_among(
+        &self,
+        group: &GroupName,
+        partition: PartitionId,
+        offsets: &[Offset],
+    ) -> Result<Vec<Offset>, BrokerError> {
+        let Some((first, last)) = offsets.iter().min().zip(offsets.iter().max()) else { return Ok(Vec::new()) };
+        let unfinished = self.unfinished(group, partition, *first..last.next()).await?;
+        Ok(offsets.iter().copied().filter(|offset| unfinished.contains(*offset)).collect())
+    }
+
     /// Stores where the copies of unfinished records are. On return, the originals can be deleted.
     pub(crate) async fn store_copies(&self, request: &ShareCopies) -> Result<(), BrokerError> {
         self.with_logs(&request.group, &[request.log], || self.send_copies(request)).await

@@ -82,9 +82,18 @@ pub(crate) struct Settled {
     pub(crate) outcome: Outcome,
     unreported: Option<TaskTrackerToken>,
     confirmation: Option<Confirmation>,
+    tenure: Option<Tenure>,
 }
 
 impl Settled {
+    /// Returns whether the client waits for an acknowledgement that an ordered queue may have ignored, because it has
+    /// delivered the message again.
+    fn is_late(&self) -> bool {
+        self.confirmation.is_some()
+            && self.outcome == Outcome::Finished
+            && self.tenure.as_ref().is_some_and(Tenure::is_over)
+    }
+
     /// Returns whether the client waits until the outcome is stored.
     fn is_awaited(&self) -> bool {
         let is_waiting = |token: &TaskTrackerToken| token.task_tracker().is_closed();
@@ -173,7 +182,8 @@ impl Held {
             // Sending fails only for a stream. A settler exists as long as any of its messages is held.
             let unreported = Some(self.unreported.as_ref().unwrap_or(&outcomes.unseen).token());
             let Self { offset, number, epoch, .. } = *self;
-            let settled = Settled { offset, number, epoch, outcome, unreported, confirmation };
+            let tenure = self.tenure.take();
+            let settled = Settled { offset, number, epoch, outcome, unreported, confirmation, tenure };
             let _ = outcomes.settled.send(settled);
             outcomes.places.free();
         }
@@ -238,9 +248,7 @@ impl Settler {
             }
             ahead = if is_fast && self.reads_ahead { read_ahead(&settled, ahead) } else { 0 };
             let is_stored = self.report(&mut settled, ahead).await;
-            for Settled { confirmation, .. } in settled {
-                confirmation.into_iter().for_each(|confirmation| confirmation.send(is_stored));
-            }
+            self.confirm(settled, is_stored).await;
         }
         consumer_task.abort();
         // Ignore the error, which only means that the task was aborted.
@@ -314,6 +322,19 @@ impl Settler {
                 tracing::warn!(%queue, %error, "acknowledged messages will be delivered again");
             }
             return reported.is_ok();
+        }
+    }
+
+    /// Tells the client which of its reported outcomes have taken effect.
+    async fn confirm(&self, settled: Vec<Settled>, is_stored: bool) {
+        let mut late: Vec<_> =
+            settled.iter().filter(|one| is_stored && one.is_late()).map(|one| one.offset).collect();
+        late.sort_unstable();
+        let ignored = self.calls.unfinished_among(&self.group, self.partition, &late).await.unwrap_or(late);
+        for Settled { offset, confirmation, .. } in settled {
+            if let Some(confirmation) = confirmation {
+                confirmation.send(is_stored && ignored.binary_search(&offset).is_err());
+            }
         }
     }
 
@@ -401,6 +422,7 @@ mod tests {
             outcome,
             unreported: None,
             confirmation: None,
+            tenure: None,
         };
         std::iter::repeat_with(one).take(count).collect()
     }

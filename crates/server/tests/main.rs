@@ -62,6 +62,7 @@ mod login_tokens;
 mod long_computations;
 mod metrics;
 mod offsets_beyond_the_end;
+mod ordered_queues;
 mod peer_port;
 mod producer_order;
 mod quarantine;

@@ -127,6 +127,8 @@ pub(super) struct SharedPartition {
     tenure: Option<Tenure>,
     /// Whether other consumers may have got waiting records, because the answer to their return or the session was lost.
     is_in_doubt: bool,
+    /// The deliveries up to this number were received in an earlier tenure.
+    lapsed: u64,
     /// The partition's share of the node's budget for sessions.
     _place: OwnedSemaphorePermit,
 }
@@ -153,6 +155,7 @@ impl SharedPartition {
             called_at: Instant::now(),
             tenure: None,
             is_in_doubt: false,
+            lapsed: 0,
             _place: place,
         }
     }
@@ -359,7 +362,7 @@ impl SharedPartition {
 
     fn add(&mut self, deliveries: Vec<ShareDelivery>) {
         if self.tenure.as_mut().is_some_and(|tenure| !tenure.renew(self.called_at)) {
-            self.is_in_doubt = !self.waiting.is_empty();
+            (self.is_in_doubt, self.lapsed) = (!self.waiting.is_empty(), self.received);
         }
         for ShareDelivery { number, offset, returns, epoch, .. } in deliveries {
             if self.tenure.is_some() {
@@ -374,7 +377,8 @@ impl SharedPartition {
         }
     }
 
-    /// Stores what the client reports about its records. If it does not hold all of them, changes nothing.
+    /// Stores what the client reports about its records. If it does not hold all of them, changes nothing. If only the
+    /// coordinator of an ordered queue knows that, the other outcomes are stored, but the result is the same error.
     pub(super) async fn acknowledge(
         &mut self,
         context: &ShareContext,
@@ -415,16 +419,35 @@ impl SharedPartition {
             }
             sleep(RETRY_INTERVAL).await;
         }
+        self.forget_settled(context, &outcomes).await?;
         if let Some(queue) = queue {
             let finished = acknowledged.iter().filter(|(_, kind)| *kind == Acknowledgement::Finish);
             queue
                 .counters()
                 .count_acknowledged(finished.map(|(range, _)| (range.start.0..range.end.0).count()).sum());
         }
-        for (offset, _) in &outcomes {
-            self.held.remove(offset);
-        }
         Ok(())
+    }
+
+    /// Forgets the records whose outcomes were reported. Fails if the coordinator has ignored a late acknowledgement.
+    async fn forget_settled(
+        &mut self,
+        context: &ShareContext,
+        outcomes: &[(Offset, DeliveryOutcome)],
+    ) -> Result<(), AcknowledgeError> {
+        let (is_over, mut late) = (self.tenure.as_ref().is_some_and(Tenure::is_over), Vec::new());
+        for (offset, (_, outcome)) in outcomes {
+            let is_late =
+                self.held.remove(offset).is_some_and(|record| is_over || record.number <= self.lapsed);
+            if is_late && *outcome == Outcome::Finished {
+                late.push(*offset);
+            }
+        }
+        let ignored = context.calls.unfinished_among(&context.group, self.log.partition, &late).await;
+        match ignored.map_err(AcknowledgeError::NotStored)?.is_empty() {
+            true => Ok(()),
+            false => Err(AcknowledgeError::NotHeld),
+        }
     }
 
     async fn settle(
