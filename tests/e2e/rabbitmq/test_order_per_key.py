@@ -11,7 +11,8 @@ from typing import Any
 import pika
 import pytest
 import requests
-from confluent_kafka import AcknowledgeType, Producer, ShareConsumer
+from confluent_kafka import AcknowledgeType, KafkaException, Producer, ShareConsumer
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 from harness import PATIENCE_SECONDS, Cluster, wait_for
 
 from rabbitmq.brokers import confirming, connection, drain, next_message
@@ -132,6 +133,16 @@ def test_a_topic_that_can_lose_messages_cannot_have_an_ordered_queue(broker: Clu
     for command in [f"queue create {name}-first --order-by routing-key", f"topic alter {name}-later --set {setting}"]:
         refused = broker.attempt(command)
         assert refused.returncode != 0 and "order" in refused.stderr, refused.stderr
+
+
+def test_no_default_compacts_the_adopted_topic_of_an_ordered_queue(broker: Cluster) -> None:
+    broker.run("topic create adopted-in-order --partitions 1")
+    broker.run("queue create adopted-in-order --order-by routing-key")
+    admin = AdminClient({"bootstrap.servers": broker.address("kafka")})
+    compact = ConfigEntry("log.cleanup.policy", "compact", incremental_operation=AlterConfigOpType.SET)
+    [changed] = admin.incremental_alter_configs([ConfigResource("broker", "1", incremental_configs=[compact])]).values()
+    with pytest.raises(KafkaException, match="order per key needs topic 'adopted-in-order'"):
+        changed.result()
 
 
 class Load:

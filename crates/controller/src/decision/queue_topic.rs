@@ -109,8 +109,10 @@ pub(super) fn check_order(
     if queue.properties.options.order_by.is_none() {
         return Ok(());
     }
-    let config = image.changed_defaults(None, topic).config_of(topic);
-    if config.cleanup_policy.compacts() || config.durability == Durability::Memory {
+    // Any node can get a replica, and each can have defaults of its own.
+    let nodes = image.nodes().map(|node| Some(node.id));
+    let mut configs = nodes.chain([None]).map(|node| image.changed_defaults(node, topic).config_of(topic));
+    if configs.any(|config| config.cleanup_policy.compacts() || config.durability == Durability::Memory) {
         let reason =
             format!("an order per key needs topic '{}' without compaction or durability=memory", topic.name);
         return Err(RoutingError::invalid("x-order-by", &reason));

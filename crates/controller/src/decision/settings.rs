@@ -8,7 +8,7 @@ use highwater_types::limits::{GROUP_NAME_BYTES_MAX, GROUPS_WITH_SETTINGS_MAX};
 use highwater_types::{ConfigOverrides, NodeId};
 
 use super::create_topic::{check_level, checked_value};
-use super::{Decision, Effect};
+use super::{Decision, Effect, queue_topic};
 use crate::command::ConfigChange;
 use crate::delta::MetadataChange;
 use crate::error::MetadataError;
@@ -50,8 +50,13 @@ pub(super) fn alter(
         return Err(MetadataError::TooManyAccessRecords { what, max });
     }
     let (effect, change) = replace(settings);
+    let mut after = image.clone();
+    after.put(effect.clone());
     if *scope == SettingsScope::Cluster {
-        check_topics(image, effect.clone())?;
+        check_topics(&after)?;
+    }
+    if !matches!(scope, SettingsScope::Group(_)) {
+        check_queues(&after)?;
     }
     Ok(Decision::change(Outcome::Done, effect, change))
 }
@@ -87,12 +92,20 @@ fn check_scope(image: &MetadataImage, scope: &SettingsScope) -> Result<(), Metad
 }
 
 /// Checks that the changed defaults are valid for the existing topics.
-fn check_topics(image: &MetadataImage, changed: Effect) -> Result<(), MetadataError> {
-    let mut after = image.clone();
-    after.put(changed);
+fn check_topics(after: &MetadataImage) -> Result<(), MetadataError> {
     for topic in after.topics() {
         let checked = after.check_replication(topic, topic.replication_factor());
         checked.map_err(|reason| MetadataError::UnfitDefault { topic: topic.name.clone(), reason })?;
+    }
+    Ok(())
+}
+
+/// Checks that the changed defaults suit the queues on adopted topics. No default applies to the other queues.
+fn check_queues(after: &MetadataImage) -> Result<(), MetadataError> {
+    for queue in after.hosts().queues().filter(|queue| !queue.owns_topic) {
+        if let Some(topic) = after.topic(queue.topic) {
+            queue_topic::check_order(after, queue, topic)?;
+        }
     }
     Ok(())
 }
