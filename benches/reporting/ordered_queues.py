@@ -19,9 +19,10 @@ def ordered_queues(servers: Servers, lengths: Lengths) -> Iterator[str]:
     # The same nodes, which take a turn of their own with an ordered queue.
     ordered = replace(plain)
 
-    def compare(name: str, ours: Cluster, others: dict[str, Cluster], workers: int) -> Iterator[str]:
+    def compare(name: str, ours: Cluster, others: dict[str, Cluster], workers: int, *options: str) -> Iterator[str]:
         def load(cluster: Cluster) -> str:
-            return queue_load(cluster, "-messages", messages, "-keys", keys, "-workers", workers, f"-ordered={cluster is ordered}")
+            order = f"-ordered={cluster is ordered}"
+            return queue_load(cluster, "-messages", messages, "-keys", keys, "-workers", workers, order, *options)
 
         turns = Turns([ours, *others.values()], load, rounds, warm_ups)
         for place, other in enumerate(others, 1):
@@ -29,9 +30,10 @@ def ordered_queues(servers: Servers, lengths: Lengths) -> Iterator[str]:
             yield row(name, workers, other, *rates, turns.ratio("cpu_us", place))
 
     yield heading("queue", "workers", "compared with", "published/s", "ratio", "consumed/s", "ratio", "ratio of CPU time")
-    yield from compare(f"ordered, {keys:,} keys", ordered, {"a plain queue": plain}, WORKERS)
+    yield from compare(f"ordered, {keys:,} random keys", ordered, {"a plain queue": plain}, WORKERS, "-shuffled")
     if lengths.is_short:
         return
+    yield from compare(f"ordered, {keys:,} keys in turn", ordered, {"a plain queue": plain}, WORKERS)
     # New nodes, so that they have no more history than the others.
     servers.stop()
     plain = servers.highwater(nodes)

@@ -14,6 +14,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"sync"
@@ -33,7 +34,7 @@ const (
 // backlog describes the messages and the consumers of measureRate.
 type backlog struct {
 	size, messages, workers, keys int
-	ordered                       bool
+	ordered, shuffled             bool
 }
 
 func main() {
@@ -48,6 +49,7 @@ func main() {
 	workers := flag.Int("workers", 1, "number of consumers, each with a connection of its own")
 	keys := flag.Int("keys", 0, "number of different values in the header "+keyHeader+"; 0 means no header")
 	ordered := flag.Bool("ordered", false, "declare the queue with an order per key, which only Highwater has")
+	shuffled := flag.Bool("shuffled", false, "draw the keys at random, instead of using them in turn")
 	flag.Parse()
 	if *workers < 1 || *ordered && *keys < 1 {
 		log.Fatal("-workers must be at least 1, and -ordered needs -keys")
@@ -67,7 +69,7 @@ func main() {
 	if *rate > 0 {
 		measureLatency(*url, channel, queue, max(*size, 8), *rate, *rate**seconds)
 	} else {
-		measureRate(*url, channel, queue, backlog{max(*size, 8), *messages, *workers, *keys, *ordered})
+		measureRate(*url, channel, queue, backlog{max(*size, 8), *messages, *workers, *keys, *ordered, *shuffled})
 	}
 	_, err := channel.QueueDelete(queue, false, false, false)
 	check(err)
@@ -122,13 +124,22 @@ func measureRate(url string, channel *amqp.Channel, queue string, load backlog) 
 		close(allConfirmed)
 	}()
 	check(channel.Confirm(false))
+	sentOfKey := make([]uint32, load.keys)
+	// Each run gets the same keys.
+	random := rand.New(rand.NewPCG(1, 1))
 	began := time.Now()
 	for number := range messages {
 		body := make([]byte, load.size)
-		binary.LittleEndian.PutUint64(body, uint64(number))
 		var headers amqp.Table
 		if load.keys > 0 {
-			headers = amqp.Table{keyHeader: fmt.Sprint(number % load.keys)}
+			key := number % load.keys
+			if load.shuffled {
+				key = random.IntN(load.keys)
+			}
+			sentOfKey[key]++
+			binary.LittleEndian.PutUint32(body, uint32(key))
+			binary.LittleEndian.PutUint32(body[4:], sentOfKey[key])
+			headers = amqp.Table{keyHeader: fmt.Sprint(key)}
 		}
 		confirms <- publish(channel, "", queue, body, headers)
 	}
@@ -150,7 +161,7 @@ func measureRate(url string, channel *amqp.Channel, queue string, load backlog) 
 // consumeAll returns when the workers have acknowledged all messages.
 func consumeAll(workers []*amqp.Channel, queue string, load backlog) {
 	var acknowledged atomic.Int64
-	seenOfKey := make([]atomic.Int64, load.keys)
+	seenOfKey := make([]atomic.Uint32, load.keys)
 	done := make(chan struct{})
 	var started sync.WaitGroup
 	started.Add(len(workers))
@@ -159,9 +170,9 @@ func consumeAll(workers []*amqp.Channel, queue string, load backlog) {
 			deliveries := consume(worker, queue)
 			started.Done()
 			for delivery := range deliveries {
-				number := int(binary.LittleEndian.Uint64(delivery.Body))
-				if load.ordered && seenOfKey[number%load.keys].Add(1) != int64(number/load.keys+1) {
-					log.Fatalf("message %d is repeated or out of order", number)
+				key, number := binary.LittleEndian.Uint32(delivery.Body), binary.LittleEndian.Uint32(delivery.Body[4:])
+				if load.ordered && seenOfKey[key].Add(1) != number {
+					log.Fatalf("message %d of key %d is repeated or out of order", number, key)
 				}
 				check(delivery.Ack(false))
 				if acknowledged.Add(1) == int64(load.messages) {
