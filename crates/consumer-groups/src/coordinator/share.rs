@@ -538,7 +538,7 @@ impl DecisionBuilder<'_> {
         let Some(ledger) = self.ledger(group, partition) else { return };
         let finished: Vec<_> = ranges.iter().flat_map(|range| ledger.unfinished_in(range.clone())).collect();
         if let Some(dispatcher) = self.coordinator.shares.get_mut(group) {
-            ranges.iter().for_each(|range| drop(dispatcher.release(partition, range.clone(), None)));
+            dispatcher.release(partition, ranges.iter().cloned(), None);
         }
         if !finished.is_empty() {
             self.log_share(group, partition, LedgerChange::Finished(finished));

@@ -288,8 +288,7 @@ impl Dispatcher {
         let last = last.map_or(found.sent, |last| last.min(found.sent));
         let mut received = Vec::new();
         for (partition, deliveries) in &mut self.partitions {
-            let own = deliveries.held.of(consumer).into_iter();
-            for (offset, holder) in own.flat_map(|range| deliveries.held.release(range, None)) {
+            for (offset, holder) in deliveries.held.release(deliveries.held.of(consumer), None) {
                 match holder.number > last || found.is_worker {
                     true => drop(deliveries.ready.insert(offset)),
                     false => received.push((*partition, offset)),
@@ -299,16 +298,16 @@ impl Dispatcher {
         received
     }
 
-    /// Releases the records in `range` that are held by the consumer `by`, or by any consumer if `by` is
+    /// Releases the records in `ranges` that are held by the consumer `by`, or by any consumer if `by` is
     /// `None`. Returns the released records.
     pub(crate) fn release(
         &mut self,
         partition: PartitionId,
-        range: Range<Offset>,
+        ranges: impl IntoIterator<Item = Range<Offset>>,
         by: Option<&MemberId>,
     ) -> Vec<Offset> {
         let Some(deliveries) = self.partitions.get_mut(&partition) else { return Vec::new() };
-        let released = deliveries.held.release(range, by);
+        let released = deliveries.held.release(ranges, by);
         released.iter().for_each(|(offset, _)| deliveries.lease_ends.clear(*offset));
         for same in released.chunk_by(|(_, a), (_, b)| a.consumer == b.consumer) {
             let holder = &same[0].1.consumer;
@@ -365,7 +364,7 @@ impl Dispatcher {
     /// Forgets all records of a partition from `first` on, because the log has lost them. `ledger` must still contain
     /// them.
     pub(crate) fn forget_from(&mut self, partition: PartitionId, ledger: &Ledger, first: Offset) {
-        self.release(partition, first..Offset(i64::MAX), None);
+        self.release(partition, [first..Offset(i64::MAX)], None);
         if let Some(deliveries) = self.partitions.get_mut(&partition) {
             deliveries.forget_from(ledger, first);
         }

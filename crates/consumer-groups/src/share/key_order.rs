@@ -64,7 +64,7 @@ impl KeyOrder {
             if offset != self.end {
                 continue;
             }
-            if key.is_none_or(|key| self.head(key).is_none()) || mutant!(KeyOvertaken) {
+            if key.is_none_or(|key| head(&self.lines, key).is_none()) || mutant!(KeyOvertaken) {
                 self.new_heads.insert(offset);
             }
             self.keys.insert(offset, *key);
@@ -76,12 +76,11 @@ impl KeyOrder {
 
     /// Removes finished records. The next record of each key moves up.
     pub(super) fn remove(&mut self, offsets: Range<Offset>) {
-        while let Some((&offset, &key)) = self.keys.range(offsets.clone()).next() {
-            self.keys.remove(&offset);
+        for (offset, key) in self.keys.extract_if(offsets, |_, _| true) {
             self.new_heads.remove(&offset);
             if let Some(key) = key {
                 assert!(self.lines.remove(&(key, offset)), "record {offset} is not in its key's line");
-                self.new_heads.extend(self.head(key).filter(|head| *head > offset));
+                self.new_heads.extend(head(&self.lines, key).filter(|head| *head > offset));
             }
         }
     }
@@ -93,7 +92,7 @@ impl KeyOrder {
     }
 
     pub(super) fn is_head(&self, offset: Offset) -> bool {
-        self.keys.get(&offset).is_some_and(|key| key.is_none_or(|key| self.head(key) == Some(offset)))
+        self.keys.get(&offset).is_some_and(|key| key.is_none_or(|key| head(&self.lines, key) == Some(offset)))
     }
 
     pub(super) fn new_heads(&self) -> &BTreeSet<Offset> {
@@ -113,13 +112,13 @@ impl KeyOrder {
         (longest.len() >= CROWDING_RECORDS_MIN).then_some(crowding)
     }
 
-    fn head(&self, key: KeyHash) -> Option<Offset> {
-        let (found, offset) = self.lines.range((key, Offset(i64::MIN))..).next()?;
-        (*found == key).then_some(*offset)
-    }
-
     fn skip_finished(&mut self, ledger: &Ledger) {
         let end = self.end.max(ledger.floor());
         self.end = ledger.finished().range_of(end).map_or(end, |finished| finished.end);
     }
+}
+
+fn head(lines: &BTreeSet<(KeyHash, Offset)>, key: KeyHash) -> Option<Offset> {
+    let (found, offset) = lines.range((key, Offset(i64::MIN))..).next()?;
+    (*found == key).then_some(*offset)
 }

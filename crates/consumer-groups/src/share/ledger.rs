@@ -280,7 +280,7 @@ impl Ledger {
             self.epochs.remove(0);
         }
         // In a queue with priorities, records that are finished out of order leave further gaps.
-        match self.returned.len() + self.finished.iter().len() > 3 * SHARE_WINDOW_RECORDS {
+        match self.returned.len() + self.finished.range_count() > 3 * SHARE_WINDOW_RECORDS {
             true => Err(contradiction(format!("more than {SHARE_WINDOW_RECORDS} records are open"))),
             false => Ok(()),
         }

@@ -66,7 +66,7 @@ impl Ranking {
                 is_waiting.then_some((*offset, priority))
             };
             ledger.returned().keys().find_map(place)?
-        } else if held + ledger.finished().iter().len() >= window / 2 {
+        } else if held + ledger.finished().range_count() >= window / 2 {
             self.waiting.iter().filter_map(firsts).min()?
         } else {
             self.waiting.iter().find_map(firsts)?

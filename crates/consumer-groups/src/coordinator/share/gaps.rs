@@ -45,7 +45,7 @@ impl DecisionBuilder<'_> {
     }
 
     fn ledger_with_room(&self, group: &GroupName, partition: PartitionId) -> Option<&Ledger> {
-        self.ledger(group, partition).filter(|ledger| ledger.finished().iter().len() < SHARE_GAPS_MAX)
+        self.ledger(group, partition).filter(|ledger| ledger.finished().range_count() < SHARE_GAPS_MAX)
     }
 
     fn store_checked(&mut self, group: &GroupName, partition: PartitionId, checked: &CheckedOffsets) {
@@ -59,7 +59,7 @@ impl DecisionBuilder<'_> {
     fn store_gaps(&mut self, group: &GroupName, partition: PartitionId, gaps: Vec<Range<Offset>>) {
         let Some(dispatcher) = self.coordinator.shares.get_mut(group) else { return };
         for gap in &gaps {
-            dispatcher.release(partition, gap.clone(), None);
+            dispatcher.release(partition, [gap.clone()], None);
         }
         if !gaps.is_empty() {
             self.log_share(group, partition, LedgerChange::Finished(gaps));

@@ -54,7 +54,7 @@ impl DecisionBuilder<'_> {
             return self.finish_records(group, partition, &[offsets]);
         }
         let Some(dispatcher) = self.coordinator.shares.get_mut(group) else { return };
-        let released = dispatcher.release(partition, offsets, Some(&request.consumer));
+        let released = dispatcher.release(partition, [offsets], Some(&request.consumer));
         if let Outcome::Returned { delay } = outcome {
             return self.give_back(
                 group,

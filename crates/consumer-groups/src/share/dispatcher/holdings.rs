@@ -94,10 +94,17 @@ impl Holdings {
         assert!(previous.is_none(), "two consumers hold record {offset}");
     }
 
-    /// Removes and returns the records in a range that the consumer `by` holds, or any consumer if `by` is `None`.
-    pub(super) fn release(&mut self, range: Range<Offset>, by: Option<&MemberId>) -> Vec<(Offset, Holder)> {
+    /// Removes and returns the records in some ranges that the consumer `by` holds, or any consumer if `by` is `None`.
+    pub(super) fn release(
+        &mut self,
+        ranges: impl IntoIterator<Item = Range<Offset>>,
+        by: Option<&MemberId>,
+    ) -> Vec<(Offset, Holder)> {
         let is_concerned = |_: &Offset, holder: &mut Holder| by.is_none_or(|by| holder.consumer == *by);
-        let released: Vec<_> = self.by_offset.extract_if(range, is_concerned).collect();
+        let mut released = Vec::new();
+        for range in ranges {
+            released.extend(self.by_offset.extract_if(range, is_concerned));
+        }
         for run in
             released.chunk_by(|(a, first), (b, second)| a.next() == *b && first.consumer == second.consumer)
         {

@@ -18,7 +18,7 @@ impl Dispatcher {
     /// Holds records until a time, in place of whoever holds them now.
     pub(crate) fn lease(&mut self, partition: PartitionId, ledger: &Ledger, offsets: &[Offset], until: Uptime) {
         for offset in offsets {
-            self.release(partition, *offset..offset.next(), None);
+            self.release(partition, [*offset..offset.next()], None);
         }
         if let Some(deliveries) = self.partitions.get_mut(&partition) {
             deliveries.hold_leased(ledger, offsets.iter().copied());
@@ -30,7 +30,7 @@ impl Dispatcher {
     pub(crate) fn end_leases(&mut self, partition: PartitionId, offsets: &[Offset], now: Uptime) {
         self.used_at = Some(now);
         for offset in offsets {
-            self.release(partition, *offset..offset.next(), None);
+            self.release(partition, [*offset..offset.next()], None);
         }
     }
 
