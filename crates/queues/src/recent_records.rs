@@ -41,10 +41,15 @@ struct Chunk {
 
 impl Chunk {
     fn get(&self, offset: Offset) -> Option<&Record> {
-        if offset < self.records.first()?.offset || offset > self.records.last()?.offset {
+        let first = self.records.first()?.offset;
+        if offset < first || offset > self.records.last()?.offset {
             return None;
         }
-        self.records.get(self.records.binary_search_by_key(&offset, |record| record.offset).ok()?)
+        // Most logs have no gaps, and each step of a search would miss the CPU's cache.
+        match self.records.get(offset.0.abs_diff(first.0) as usize) {
+            Some(record) if record.offset == offset => Some(record),
+            _ => self.records.get(self.records.binary_search_by_key(&offset, |record| record.offset).ok()?),
+        }
     }
 
     /// Returns the offset after the last record.

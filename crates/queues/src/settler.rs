@@ -243,7 +243,7 @@ impl Settler {
             if self.outcomes.recv_many(&mut settled, SHARE_REPORTED_OUTCOMES_MAX).await == 0 {
                 break;
             }
-            if is_fast && ahead > 0 && !settled.iter().any(Settled::is_awaited) {
+            if is_fast && ahead > 0 && !self.is_ordered && !settled.iter().any(Settled::is_awaited) {
                 self.collect(&mut settled).await;
             }
             ahead = if is_fast && self.reads_ahead { read_ahead(&settled, ahead) } else { 0 };
@@ -271,11 +271,7 @@ impl Settler {
             sleep(COLLECTING_TIME).await;
             add_arrived(&mut self.outcomes, settled);
             let (held, capacity) = (self.held.lock().len(), self.known_capacity.load(Relaxed));
-            if self.is_ordered
-                || Instant::now() >= deadline
-                || self.taken.is_closed()
-                || is_urgent(settled, held, capacity)
-            {
+            if Instant::now() >= deadline || self.taken.is_closed() || is_urgent(settled, held, capacity) {
                 return;
             }
         }
