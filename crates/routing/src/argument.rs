@@ -49,6 +49,15 @@ impl Argument {
         }
     }
 
+    /// Reads `x-consumer-timeout`, where 0 means no timeout. RabbitMQ accepts any value, so programs pass `-1`
+    /// for that too. A value that is no whole number counts as absent.
+    pub fn as_timeout_ms(&self) -> Option<u64> {
+        match self {
+            Self::Integer(number) => Some(u64::try_from(*number).unwrap_or(0)),
+            _ => None,
+        }
+    }
+
     pub(crate) fn unsigned(number: u64) -> Self {
         Self::Integer(i64::try_from(number).unwrap_or(i64::MAX))
     }

@@ -16,7 +16,7 @@ pub(crate) const QUEUE_TYPE: &str = "x-queue-type";
 const DELIVERY_LIMIT: &str = "x-delivery-limit";
 const PARTITION: &str = "x-partition";
 const TOPIC: &str = "x-topic";
-const ONLY_FOR_STREAMS: [&str; 3] = ["x-max-age", "x-stream-max-segment-size-bytes", TOPIC];
+const ONLY_FOR_STREAMS: [&str; 2] = ["x-max-age", "x-stream-max-segment-size-bytes"];
 const NOT_FOR_STREAMS: [&str; 11] = [
     "x-dead-letter-exchange",
     "x-dead-letter-routing-key",
@@ -49,12 +49,9 @@ impl QueueProperties {
         for (name, value) in &arguments {
             options.read(Given(name, value))?;
         }
-        if let Some(value) = arguments.get(PARTITION) {
-            let source = options
-                .source
-                .as_mut()
-                .ok_or_else(|| RoutingError::invalid(PARTITION, "it needs 'x-topic'"))?;
-            source.partition = PartitionIndex(Given(PARTITION, value).small_number()?);
+        // RabbitMQ does not know these two arguments, so programs may have their own use for them on other queues.
+        if options.queue_type == QueueType::Stream {
+            options.source = stream_source(&arguments)?;
         }
         if options.dead_letter_routing_key.is_some() && options.dead_letter_exchange.is_none() {
             return Err(RoutingError::invalid(
@@ -188,7 +185,7 @@ impl QueueOptions {
 
     fn read(&mut self, given: Given<'_>) -> Result<(), RoutingError> {
         match given.0 {
-            "x-consumer-timeout" => self.consumer_timeout_ms = Some(given.number(1)?),
+            "x-consumer-timeout" => self.consumer_timeout_ms = given.1.as_timeout_ms(),
             "x-dead-letter-exchange" => self.dead_letter_exchange = Some(given.name()?),
             "x-dead-letter-routing-key" => self.dead_letter_routing_key = Some(given.name()?),
             DELIVERY_LIMIT => self.delivery_limit = given.delivery_limit()?,
@@ -209,9 +206,20 @@ impl QueueOptions {
                 _ => return Err(given.must_be("true or false")),
             },
             "x-stream-max-segment-size-bytes" => self.segment_bytes = Some(given.number(0)?),
-            TOPIC => self.source = Some(StreamSource { topic: given.name()?, partition: PartitionIndex(0) }),
             _ => {}
         }
         Ok(())
+    }
+}
+
+fn stream_source(arguments: &Arguments) -> Result<Option<StreamSource>, RoutingError> {
+    let given = |name| arguments.get(name).map(|value| Given(name, value));
+    match (given(TOPIC), given(PARTITION)) {
+        (None, None) => Ok(None),
+        (None, Some(_)) => Err(RoutingError::invalid(PARTITION, "it needs 'x-topic'")),
+        (Some(topic), partition) => {
+            let partition = PartitionIndex(partition.map_or(Ok(0), Given::small_number)?);
+            Ok(Some(StreamSource { topic: topic.name()?, partition }))
+        }
     }
 }

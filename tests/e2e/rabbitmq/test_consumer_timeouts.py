@@ -22,8 +22,12 @@ def test_the_consumer_decides_before_the_queue_and_the_queue_before_the_policy(b
     kept = {
         "none": ({"x-queue-type": "quorum"}, {}), "policy, queue": (LONG, {}), "queue, consumer": (SHORT, LONG),
         "turned off": (SHORT, {TIMEOUT: 0}), "forever": ({}, {TIMEOUT: 2**63 - 1}),
+        "policy, turned off": ({TIMEOUT: 0}, {}), "policy, negative": ({TIMEOUT: -1}, {}), "negative": (SHORT, {TIMEOUT: -1}),
+        "text": ({TIMEOUT: "100"}, {TIMEOUT: "100"}),
     }
-    returned = {"policy": ({}, {}), "queue": (SHORT, {}), "consumer": (LONG, SHORT)}
+    returned = {
+        "policy": ({}, {}), "queue": (SHORT, {}), "consumer": (LONG, SHORT), "policy, empty": ({TIMEOUT: None}, {TIMEOUT: None}),
+    }
     consumers = {}
     for queue, (of_queue, of_consumer) in (kept | returned).items():
         fill(channel, queue, of_queue)
@@ -70,10 +74,3 @@ def test_the_channel_closes_if_the_client_knows_no_cancel_or_has_not_committed(b
             if is_transactional:
                 slow.basic_ack(method.delivery_tag)
     assert next_message(channel, "jobs")[2] == b"job"
-
-
-@pytest.mark.parametrize("value", [-1, "soon"])
-def test_an_invalid_timeout_is_refused(channel, value):
-    fill(channel, "jobs", {})
-    with pytest.raises(ChannelClosedByBroker, match=f"406.*{TIMEOUT}"):
-        Subscription(channel, "jobs", {TIMEOUT: value})

@@ -209,3 +209,9 @@ def test_consumers_count_on_all_nodes_and_see_no_gap_or_repeat_when_the_leader_d
     finally:
         trio.start_node(leader)
         trio.wait_until_healthy()
+
+
+def test_another_queue_can_have_its_own_use_for_the_arguments_that_name_a_topic(channel):
+    channel.queue_declare("jobs", arguments={"x-topic": "billing", "x-partition": "north"})
+    channel.basic_publish("", "jobs", "job")
+    assert channel.basic_get("jobs")[2] == b"job"

@@ -160,7 +160,7 @@ impl Channel {
             keeps_queue: false,
             reads_ahead: grant.queue().properties.options.priority_max.is_none(),
         };
-        let timeout_ms = own_timeout_ms(&consume.arguments)?;
+        let timeout_ms = own_timeout_ms(&consume.arguments);
         let consumer = if grant.queue().is_stream() {
             let (start, filter) = selection(grant.queue(), &consume, prefetch)?;
             // What the client has published before does not count as new.

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use highwater_amqp_wire::{ReplyCode, Table};
-use highwater_queues::consumer_timeout;
+use highwater_queues::{consumer_timeout, message};
 use highwater_routing::Queue;
 use tokio::time::{Instant, Sleep, sleep_until};
 
@@ -57,11 +57,8 @@ impl DeadlineTimer {
 }
 
 /// Reads the timeout that a consumer asks for.
-pub(super) fn own_timeout_ms(arguments: &Table) -> Result<Option<u64>, Exception> {
-    let Some(value) = arguments.get("x-consumer-timeout") else { return Ok(None) };
-    let reason = "invalid arg 'x-consumer-timeout': it must be a number of milliseconds, or 0 for no timeout";
-    let timeout_ms = value.as_integer().and_then(|timeout_ms| u64::try_from(timeout_ms).ok());
-    timeout_ms.map(Some).ok_or_else(|| Exception::new(ReplyCode::PreconditionFailed, reason))
+pub(super) fn own_timeout_ms(arguments: &Table) -> Option<u64> {
+    message::arguments(arguments).get("x-consumer-timeout")?.as_timeout_ms()
 }
 
 impl Channel {
