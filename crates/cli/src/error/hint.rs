@@ -175,7 +175,8 @@ fn code_hint(code: ErrorCode) -> Option<&'static str> {
              offset"
         }
         ErrorCode::UnknownQueue => {
-            "see `highwater queue list`, or create it with `highwater queue create NAME`"
+            "see `highwater queue list`, or create it with `highwater queue create NAME`; outside of the virtual host \
+             /, each command needs --vhost"
         }
         ErrorCode::AccessDenied => {
             "the administrator can grant access with `highwater acl add`; `highwater acl add --help` shows \
