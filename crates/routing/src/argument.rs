@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use highwater_types::limits::ROUTING_NAME_BYTES_MAX;
+use highwater_types::limits::{ROUTING_NAME_BYTES_MAX, STORED_ARGUMENTS_BYTES_MAX};
 
 use crate::error::RoutingError;
+use crate::{exchange, queue_arguments};
 
 /// Units of an age, in seconds. RabbitMQ's month has 31 days.
 const AGE_UNITS: [(char, u64); 6] =
@@ -90,6 +91,15 @@ pub fn age_ms(text: &str) -> Option<u64> {
     let (number, seconds) =
         AGE_UNITS.iter().find_map(|(unit, seconds)| Some((text.strip_suffix(*unit)?, seconds)))?;
     number.parse::<u64>().ok()?.checked_mul(seconds * 1000)
+}
+
+/// Drops the arguments without an effect if all together are too large to store. Neither RabbitMQ nor earlier versions
+/// have a limit, so a client's declaration must not fail because of them.
+pub fn storable_arguments(mut arguments: Arguments) -> Arguments {
+    if check_size(&arguments, STORED_ARGUMENTS_BYTES_MAX).is_err() {
+        arguments.retain(|name, _| queue_arguments::has_effect(name) || exchange::has_effect(name));
+    }
+    arguments
 }
 
 pub(crate) fn check_size(arguments: &Arguments, max: usize) -> Result<(), RoutingError> {

@@ -16,8 +16,8 @@ use crate::error::RoutingError;
 use crate::exchange::Exchange;
 use crate::route::Field;
 
-const HASH_HEADER: &str = "hash-header";
-const HASH_PROPERTY: &str = "hash-property";
+pub(crate) const HASH_HEADER: &str = "hash-header";
+pub(crate) const HASH_PROPERTY: &str = "hash-property";
 
 /// Returns the field that an exchange with these arguments hashes, or `None` for the routing key.
 pub(crate) fn hashed_field(arguments: &Arguments) -> Result<Option<Field<'_>>, RoutingError> {

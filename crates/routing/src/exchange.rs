@@ -8,7 +8,7 @@ use highwater_types::limits::STORED_ARGUMENTS_BYTES_MAX;
 use crate::DEFAULT_EXCHANGE;
 use crate::argument::{Argument, Arguments, Given, check_size};
 use crate::binding_trie::BindingTrie;
-use crate::consistent_hash::hashed_field;
+use crate::consistent_hash::{HASH_HEADER, HASH_PROPERTY, hashed_field};
 use crate::error::{Property, RoutingError};
 use crate::policy::Policy;
 
@@ -195,4 +195,9 @@ impl Exchange {
     pub fn is_predeclared(&self) -> bool {
         PREDECLARED.iter().any(|(name, _)| **name == *self.name)
     }
+}
+
+/// Returns whether an argument means something to any type of exchange.
+pub(crate) fn has_effect(name: &str) -> bool {
+    [ALTERNATE_EXCHANGE, DELAYED_TYPE, HASH_HEADER, HASH_PROPERTY].contains(&name)
 }

@@ -34,7 +34,7 @@ mod route;
 mod routing;
 mod topic_names;
 
-pub use argument::{Argument, Arguments, age_ms};
+pub use argument::{Argument, Arguments, age_ms, storable_arguments};
 pub use binding::{Binding, Destination};
 pub use change::{HostChange, RoutingChange};
 pub use delay::{DELAY_HEADER, message_delay};

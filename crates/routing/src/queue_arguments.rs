@@ -212,6 +212,13 @@ impl QueueOptions {
     }
 }
 
+/// Returns whether an argument means something to any type of queue.
+pub(crate) fn has_effect(name: &str) -> bool {
+    NOT_FOR_STREAMS.contains(&name)
+        || RETENTION.contains(&name)
+        || [QUEUE_TYPE, TOPIC, PARTITION, "x-consumer-timeout"].contains(&name)
+}
+
 fn stream_source(arguments: &Arguments) -> Result<Option<StreamSource>, RoutingError> {
     let given = |name| arguments.get(name).map(|value| Given(name, value));
     match (given(TOPIC), given(PARTITION)) {

@@ -288,3 +288,12 @@ def test_the_second_port_passes_the_health_checks(tmp_path):
             assert api.get(f"/health/checks/{check}")["status"] == "ok"
         for check in ("port-listener/1", "protocol-listener/mqtt"):
             assert status(api, "GET", f"/health/checks/{check}") == 503
+
+
+def test_a_declaration_with_huge_arguments_keeps_those_with_an_effect(broker, host, channel):
+    of_queue, of_exchange = {"x-queue-type": "quorum", "x-max-length": 5}, {"alternate-exchange": "rest"}
+    for _ in range(2):
+        channel.queue_declare("described", durable=True, arguments=of_queue | {"schema": "x" * 5000})
+        channel.exchange_declare("described", arguments=of_exchange | {"schema": "x" * 5000})
+    stored = [management(broker).get(path(kind, host, "described"))["arguments"] for kind in ["queues", "exchanges"]]
+    assert stored == [of_queue, of_exchange]

@@ -8,7 +8,7 @@ use highwater_amqp_wire::{Method, ReplyCode, Table};
 use highwater_consumer_groups::share::ShareBacklog;
 use highwater_gateway::to;
 use highwater_queues::{QueueDeclaration, message};
-use highwater_routing::{Binding, Destination, ExchangeProperties, Queue};
+use highwater_routing::{Binding, Destination, ExchangeProperties, Queue, storable_arguments};
 
 use super::Channel;
 use super::stream::refuse_stream;
@@ -121,7 +121,7 @@ impl Channel {
             is_durable: declare.durable,
             is_auto_delete: declare.auto_delete,
             is_exclusive: declare.exclusive,
-            arguments: message::arguments(&declare.arguments),
+            arguments: storable_arguments(message::arguments(&declare.arguments)),
         };
         let (declared, is_new) = queues.declare_queue(&name, declaration).await?;
         let queue = declared.queue();
@@ -178,7 +178,10 @@ fn exchange_properties(declare: &ExchangeDeclare) -> Result<ExchangeProperties, 
         is_durable: declare.durable,
         is_auto_delete: declare.auto_delete,
         is_internal: declare.internal,
-        ..ExchangeProperties::parse(&declare.r#type, message::arguments(&declare.arguments))?
+        ..ExchangeProperties::parse(
+            &declare.r#type,
+            storable_arguments(message::arguments(&declare.arguments)),
+        )?
     })
 }
 
