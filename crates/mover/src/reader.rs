@@ -11,7 +11,7 @@ use crate::MoveError;
 use crate::connection::{ANSWER_TIMEOUT, Connection};
 
 /// Larger batches need fewer syncs, but an interruption repeats a whole batch.
-const BATCH_MESSAGES_MAX: u16 = 500;
+pub(crate) const BATCH_MESSAGES_MAX: u16 = 500;
 /// A batch ends with the message that exceeds this size.
 const BATCH_BYTES: usize = 16 << 20;
 /// A consumer has reached the end if it gets nothing for this time, although RabbitMQ answers requests.

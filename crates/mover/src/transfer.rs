@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use crate::connection::Connection;
 use crate::inventory::Kind;
 use crate::mover::PAUSE;
-use crate::reader::{Delivery, Reader};
+use crate::reader::{BATCH_MESSAGES_MAX, Delivery, Reader};
 use crate::state_folder::QueueFiles;
 use crate::{MoveError, Mover, QueueName};
 
@@ -92,27 +92,61 @@ impl Transfer<'_> {
             false => Reader::getting(connection, queue),
         };
         loop {
-            let mut batch = reader.batch(wanted).await?;
+            let mut batch = self.read_and_save(&mut reader, wanted, files).await?;
             if batch.is_empty() {
                 return Ok(());
             }
             wanted = wanted.saturating_sub(batch.len() as u64);
-            self.save_endangered(&batch, files)?;
             if wanted == 0 || self.mover.is_stopping() {
                 reader.stop().await;
             }
             while !batch.is_empty() {
                 let stored = self.store(batch.iter().map(|delivery| &delivery.message).collect()).await?;
-                reader.acknowledge(batch[stored - 1].tag).await;
+                // An acknowledgement makes RabbitMQ send more, which nothing reads while the rest of the batch waits.
+                if stored == batch.len() || !self.may_precede_endangered(&batch) {
+                    reader.acknowledge(batch[stored - 1].tag).await;
+                }
                 batch.drain(..stored);
                 self.save_endangered(&batch, files)?;
             }
         }
     }
 
+    /// Returns the next batch. Storing it can take hours, so it includes all endangered messages that are on their way.
+    async fn read_and_save(
+        &self,
+        reader: &mut Reader<'_>,
+        wanted: u64,
+        files: &QueueFiles,
+    ) -> Result<Vec<Delivery>, MoveError> {
+        let mut batch = reader.batch(wanted).await?;
+        self.save_endangered(&batch, files)?;
+        while self.may_precede_endangered(&batch)
+            && (batch.len() as u64) < wanted.min(BATCH_MESSAGES_MAX.into())
+        {
+            let rest = reader.batch(0).await?;
+            if rest.is_empty() {
+                break;
+            }
+            batch.extend(rest);
+            self.save_endangered(&batch, files)?;
+        }
+        Ok(batch)
+    }
+
+    /// Returns whether RabbitMQ may drop the message instead of delivering it again.
+    fn is_endangered(&self, delivery: &Delivery) -> bool {
+        delivery.was_returned || self.kind.has_single_delivery
+    }
+
+    /// A queue delivers its returned messages before all others.
+    fn may_precede_endangered(&self, batch: &[Delivery]) -> bool {
+        batch.last().is_some_and(|last| self.is_endangered(last))
+    }
+
     /// Also saves the messages before the endangered ones, so that the next move keeps the order.
     fn save_endangered(&self, batch: &[Delivery], files: &QueueFiles) -> Result<(), MoveError> {
-        let last = batch.iter().rposition(|delivery| delivery.was_returned || self.kind.has_single_delivery);
+        let last = batch.iter().rposition(|delivery| self.is_endangered(delivery));
         let saved = &batch[..last.map_or(0, |last| last + 1)];
         files.save_held(&self.request(saved.iter().map(|delivery| delivery.message.clone()).collect()))
     }

@@ -8,6 +8,7 @@ import pytest
 from harness import DevCluster, Programs, wait_for
 
 from rabbitmq.brokers import confirming, drain, management, next_message, path
+from rabbitmq.subscription import Subscription
 
 
 @pytest.fixture(scope="module")
@@ -103,6 +104,21 @@ def test_a_message_on_its_last_delivery_survives_the_death_of_the_mover(broker, 
     assert (drain(old, "jobs"), drain(channel, "jobs")) == ([], [b"0000"])
     broker.run(move)
     assert (drain(channel, "jobs"), list(tmp_path.glob("state/*"))) == (bodies, [])
+
+
+def test_no_last_delivery_stays_unread_while_the_move_waits_for_room(broker, host, channel, old, move, api, programs):
+    old.queue_declare("jobs", durable=True, arguments={"x-queue-type": "quorum", "x-delivery-limit": 1})
+    channel.queue_declare("jobs")
+    management(broker).put(path("policies", host, "short"), pattern="jobs", definition={"max-length": 10})
+    # More than the mover prefetches.
+    bodies = fill(old, "jobs", range(520))
+    Subscription(old.connection.channel(), "jobs", prefetch=len(bodies), acks=False).until(bodies[-1]).channel.close()
+    mover = programs.start("move", broker.command(move, api, "--follow"))
+    wait_for("the move waits", lambda: "maximum length" in mover.printed(), watching=programs)
+    mover.kill()
+    management(broker).delete(path("policies", host, "short"))
+    broker.run(move, api)
+    assert set(Subscription(channel, "jobs").until(bodies[-1]).bodies) == set(bodies)
 
 
 def test_a_stream_is_copied_once_and_never_again_by_accident(broker, channel, old, move, tmp_path):
