@@ -116,6 +116,7 @@ def test_no_last_delivery_stays_unread_while_the_move_waits_for_room(broker, hos
     mover = programs.start("move", broker.command(move, api, "--follow"))
     wait_for("the move waits", lambda: "maximum length" in mover.printed(), watching=programs)
     mover.kill()
+    wait_for("the source has noticed", lambda: old.queue_declare("jobs", passive=True).method.consumer_count == 0)
     management(broker).delete(path("policies", host, "short"))
     broker.run(move, api)
     assert set(Subscription(channel, "jobs").until(bodies[-1]).bodies) == set(bodies)
