@@ -71,12 +71,14 @@ pub(crate) enum Phase {
 }
 
 /// Progress of the clients.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
     /// True once the topics exist.
     pub(crate) is_prepared: bool,
     /// True once everything has been read and checked after the last fault.
     pub(crate) is_settled: bool,
+    /// The committed end of each partition by then, by its directory.
+    pub(crate) ends: BTreeMap<String, i64>,
 }
 
 /// Parameters of the load, derived from the seed. The field names are part of the trace.
@@ -256,8 +258,8 @@ pub(crate) struct Shared {
     pub(crate) trace: Arc<Trace>,
     /// Number of sent records whose outcome is not in the history yet, and of publishers that are still running.
     in_flight: watch::Sender<u64>,
-    /// IDs of the topics that exist throughout the run.
-    pub(crate) topic_ids: Mutex<Vec<String>>,
+    /// IDs of the topics that exist throughout the run, by name.
+    topic_ids: Mutex<BTreeMap<String, String>>,
     /// Node that stores the single-replica topic, if that topic exists.
     single_replica_node: Mutex<Option<u64>>,
     /// Node whose disk was emptied, if any.
@@ -442,13 +444,13 @@ impl Shared {
             loop {
                 match timeout(CALL_TIMEOUT, client.admin().create_topic(request.clone())).await {
                     Ok(Ok(created)) => {
-                        self.topic_ids.lock().push(created.topic_id);
+                        self.topic_ids.lock().insert(topic.clone(), created.topic_id);
                         break;
                     }
                     Ok(Err(error)) => {
                         self.trace.note(format_args!("{topic} cannot be made yet: {error}"));
                         if let Ok(described) = client.admin().describe_topic(topic, false).await {
-                            self.topic_ids.lock().push(described.topic_id);
+                            self.topic_ids.lock().insert(topic.clone(), described.topic_id);
                             break;
                         }
                     }

@@ -1,7 +1,7 @@
 //! Compares the segments of each partition across all replicas.
 //!
-//! Segments only contain committed batches. Batches at the same offset must therefore be identical on all
-//! replicas, byte for byte, including their offset and leader epoch.
+//! Committed batches at the same offset must be identical on all replicas, byte for byte, including their offset and
+//! leader epoch. Behind them, an active segment can have the remains of direct writes that Raft has truncated.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,12 +33,16 @@ struct Log {
 }
 
 impl Log {
-    fn new(segments: BTreeMap<String, Vec<u8>>) -> Result<Self, String> {
+    /// Reads the batches below `committed_end`.
+    fn new(segments: BTreeMap<String, Vec<u8>>, committed_end: i64) -> Result<Self, String> {
         let mut log = Self { batches: BTreeMap::new(), end: 0 };
         for (name, bytes) in segments {
             let base: i64 = name.trim_end_matches(".log").parse().unwrap_or(0);
-            log.end = log.end.max(base);
+            log.end = log.end.max(base.min(committed_end));
             for batch in split_batches(bytes.into()) {
+                if log.end >= committed_end {
+                    break;
+                }
                 let batch = batch.map_err(|error| format!("{name}: {error}"))?;
                 log.end = log.end.max(batch.next_offset().0);
                 log.batches.insert(batch.base_offset().0, batch.bytes().to_vec());
@@ -48,14 +52,14 @@ impl Log {
     }
 }
 
-/// Compares the replicas of each partition of the given topics. Skips the machine with a corrupt disk. Returns
-/// true if all replicas of a partition end at the same offset.
+/// Compares the replicas in these directories, up to their committed ends. Skips the machine with a corrupt disk.
+/// Returns true if all replicas of a partition end at the same offset.
 ///
 /// # Errors
 /// Returns an error if two replicas have different batches at the same offset, or if a batch cannot be read.
 pub(crate) fn compare(
     machines: &[Arc<Machine>],
-    topic_ids: &[String],
+    ends: &BTreeMap<String, i64>,
     damaged: Option<usize>,
 ) -> Result<bool, String> {
     let mut all_equal = true;
@@ -63,10 +67,9 @@ pub(crate) fn compare(
     let compared = machines.iter().enumerate().filter(|(index, _)| Some(*index) != damaged);
     for (_, machine) in compared {
         for (directory, segments) in partitions(machine) {
-            if !topic_ids.iter().any(|id| directory.contains(id.as_str())) {
-                continue;
-            }
-            let log = Log::new(segments)?;
+            let Some(end) = ends.get(&directory) else { continue };
+            let log = Log::new(segments, *end)
+                .map_err(|error| format!("{directory} on {}: {error}", machine.name))?;
             let Some((other, known)) = longest.get_mut(&directory) else {
                 longest.insert(directory, (machine.name.clone(), log));
                 continue;

@@ -258,7 +258,7 @@ fn run_phases(
         if !is_settled() || !all_run {
             return Ok(false);
         }
-        replicas::compare(&simulator.machines, &shared.topic_ids.lock(), simulator.damaged())
+        replicas::compare(&simulator.machines, &shared.progress.lock().ends, simulator.damaged())
             .map_err(|difference| (Violation::ReplicasDiffer, difference))
     })
 }

@@ -42,6 +42,8 @@ pub(super) async fn run(shared: &Arc<Shared>) {
         };
         shared.trace.note(format_args!("{partition} is settled, {} values", offsets.len()));
         stored.insert(partition.clone(), offsets);
+        let directory = format!("topics/{}/{}", shared.topic_ids.lock()[&partition.topic], partition.partition);
+        shared.progress.lock().ends.insert(directory, end.0);
         ends.insert(partition, end);
     }
     if shared.load.administers {
