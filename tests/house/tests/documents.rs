@@ -54,7 +54,7 @@ fn every_source_file_that_a_document_names_exists() {
 fn every_test_that_is_named_for_a_rule_exists() {
     let root = root();
     let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
-    let mutants = read(&root.join("crates/types/src/mutant.rs"));
+    let mutants = read(&root.join("crates/base/types/src/mutant.rs"));
     let mut missing = Vec::new();
     let mut found = 0;
     for pieces in code_below(&read(&root.join("docs/internals/rules.md")), "## Tests of the rules") {

@@ -6,15 +6,15 @@ use highwater_house::{code_only, files_with_extension, root};
 
 /// Storage, consensus and the replicated state machines. A wrong state in one of them can lose records.
 const CRATES: [&str; 9] = [
-    "storage",
-    "consensus",
-    "partition",
-    "controller",
-    "consumer-groups",
-    "group-coordinator",
-    "registry",
-    "routing",
-    "transactions",
+    "log/storage",
+    "log/consensus",
+    "log/partition",
+    "cluster/controller",
+    "cluster/consumer-groups",
+    "cluster/group-coordinator",
+    "schemas/registry",
+    "rabbitmq/routing",
+    "cluster/transactions",
 ];
 
 fn states_invariant(source: &str) -> bool {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use highwater_house::{DependencyKind, Member, Workspace, code_only, files_with_extension, root};
 
 /// Directory of the only crate that may contain unsafe code.
-const UNSAFE_DIRECTORY: &str = "crates/system";
+const UNSAFE_DIRECTORY: &str = "crates/base/system";
 
 fn sources() -> Vec<(PathBuf, String)> {
     let root = root();
@@ -22,6 +22,11 @@ fn sources() -> Vec<(PathBuf, String)> {
             (path.strip_prefix(&root).unwrap_or(&path).to_path_buf(), text)
         })
         .collect()
+}
+
+/// Returns the `src` of a file's package, if the file is in there.
+fn source_directory(path: &Path) -> Option<&Path> {
+    path.ancestors().find(|directory| directory.ends_with("src"))
 }
 
 fn has_word(line: &str, word: &str) -> bool {
@@ -44,18 +49,18 @@ fn unsafe_code_is_only_in_the_system_crate() {
     assert!(found.is_empty(), "unsafe code outside {UNSAFE_DIRECTORY}:\n  {}", found.join("\n  "));
 }
 
-/// The list cannot be complete. But only crates/system may depend on libc and rustix, and a build for macOS finds the rest.
+/// The list cannot be complete. But only crates/base/system may depend on libc and rustix, and a build for macOS finds the rest.
 #[test]
 fn what_only_linux_has_is_in_one_place() {
-    const LINUX: &str = "crates/system/src/os/linux";
-    const SELECTS_IT: &str = "crates/system/src/os.rs";
+    const LINUX: &str = "crates/base/system/src/os/linux";
+    const SELECTS_IT: &str = "crates/base/system/src/os.rs";
     const PATHS: [&str; 3] = ["\"/proc", "\"/sys", "\"/dev/shm"];
     const NAMES: &str = "linux target_os target_vendor fadvise fallocate fstatfs statfs statx sendfile \
         sync_file_range O_DIRECT F_SETLEASE PopulateRead pidfd_open prctl disable_transparent_huge_pages Boottime \
         TCP_INFO set_tcp_cork set_tcp_user_timeout set_quickack";
     let mut found = Vec::new();
     for (path, text) in sources() {
-        let is_product = path.starts_with("crates") && path.iter().nth(2).is_some_and(|part| part == "src");
+        let is_product = path.starts_with("crates") && source_directory(&path).is_some();
         if !is_product || path.with_extension("").starts_with(LINUX) || path == Path::new(SELECTS_IT) {
             continue;
         }
@@ -89,7 +94,7 @@ fn every_source_file_starts_with_its_purpose() {
 #[test]
 fn every_file_of_the_console_starts_with_its_purpose_and_has_no_long_line() {
     const WIDTH_MAX: usize = 120;
-    let console = root().join("crates/http-api/console");
+    let console = root().join("crates/front-ends/http-api/console");
     let mut wrong = Vec::new();
     for (extension, comment) in [("js", "// "), ("css", "/* ")] {
         let paths = files_with_extension(&console, extension);
@@ -210,7 +215,7 @@ fn no_layer_below_the_front_ends_hands_out_the_broker() {
     for (path, text) in sources() {
         if !["gateway", "listener", "management", "monitor", "queues"]
             .iter()
-            .any(|name| path.starts_with(format!("crates/{name}/src")))
+            .any(|name| source_directory(&path).is_some_and(|found| found.ends_with(format!("{name}/src"))))
         {
             continue;
         }
@@ -246,7 +251,7 @@ fn only_the_login_of_a_front_end_can_give_the_rights_of_a_node() {
             && ["Rights::of_node", "Origin::ThisNode", "Origin::Node"].iter().any(|name| text.contains(name))
     });
     let found: Vec<PathBuf> = found.map(|(path, _)| path).collect();
-    assert_eq!(found, [Path::new("crates/grpc-api/src/login_layer.rs")]);
+    assert_eq!(found, [Path::new("crates/front-ends/grpc-api/src/login_layer.rs")]);
 }
 
 /// A crate is compiled on one core, and as a whole after each change.
@@ -255,9 +260,11 @@ fn no_crate_has_much_more_than_twenty_thousand_lines() {
     const LINES_MAX: usize = 21_000;
     let mut lines: BTreeMap<PathBuf, usize> = BTreeMap::new();
     for (path, text) in sources() {
-        *lines.entry(path.iter().take(3).collect()).or_default() += text.lines().count();
+        if let Some(directory) = source_directory(&path) {
+            *lines.entry(directory.to_owned()).or_default() += text.lines().count();
+        }
     }
-    lines.retain(|directory, lines| directory.ends_with("src") && *lines > LINES_MAX);
+    lines.retain(|_, lines| *lines > LINES_MAX);
     assert!(lines.is_empty(), "split these crates: {lines:?}");
 }
 

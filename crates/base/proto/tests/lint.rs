@@ -230,7 +230,7 @@ fn the_lint_finds_what_it_is_for() {
 
 #[test]
 fn every_file_of_the_api_is_compiled() {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto/highwater/v1");
+    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../proto/highwater/v1");
     let compiled: HashSet<_> = descriptors().file.iter().map(|file| file.name().to_owned()).collect();
     for entry in std::fs::read_dir(folder).expect("the API's folder") {
         let name = entry.expect("a directory entry").file_name().into_string().expect("an ASCII name");

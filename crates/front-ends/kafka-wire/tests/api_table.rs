@@ -23,7 +23,7 @@ fn table() -> String {
 
 #[test]
 fn the_documented_apis_and_versions_are_the_supported_ones() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/kafka.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/kafka.md");
     let page = fs::read_to_string(&path).expect("the page exists");
     let start = page.find(FIRST_LINE).expect("the page has the table");
     let end = page[start..].find("\n\n").map_or(page.len(), |length| start + length + 1);

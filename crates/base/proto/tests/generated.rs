@@ -41,7 +41,7 @@ const UNARY_CALLS: [(&str, &str); 2] = [
 /// Compiles the `.proto` files with protox, which does not require `protoc`. Returns the names and contents of
 /// the generated files.
 fn generate() -> Vec<(PathBuf, Vec<u8>)> {
-    let definitions = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto");
+    let definitions = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../proto");
     let mut compiler = protox::Compiler::new([definitions]).unwrap();
     compiler.include_source_info(true).include_imports(true);
     compiler.open_files(FILES).unwrap();
