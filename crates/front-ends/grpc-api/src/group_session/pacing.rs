@@ -1,12 +1,13 @@
-//! Limits the records that a client has received but not processed. A revocation waits behind them in the stream, and
-//! a member that does not reach it in time loses its partitions with all uncommitted work. Performs no I/O.
+//! Limits the records that a client has received but not processed. A revocation waits behind these records in the
+//! stream. A member that reaches the revocation too late loses its partitions with all uncommitted work. This module
+//! performs no I/O.
 //!
 //! A commit or returned credit reports that the client has processed the stream up to some push. The window is the
-//! number of records that it has reported in its last second of work. A fast client thus doubles its window with
-//! each round trip.
+//! number of records that the client has reported in its last second of work. A fast client thus doubles its window
+//! with each round trip.
 //!
-//! A client need not report anything, and may wait for more records before it does. So the window also doubles
-//! while a report is overdue, until only the credit limits it. A client that has promised a report for each push is
+//! A client need not report anything, and may wait for more records before it reports. So the window also doubles
+//! while a report is overdue, until credit is the only limit. A client that has promised a report for each push is
 //! never overdue.
 
 use std::collections::VecDeque;
@@ -15,21 +16,24 @@ use std::time::Duration;
 use highwater_types::{Offset, PartitionId};
 use tokio::time::Instant;
 
-/// The work that a client gets ahead. Longer than a round trip, and shorter than [`PATIENCE`].
+/// How much work a client gets in advance. Longer than a round trip, and shorter than [`PATIENCE_MIN`].
 const HORIZON_MAX: Duration = Duration::from_secs(1);
-/// One record to work on, and one on its way.
+/// One record to work on, and one record on its way to the client.
 const WINDOW_RECORDS_MIN: u64 = 2;
 /// Bounds of the first window, which takes half of the rebalance timeout at a second per record.
-const FIRST_WINDOW_RECORDS: (u64, u64) = (4, 32);
-/// Most clients report once per push, and should have work left when they do.
+const FIRST_WINDOW_RECORDS_MIN: u64 = 4;
+const FIRST_WINDOW_RECORDS_MAX: u64 = 32;
+/// Most clients report once per push, and should still have work at each report.
 const PUSHES_PER_WINDOW: u64 = 4;
-/// Time after which a report is overdue, and what each level of trust adds to it.
-const PATIENCE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(2));
-/// Time in which the window of an overdue client doubles, and what each level of trust adds to it.
-const DOUBLING: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(500));
-/// Even a client that stops reporting for good waits only 10 s.
+/// Time after which the report of a client without trust is overdue.
+const PATIENCE_MIN: Duration = Duration::from_secs(2);
+const PATIENCE_PER_TRUST_LEVEL: Duration = Duration::from_secs(2);
+/// Time in which the window of an overdue client without trust doubles.
+const DOUBLING_TIME_MIN: Duration = Duration::from_millis(200);
+const DOUBLING_TIME_PER_TRUST_LEVEL: Duration = Duration::from_millis(500);
+/// Even a client that stops reporting for good waits only 10 s for more records.
 const TRUST_MAX: u32 = 4;
-/// Messages within this time are one report, such as a commit for each partition.
+/// The client's messages within this time count as one report, such as a commit for each partition.
 const REPORT_SPAN: Duration = Duration::from_millis(20);
 /// Bounds the memory for a client that reports nothing.
 const PUSHES_TRACKED_MAX: usize = 1024;
@@ -51,7 +55,7 @@ pub(super) struct Pacing {
     processed_records: u64,
     sent_bytes: u64,
     returned_bytes: u64,
-    /// Average in the last push.
+    /// Average size of a record in the last push.
     record_bytes: u64,
     /// Time of the last report, or of the first push after the client had run out of work.
     working_since: Instant,
@@ -83,7 +87,7 @@ impl Pacing {
         let first = match reports {
             Reports::EachPush => WINDOW_RECORDS_MIN,
             Reports::Unknown => {
-                (rebalance_timeout.as_secs() / 2).clamp(FIRST_WINDOW_RECORDS.0, FIRST_WINDOW_RECORDS.1)
+                (rebalance_timeout.as_secs() / 2).clamp(FIRST_WINDOW_RECORDS_MIN, FIRST_WINDOW_RECORDS_MAX)
             }
         };
         Self {
@@ -102,7 +106,7 @@ impl Pacing {
         }
     }
 
-    /// Returns how many records the next push may have. With 0, it waits for a report or for [`Self::grows_at`].
+    /// Returns how many records the next push may have. With 0, the push waits for a report or [`Self::grows_at`].
     pub(super) fn room(&self, now: Instant) -> u64 {
         if self.unprocessed.len() == PUSHES_TRACKED_MAX && self.trust > 0 && self.doublings(now) == 0 {
             return 0;
@@ -194,11 +198,12 @@ impl Pacing {
     }
 
     fn overdue_at(&self) -> Option<Instant> {
-        (self.reports == Reports::Unknown).then(|| self.working_since + PATIENCE.0 + PATIENCE.1 * self.trust)
+        (self.reports == Reports::Unknown)
+            .then(|| self.working_since + PATIENCE_MIN + PATIENCE_PER_TRUST_LEVEL * self.trust)
     }
 
     fn doubling_time(&self) -> Duration {
-        DOUBLING.0 + DOUBLING.1 * self.trust
+        DOUBLING_TIME_MIN + DOUBLING_TIME_PER_TRUST_LEVEL * self.trust
     }
 
     fn doublings(&self, now: Instant) -> u32 {
