@@ -93,7 +93,8 @@ impl FeatureLevel {
     /// build rejects it.
     /// This value must never change.
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
-    /// Newest level supported by this build. All older levels are supported as well.
+    /// Newest level supported by this build. All older levels are supported as well. A released level never gains a
+    /// feature, because released nodes claim to support it. `tests/released/feature-levels.txt` lists those levels.
     pub const NEWEST: Self = Self::OWED_MARKERS;
 
     /// Returns true if this build supports the level.
