@@ -1,0 +1,6 @@
+//! Has no code. Its manifest asks for the features that the tests add to the node's libraries.
+//!
+//! If one feature of tokio or serde differs, cargo compiles all crates above them again. This package is a default
+//! member of the workspace, so `cargo run` builds the very libraries and the very binary that `tests/run` needs.
+//!
+//! These features only add items that a node never calls. Builds with `-p highwater`, such as the packages, lack them.
