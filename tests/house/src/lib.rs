@@ -2,16 +2,18 @@
 //! files.
 //!
 //! The tests in `tests/` define the rules. This library provides the data that they check: the workspace from
-//! `cargo metadata`, the allowed dependencies from docs/architecture.md, and the files in the repository. It
-//! does not build or write anything.
+//! `cargo metadata`, the allowed dependencies from docs/architecture.md, and the files in the repository with
+//! their constants. It does not build or write anything.
 
 mod arrows;
+mod constants;
 mod documents;
 mod files;
 mod source_text;
 mod workspace;
 
 pub use arrows::{Arrows, ArrowsError};
+pub use constants::Constants;
 pub use documents::{Link, anchors, code_below, inline_code, links, prose};
 pub use files::{files_with_extension, root};
 pub use source_text::code_only;

@@ -4,4 +4,5 @@
 mod documents;
 mod invariants;
 mod layers;
+mod limits;
 mod sources;
