@@ -31,6 +31,16 @@ fn every_link_between_documents_has_a_target() {
 }
 
 #[test]
+fn every_page_is_in_the_index() {
+    let docs = root().join("docs");
+    let index = docs.join("README.md");
+    let listed = links(&fs::read_to_string(&index).expect("the index"));
+    let mut missing = files_with_extension(&docs, "md");
+    missing.retain(|page| *page != index && !listed.iter().any(|link| docs.join(&link.path) == *page));
+    assert!(missing.is_empty(), "docs/README.md has no link to {missing:#?}");
+}
+
+#[test]
 fn every_source_file_that_a_document_names_exists() {
     let root = root();
     let mut missing = Vec::new();
