@@ -2,7 +2,7 @@
 
     write_client_data.py KAFKA_ADDRESS AMQP_ADDRESS
 
-Prints a line when the node has stored everything. Then holds an unacknowledged message until it is killed.
+Prints a line when the node has stored everything. Then holds unacknowledged messages until it is killed.
 """
 
 import signal
@@ -52,6 +52,11 @@ def fill_queues(address: str) -> pika.BlockingConnection:
     channel.queue_bind("reminders", "later", "reminders")
     for body, delay_ms in [("due", SHORT_DELAY_MS), ("in ten years", TEN_YEARS_MS)]:
         channel.basic_publish("later", "reminders", body, pika.BasicProperties(headers={"x-delay": delay_ms}))
+
+    channel.queue_declare("ordered-amqp", durable=True, arguments={"x-order-by": "routing-key"})
+    for body in ["held", "behind"]:
+        channel.basic_publish("", "ordered-amqp", body)
+    assert channel.basic_get("ordered-amqp")[2] == b"held"
 
     finished, rejected, _, returned = (channel.basic_get("emails")[0].delivery_tag for _ in range(4))
     channel.basic_ack(finished)

@@ -6,8 +6,13 @@
 mod api;
 mod classic_groups;
 mod data;
+mod http_call;
 mod kafka_call;
 mod metrics;
+mod ordered_queues;
 mod output;
 mod queues_and_access;
+mod schemas;
 mod upgrade;
+mod virtual_hosts;
+mod writers;

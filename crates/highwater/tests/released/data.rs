@@ -1,5 +1,6 @@
 //! Verifies that this build can open data directories written by released builds, and continue writing to them.
 //! The released nodes were killed, so the test also covers recovery. Since version 0.3.0, an archive also has a bucket.
+//! Since 0.4.0, its topic `direct` has two direct writes: a checkpoint lists one, and the journal points to the other.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,12 +8,19 @@ use std::process::Command;
 use highwater_harness::{program, wait_for};
 use serde_json::Value;
 
+use crate::released::ordered_queues::{assert_key_is_held, assert_key_returns, assert_lease_holds};
 use crate::released::queues_and_access::{
     QUEUES, assert_lists_hold, assert_queues_hold, assert_share_group_holds,
 };
+use crate::released::schemas::assert_schemas_hold;
+use crate::released::virtual_hosts::assert_virtual_hosts_hold;
+use crate::released::writers::assert_writers_hold;
 use crate::support::node::{BINARY, Node, stderr};
 
 const READ_ALL: [&str; 5] = ["--from", "earliest", "--until-end", "--format", "json"];
+/// Folder with a second node. The archives that have it, from version 0.4.0 on, also have schemas, virtual hosts,
+/// ordered queues and writers.
+const SEPARATE_JOURNAL: &str = "separate-journal";
 
 #[test]
 fn data_of_every_released_format_opens_and_accepts_new_records() {
@@ -23,22 +31,47 @@ fn data_of_every_released_format_opens_and_accepts_new_records() {
 
 #[test]
 fn a_lost_cluster_is_restored_from_the_bucket_of_every_released_format() {
-    for folder in unpack_those_with_a_bucket() {
+    for folder in unpack_those_with("bucket") {
         restore(folder.path(), &[]);
     }
 }
 
 #[test]
 fn a_released_bucket_is_continued_and_then_restores_its_old_and_its_new_point() {
-    for folder in unpack_those_with_a_bucket() {
+    for folder in unpack_those_with("bucket") {
         continue_and_restore(folder.path());
     }
 }
 
-fn unpack_those_with_a_bucket() -> impl Iterator<Item = tempfile::TempDir> {
+#[test]
+fn a_released_separate_journal_opens_at_another_path_and_moves_back() {
+    for unpacked in unpack_those_with(SEPARATE_JOURNAL) {
+        let folder = unpacked.path().join(SEPARATE_JOURNAL);
+        let serve_with_journal_in =
+            |name: &str| serve(&folder, &["--data-journal-dir", &folder.join(name).display().to_string()]);
+        let node = serve_with_journal_in("journal");
+        assert_eq!(sorted(assert_records_hold(&node, &folder.join("expected"))), ["early", "late"]);
+        let produced = node.feed(&["produce", "early"], b"one more\n");
+        assert!(produced.status.success(), "{}", stderr(&produced));
+        let written = records(&node, "early");
+        assert_eq!(written.len(), 41);
+        drop(node);
+        assert_eq!(records(&serve_with_journal_in("data"), "early"), written);
+    }
+}
+
+#[test]
+fn a_consumer_of_a_released_node_keeps_its_key_until_its_session_ends() {
+    for folder in unpack_those_with("expected/ordered-late.json") {
+        assert_key_is_held(&serve(folder.path(), &["--groups-session-timeout", "30m"]), "ordered-amqp");
+        assert_key_returns(&serve(folder.path(), &["--groups-session-timeout", "3s"]), "ordered-amqp");
+    }
+}
+
+fn unpack_those_with(part: &'static str) -> impl Iterator<Item = tempfile::TempDir> {
     let folders = archives().into_iter().map(|archive| unpack(&archive));
-    let mut folders = folders.filter(|folder| folder.path().join("bucket").exists()).peekable();
-    assert!(folders.peek().is_some(), "no archive has a bucket");
+    let mut folders = folders.filter(move |folder| folder.path().join(part).exists()).peekable();
+    assert!(folders.peek().is_some(), "no archive has {part}");
     folders
 }
 
@@ -65,7 +98,8 @@ fn open_and_go_on(folder: &Path) {
     let topics = assert_records_hold(&node, &expected);
     let lists = expected.join("lists");
     let queues = QUEUES.iter().filter(|_| lists.exists()).map(|queue| (*queue).to_owned());
-    assert_eq!(listed(&node), sorted(queues.chain(topics.clone()).collect()), "a deleted topic stays away");
+    let names = recorded_names(&expected).unwrap_or_else(|| sorted(queues.chain(topics.clone()).collect()));
+    assert_eq!(listed(&node), names, "a deleted topic stays away");
     let billing = || node.stdout(&["group", "describe", "billing", "--output", "json"]);
     let released = std::fs::read_to_string(expected.join("billing.json")).expect("a group");
     assert_eq!(progress(&billing()), progress(&released));
@@ -79,6 +113,13 @@ fn open_and_go_on(folder: &Path) {
         assert_lists_hold(&node, &lists);
         assert_share_group_holds(&node);
         assert_queues_hold(&node);
+    }
+    if is_from_0_4_or_later(folder) {
+        assert_schemas_hold(&node, &expected);
+        assert_virtual_hosts_hold(&node, &expected);
+        assert_writers_hold(&node, &expected);
+        assert_lease_holds(&node, &expected, "ordered-early");
+        assert_lease_holds(&node, &expected, "ordered-late");
     }
 
     // The group resumes from its committed offsets, and every topic accepts new records.
@@ -136,6 +177,12 @@ fn continue_and_restore(folder: &Path) {
         restored.retain(|record| topic != "table" || !record.ends_with(r#""key":"a","value":"2"}"#));
         assert!(restored == written, "{topic} has other records");
     }
+    if is_from_0_4_or_later(folder) {
+        let expected = folder.join("expected");
+        assert_schemas_hold(&node, &expected);
+        assert_virtual_hosts_hold(&node, &expected);
+        assert_key_returns(&node, "ordered-late");
+    }
     drop(node);
     let (cluster, number) = (old["cluster_id"].as_str().expect("an id"), old["number"].to_string());
     restore(folder, &["--from", cluster, "--point", &number]);
@@ -154,14 +201,29 @@ fn restore(folder: &Path, choice: &[&str]) {
     let node = restore_on_empty_node(folder, choice);
     let expected = folder.join("expected/restored");
     let topics = assert_records_hold(&node, &expected);
-    assert_eq!(listed(&node), sorted(topics));
+    assert_eq!(listed(&node), recorded_names(&expected).unwrap_or_else(|| sorted(topics)));
     let released = std::fs::read_to_string(expected.join("billing.json")).expect("a group");
     assert_eq!(
         progress(&node.stdout(&["group", "describe", "billing", "--output", "json"])),
         progress(&released)
     );
     assert_lists_hold(&node, &folder.join("expected/lists"));
+    if is_from_0_4_or_later(folder) {
+        assert_schemas_hold(&node, &expected);
+        assert_virtual_hosts_hold(&node, &expected);
+        // A restore ends all leases.
+        assert_key_returns(&node, "ordered-early");
+    }
     compact_commit_and_back_up(&node);
+}
+
+fn is_from_0_4_or_later(folder: &Path) -> bool {
+    folder.join(SEPARATE_JOURNAL).exists()
+}
+
+/// Returns the topics that the released program has listed. Archives before version 0.4.0 have no such list.
+fn recorded_names(expected: &Path) -> Option<Vec<String>> {
+    std::fs::read_to_string(expected.join("topics.txt")).ok().map(|names| lines(&names))
 }
 
 /// Compares each topic with what the released program read from it. Returns the names of the topics.
@@ -212,7 +274,7 @@ fn compact_commit_and_back_up(node: &Node) {
 fn serve(folder: &Path, options: &[&str]) -> Node {
     let any = "127.0.0.1:0";
     let listen = ["--listen-grpc", any, "--listen-peer", any, "--listen-http", any, "--listen-kafka", any];
-    let settings = ["--node-id", "1", "--groups-offsets-retention", "10years"];
+    let settings = ["--node-id", "1", "--groups-offsets-retention", "10years", "--http-api=true"];
     let mut command = program(BINARY);
     command.arg("serve").args(settings).args(listen).args(options).arg("--data-dir").arg(folder.join("data"));
     let bucket = folder.join("bucket");

@@ -4,9 +4,11 @@
 use std::collections::BTreeSet;
 
 use highwater_harness::{HttpRequest, wait_for};
+use serde_json::json;
 
 use crate::released::classic_groups;
-use crate::support::node::{started, stderr};
+use crate::released::http_call::{post, publish};
+use crate::support::node::{Node, started, stderr};
 use crate::support::released::assert_released_facts_hold;
 
 #[test]
@@ -22,6 +24,7 @@ fn released_metrics_keep_their_names_types_and_labels() {
     wait_for("the node measures the queue", || {
         page(&node.http).contains("highwater_queue_oldest_message_seconds{")
     });
+    use_a_virtual_host(&node);
     wait_for("the node serves Kafka's clients", || classic_groups::join(&node.kafka).is_some());
     // A failed call makes the error metrics appear.
     assert!(!node.run(&["consume", "nowhere"]).status.success());
@@ -37,6 +40,23 @@ fn released_metrics_keep_their_names_types_and_labels() {
         }
     }
     assert_released_facts_hold("metrics.txt", &facts);
+}
+
+/// Makes the labels of streams and exchanges appear, and the label `vhost`, which the host `/` does not have.
+fn use_a_virtual_host(node: &Node) {
+    node.stdout(&["rabbitmq", "vhost", "create", "shop"]);
+    node.stdout(&["queue", "create", "emails", "--vhost", "shop"]);
+    let stream = json!({
+        "name": "events", "durable": true, "auto_delete": false, "arguments": {"x-queue-type": "stream"},
+    });
+    post(node, "/api/definitions/shop", &json!({"queues": [stream]}));
+    publish(node, "shop", "amq.default", "emails", "a");
+    node.stdout(&["queue", "take", "emails", "--vhost", "shop", "--count", "1"]);
+    for name in ["highwater_queue_oldest_message_seconds{", "highwater_stream_messages{"] {
+        wait_for("the node measures the host's queue and stream", || {
+            page(&node.http).lines().any(|line| line.starts_with(name) && line.contains("vhost="))
+        });
+    }
 }
 
 pub(super) fn page(address: &str) -> String {
