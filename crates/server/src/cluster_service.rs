@@ -54,7 +54,7 @@ impl Cluster {
     }
 }
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl ClusterService for Cluster {
     async fn identify(
         &self,
@@ -185,7 +185,7 @@ impl ClusterService for Cluster {
     async fn follow_leaders(
         &self,
         _request: Request<v1::FollowLeadersRequest>,
-    ) -> Result<Response<Self::FollowLeadersStream>, Status> {
+    ) -> Result<Response<BoxStream<'static, Result<v1::FollowLeadersResponse, Status>>>, Status> {
         let updates = self.broker()?.partitions().watch_led().map(|update| Ok(message(&update)));
         Ok(Response::new(updates.take_until(self.stopping.clone().cancelled_owned()).boxed()))
     }

@@ -22,7 +22,7 @@ const ALL: &str = "*";
 /// certificate that was lost.
 const NEW_CERTIFICATE_MS: i64 = 60 * 60 * 1000;
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl AccessService for Api {
     async fn set_user(
         &self,

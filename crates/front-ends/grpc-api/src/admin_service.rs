@@ -18,7 +18,7 @@ use crate::Api;
 use crate::backup_service::backup_status;
 use crate::call_layer::record_topic;
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl AdminService for Api {
     async fn create_topic(
         &self,

@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 
 use crate::Api;
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl BackupService for Api {
     async fn create_restore_point(
         &self,

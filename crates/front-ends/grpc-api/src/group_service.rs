@@ -16,7 +16,7 @@ use crate::group_session::GroupSession;
 use crate::response_stream::heartbeats::Heartbeats;
 use crate::response_stream::{PUSHES_WAITING_MAX, ResponseSender, ResponseStream};
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl GroupService for Api {
     type GroupSessionStream = ResponseStream<v1::GroupSessionResponse>;
     type CommitStreamStream = ResponseStream<v1::CommitStreamResponse>;
@@ -24,7 +24,7 @@ impl GroupService for Api {
     async fn group_session(
         &self,
         request: Request<Streaming<v1::GroupSessionRequest>>,
-    ) -> Result<Response<Self::GroupSessionStream>, Status> {
+    ) -> Result<Response<ResponseStream<v1::GroupSessionResponse>>, Status> {
         let connection = ConnectionInfo::of(&request);
         let host = connection.as_ref().and_then(|connection| connection.peer);
         let (responses, response) = ResponseSender::open(PUSHES_WAITING_MAX, self.outbound.clone(), connection);
@@ -73,7 +73,7 @@ impl GroupService for Api {
     async fn commit_stream(
         &self,
         request: Request<Streaming<v1::CommitStreamRequest>>,
-    ) -> Result<Response<Self::CommitStreamStream>, Status> {
+    ) -> Result<Response<ResponseStream<v1::CommitStreamResponse>>, Status> {
         let connection = ConnectionInfo::of(&request);
         let (responses, response) =
             ResponseSender::open(ANSWERS_WAITING_MAX, self.outbound.clone(), connection);

@@ -22,7 +22,7 @@ use crate::response_stream::heartbeats::Heartbeats;
 use crate::response_stream::{PUSHES_WAITING_MAX, ResponseSender, ResponseStream};
 use crate::subscribe::SubscribeStream;
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl LogService for Api {
     type ProduceStreamStream = ResponseStream<v1::ProduceStreamResponse>;
     type SubscribeStream = ResponseStream<v1::SubscribeResponse>;
@@ -38,7 +38,7 @@ impl LogService for Api {
     async fn produce_stream(
         &self,
         request: Request<Streaming<v1::ProduceStreamRequest>>,
-    ) -> Result<Response<Self::ProduceStreamStream>, Status> {
+    ) -> Result<Response<ResponseStream<v1::ProduceStreamResponse>>, Status> {
         let (session, connection) = (self.session(&request), ConnectionInfo::of(&request));
         let heartbeats = Heartbeats::<v1::ProduceStreamResponse>::on_request(&request);
         // A request that cannot be read ends the stream, but only after the responses to the earlier ones.
@@ -73,7 +73,7 @@ impl LogService for Api {
     async fn subscribe(
         &self,
         request: Request<Streaming<v1::SubscribeRequest>>,
-    ) -> Result<Response<Self::SubscribeStream>, Status> {
+    ) -> Result<Response<ResponseStream<v1::SubscribeResponse>>, Status> {
         let (responses, response) =
             ResponseSender::open(PUSHES_WAITING_MAX, self.outbound.clone(), ConnectionInfo::of(&request));
         let stream = SubscribeStream {

@@ -8,7 +8,7 @@ use tonic::{Request, Response, Status};
 
 use crate::Api;
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl MonitorService for Api {
     async fn get_metric_history(
         &self,

@@ -46,7 +46,7 @@ pub(crate) async fn in_host(queues: QueueSession, host: &str) -> Result<QueueSes
     queues.in_host(host).await.map_err(broker_error).map_err(status)
 }
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl QueueService for Api {
     type ReceiveRepliesStream = ResponseStream<v1::ReceiveRepliesResponse>;
     type TakeMessagesStream = ResponseStream<v1::TakeMessagesResponse>;
@@ -126,7 +126,7 @@ impl QueueService for Api {
     async fn take_messages(
         &self,
         request: Request<Streaming<v1::TakeMessagesRequest>>,
-    ) -> Result<Response<Self::TakeMessagesStream>, Status> {
+    ) -> Result<Response<ResponseStream<v1::TakeMessagesResponse>>, Status> {
         let connection = ConnectionInfo::of(&request);
         let client = connection.as_ref().and_then(|connection| connection.peer);
         let (responses, response) =
@@ -191,7 +191,7 @@ impl QueueService for Api {
     async fn receive_replies(
         &self,
         request: Request<v1::ReceiveRepliesRequest>,
-    ) -> Result<Response<Self::ReceiveRepliesStream>, Status> {
+    ) -> Result<Response<ResponseStream<v1::ReceiveRepliesResponse>>, Status> {
         let queues = in_host(self.queues(&request), &replies::host_of(request.metadata())?).await?;
         let meter = self.session(&request).meter(Transfer::Consume);
         let connection = ConnectionInfo::of(&request);

@@ -22,7 +22,7 @@ impl Api {
     }
 }
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl RabbitMqService for Api {
     async fn import_definitions(
         &self,

@@ -15,7 +15,7 @@ use crate::call_layer::{OutboundPermits, record_topic};
 /// Such a response is smaller than the buffers of its call, and needs no task that watches its client.
 const UNCOUNTED_OFFSETS_MAX: usize = 500;
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl RecordService for Api {
     async fn init_writer(
         &self,

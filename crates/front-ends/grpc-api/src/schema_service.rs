@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 use crate::Api;
 use crate::call_layer::OutboundPermits;
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl SchemaService for Api {
     async fn register_schema(
         &self,

@@ -15,7 +15,7 @@ const PAGE_BYTES_MAX: usize = 3 << 20;
 /// An encoded summary has at most this many bytes besides its id.
 const SUMMARY_BYTES: usize = 64;
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl TransactionService for Api {
     async fn init_transactions(
         &self,

@@ -12,7 +12,7 @@ use crate::Api;
 use crate::call_layer::{OutboundPermits, record_topic};
 use crate::queue_service::in_host;
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl WorkService for Api {
     async fn take(&self, request: Request<v1::TakeRequest>) -> Result<Response<v1::TakeResponse>, Status> {
         record_topic(&request.get_ref().queue);

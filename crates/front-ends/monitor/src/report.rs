@@ -151,7 +151,7 @@ fn coordinated(
 /// Implements the `ActivityService`. Only nodes can call it.
 struct Reports(Arc<Monitor>);
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl ActivityService for Reports {
     async fn report_activity(
         &self,

@@ -34,7 +34,7 @@ pub fn add_coordinator_service(routes: Routes, engine: &QueueEngine) -> Routes {
 /// Implements the `ShareGroupService`.
 struct ShareGroups(CoordinatorCalls, ConsumerCounts);
 
-#[tonic::async_trait]
+#[highwater_macros::grpc_service]
 impl ShareGroupService for ShareGroups {
     async fn join(&self, request: Request<v1::JoinRequest>) -> Result<Response<v1::Deliveries>, Status> {
         let is_ordered = request.get_ref().ordered;
