@@ -1,15 +1,19 @@
 //! Moves long computations off the async workers, and bounds how many of them run at a time.
 
+use std::any::Any;
 use std::future::poll_fn;
 use std::pin::pin;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
-use tokio::task::{JoinError, block_in_place, spawn_blocking};
+use tokio::task::{JoinError, JoinHandle, block_in_place, spawn_blocking};
 
 /// Threads for one kind of computation. Each kind has its own, so that a slow one does not delay the others.
 #[derive(Debug)]
 pub struct ComputeThreads(Semaphore);
+
+/// The result of any computation. With their own types, each caller would compile two further kinds of tokio's tasks.
+type Output = Box<dyn Any + Send>;
 
 /// Whether a computation is worth the switch to another thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,17 +47,21 @@ impl ComputeThreads {
         if effort == Effort::Short || Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
             return work();
         }
-        // A task waits for the turn, because a caller that is not being polled would keep it from everybody else.
-        let running = tokio::spawn(async move {
-            let _turn = self.0.acquire().await;
-            spawn_blocking(work).await
-        });
+        let running = self.spawn(Box::new(|| Box::new(work())));
         match running.await.unwrap_or_else(Err).map_err(JoinError::try_into_panic) {
-            Ok(value) => value,
+            Ok(value) => *value.downcast().expect("the task returns the result of `work`"),
             Err(Ok(panic)) => std::panic::resume_unwind(panic),
             // The runtime is shutting down, and drops this task too.
             Err(Err(_)) => std::future::pending().await,
         }
+    }
+
+    /// A task waits for the turn, because a caller that is not being polled would keep it from everybody else.
+    fn spawn(&'static self, work: Box<dyn FnOnce() -> Output + Send>) -> JoinHandle<Result<Output, JoinError>> {
+        tokio::spawn(async move {
+            let _turn = self.0.acquire().await;
+            spawn_blocking(work).await
+        })
     }
 }
 
