@@ -101,6 +101,23 @@ async fn the_level_of_the_topics_codec_applies_unless_a_batch_already_has_that_c
     }
 }
 
+/// If zstd is built without its match finders, it accepts a high level but compresses as at level 4.
+#[tokio::test(start_paused = true)]
+async fn a_high_level_of_zstd_saves_a_tenth_over_the_default() {
+    let _alone = ONE_AT_A_TIME.lock().await;
+    let letters: Vec<u8> = noise(256 * 8).iter().map(|byte| b'a' + byte % 26).collect();
+    let words: Vec<&[u8]> = letters.chunks(8).collect();
+    let text: Vec<u8> =
+        noise(4000).iter().flat_map(|word| [words[usize::from(*word)], b", name="].concat()).collect();
+    let stored_bytes = async |level: &str| {
+        let scenario = Scenario::new(&[("compression.type", "zstd"), ("compression.zstd.level", level)]);
+        scenario.append(filled(idempotent(Compression::None), &text)).await.unwrap();
+        only_batch(&scenario).size_in_bytes()
+    };
+    let (default, high) = (stored_bytes("3").await, stored_bytes("19").await);
+    assert!(high < default / 10 * 9, "{high} bytes at level 19, and {default} at level 3");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_transactional_batch_stays_in_its_transaction_and_its_marker_gets_no_codec() {
     let _alone = ONE_AT_A_TIME.lock().await;
