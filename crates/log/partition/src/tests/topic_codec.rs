@@ -39,6 +39,11 @@ fn noise(bytes: usize) -> Bytes {
     (0..bytes).map(next).collect::<Vec<u8>>().into()
 }
 
+/// Returns text that higher levels shrink more.
+fn orders() -> Vec<u8> {
+    noise(2000).iter().flat_map(|id| format!("id={id}, state=paid; ").into_bytes()).collect()
+}
+
 fn records_of(batch: &Batch) -> Vec<Record> {
     batch.records().map(Result::unwrap).collect()
 }
@@ -76,8 +81,7 @@ async fn a_batch_gets_the_topics_codec_keeps_all_else_and_is_stored_once() {
 #[tokio::test(start_paused = true)]
 async fn the_level_of_the_topics_codec_applies_unless_a_batch_already_has_that_codec() {
     let _alone = ONE_AT_A_TIME.lock().await;
-    let text: Vec<u8> =
-        noise(2000).iter().flat_map(|id| format!("id={id}, state=paid; ").into_bytes()).collect();
+    let text = orders();
     let stored_bytes = async |codec: Compression, level: &str, sent_with: Compression| {
         let setting = format!("compression.{}.level", codec.name());
         let scenario = Scenario::new(&[("compression.type", codec.name()), (setting.as_str(), level)]);
@@ -105,10 +109,7 @@ async fn the_level_of_the_topics_codec_applies_unless_a_batch_already_has_that_c
 #[tokio::test(start_paused = true)]
 async fn a_high_level_of_zstd_saves_a_tenth_over_the_default() {
     let _alone = ONE_AT_A_TIME.lock().await;
-    let letters: Vec<u8> = noise(256 * 8).iter().map(|byte| b'a' + byte % 26).collect();
-    let words: Vec<&[u8]> = letters.chunks(8).collect();
-    let text: Vec<u8> =
-        noise(4000).iter().flat_map(|word| [words[usize::from(*word)], b", name="].concat()).collect();
+    let text = orders();
     let stored_bytes = async |level: &str| {
         let scenario = Scenario::new(&[("compression.type", "zstd"), ("compression.zstd.level", level)]);
         scenario.append(filled(idempotent(Compression::None), &text)).await.unwrap();
