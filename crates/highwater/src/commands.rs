@@ -28,11 +28,21 @@ use highwater_cli::args::{GlobalArgs, OutputFormat};
 use highwater_cli::commands::{bench, consume, produce};
 use highwater_cli::error::CliError;
 use highwater_cli::logging;
+use highwater_cli::output::say;
 use highwater_cli::runtime::{block_on, block_on_node};
 use highwater_client::Client;
 
 use self::cluster::ClusterCommand;
 use crate::cli::{Cli, Command};
+
+/// Keeps users from judging or deploying what a plain `cargo run` builds.
+const SLOW_BUILD_WARNING: Option<&str> = if cfg!(debug_assertions) {
+    Some(
+        "this build is not optimized, and many times slower: for real loads, build with `cargo build --release`",
+    )
+} else {
+    None
+};
 
 pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
     let Cli { global, command } = cli;
@@ -41,6 +51,9 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
     }
     if let Some(level) = command.log_level() {
         logging::start(level);
+    }
+    if let Some(warning) = SLOW_BUILD_WARNING.filter(|_| shows_speed(&command)) {
+        say(&format!("warning: {warning}"));
     }
     match command {
         Command::Serve(args) => serve(&args, global.output),
@@ -101,6 +114,15 @@ pub(crate) fn run(cli: Cli) -> Result<(), CliError> {
         Command::Consume(args) => block_on(async { consume::run(args, &connect(&global)?).await }),
         Command::Bench(command) => block_on(bench::run(command, &global)),
         Command::Completions(args) => completions::run(&args),
+    }
+}
+
+/// Returns whether a command runs nodes or measures them. `serve` warns by itself, because its log can be JSON.
+fn shows_speed(command: &Command) -> bool {
+    match command {
+        Command::Dev(args) => args.fault().is_none(),
+        Command::Tour | Command::Bench(_) => true,
+        _ => false,
     }
 }
 

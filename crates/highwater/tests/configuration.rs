@@ -276,6 +276,7 @@ fn with_log_format_json_every_line_is_json() {
     let warned = messages.iter().position(|message| message.starts_with("insecure: ")).expect("a warning");
     let (before, after) = messages.split_at(warned);
     assert!(before.iter().any(|message| message == "the node is running"), "{messages:?}");
+    assert_eq!(after.iter().any(|message| message.contains("not optimized")), cfg!(debug_assertions));
     assert!(after.iter().any(|message| message == "stopped"), "{messages:?}");
     assert_eq!(node.stdout(), "");
 }

@@ -16,6 +16,7 @@ use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::renew_certificates::renew_certificates;
+use super::SLOW_BUILD_WARNING;
 use super::run_node::{self, Notices, StopOn};
 use crate::settings::{EffectiveSetting, EffectiveSettings, Flags, Origin, describe_problems, example_file};
 
@@ -81,7 +82,11 @@ pub(crate) async fn run(effective: EffectiveSettings, args: &ServeArgs) -> Resul
         LogFormat::Text => Notices::Text,
         LogFormat::Json => Notices::Log,
     };
-    let warnings = [exposure_warning(&config.node), exposed_data_warning(&config.node)];
+    let warnings = [
+        exposure_warning(&config.node),
+        exposed_data_warning(&config.node),
+        SLOW_BUILD_WARNING.map(str::to_owned),
+    ];
     let announce = |node: &Node| {
         announce(node, notices)?;
         for warning in warnings.into_iter().flatten() {

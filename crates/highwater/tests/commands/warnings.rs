@@ -40,3 +40,15 @@ fn the_log_warns_if_durability_or_retention_can_take_a_part_of_a_transaction() {
     producer.wait().unwrap();
     assert_eq!(times_logged(&node, "a power cut can lose a part of it"), 1);
 }
+
+#[test]
+fn an_unoptimized_build_says_so_where_speed_matters() {
+    const WARNING: &str = "this build is not optimized";
+    let times = usize::from(cfg!(debug_assertions));
+    let (_folder, node) = started();
+    wait_for("the node warns", || times_logged(&node, WARNING) == times);
+    let measured = node.run(&["bench", "produce", "--records", "10", "--output", "json"]);
+    assert_eq!(stderr(&measured).matches(WARNING).count(), times, "{measured:?}");
+    serde_json::from_slice::<serde_json::Value>(&measured.stdout).expect("the report is still JSON");
+    assert!(!stderr(&node.run(&["topic", "list"])).contains(WARNING));
+}
