@@ -10,9 +10,6 @@ use crate::command::run;
 /// Returns the path in `HIGHWATER_BINARY`. If the variable is not set, builds the binary with the same profile
 /// (debug or release) as this program.
 ///
-/// `tests/run` sets the variable to avoid building most of the binary twice. Cargo enables different features
-/// for a single package than for the whole workspace.
-///
 /// # Errors
 /// Returns an error if cargo cannot build the binary.
 pub fn binary() -> Result<&'static Path, TestError> {
@@ -29,8 +26,9 @@ pub fn binary() -> Result<&'static Path, TestError> {
         return Err(TestError::Broken(format!("{} is not below a target directory", this.display())));
     };
     let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    build.args(["build", "--quiet", "--package", "highwater", "--bin", "highwater"]);
-    build.current_dir(env!("CARGO_MANIFEST_DIR"));
+    build.args(["build", "--quiet", "--bin", "highwater"]);
+    // In the root, this reuses what a plain `cargo build` has built.
+    build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
     if profile.ends_with("release") {
         build.arg("--release");
     }

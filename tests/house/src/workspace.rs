@@ -23,8 +23,23 @@ pub struct Member {
     pub manifest_path: PathBuf,
     /// Dependencies listed in `Cargo.toml`.
     pub dependencies: Vec<Dependency>,
+    /// The library, programs, tests and examples.
+    pub targets: Vec<Target>,
     /// Registries that the package may be published to. `None` stands for all of them.
     publish: Option<Vec<String>>,
+}
+
+/// Something that cargo builds from a package.
+#[derive(Debug, Deserialize)]
+pub struct Target {
+    /// For example `lib`, `bin` or `test`.
+    pub kind: Vec<String>,
+    /// Path of the root module.
+    pub src_path: PathBuf,
+    /// Whether `cargo test` builds and runs its unit tests.
+    pub test: bool,
+    /// Whether `cargo test` runs the examples in its documentation.
+    pub doctest: bool,
 }
 
 /// A direct dependency.
