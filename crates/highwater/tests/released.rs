@@ -6,6 +6,7 @@
 mod api;
 mod classic_groups;
 mod data;
+mod feature_levels;
 mod http_call;
 mod kafka_call;
 mod metrics;

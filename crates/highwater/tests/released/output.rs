@@ -59,14 +59,45 @@ const COMMANDS: &[&str] = &[
     "quota list",
     "quota remove ada",
     "user delete ada",
+    "schema register orders-value order.avsc",
+    "schema check orders-value order.avsc",
+    "schema list",
+    "schema describe orders-value",
+    "schema set orders-value --compatibility FULL",
+    "schema settings orders-value",
+    "schema delete orders-value 1",
+    "rabbitmq import definitions.json",
+    "rabbitmq vhost set office",
+    "rabbitmq vhost list",
+    "rabbitmq user list",
+    "rabbitmq permission set mailer --vhost shop --configure .* --write .* --read .*",
+    "rabbitmq permission list",
+    r#"rabbitmq policy set short ^mail {"max-length":10} --vhost shop"#,
+    "rabbitmq policy list --vhost shop",
+    "rabbitmq policy delete short --vhost shop",
+    "rabbitmq permission delete mailer --vhost shop",
+    "rabbitmq user delete mailer",
+    "rabbitmq vhost delete office --yes",
+];
+
+/// The files that these commands read.
+const FILES: [(&str, &str); 2] = [
+    ("order.avsc", r#""string""#),
+    (
+        "definitions.json",
+        r#"{"vhosts": [{"name": "shop"}], "users": [{"name": "mailer", "password": "secret", "tags": ["management"]}]}"#,
+    ),
 ];
 
 #[test]
 fn released_fields_are_printed_with_values_of_the_same_type() {
     let (folder, node) = started();
     let mut facts = BTreeSet::new();
+    for (name, text) in FILES {
+        std::fs::write(folder.path().join(name), text).expect("the folder exists");
+    }
     for command in COMMANDS {
-        facts.extend(of_command(&node, command));
+        facts.extend(of_command(&node, folder.path(), command));
         if command.starts_with("topic alter") {
             let args = ["produce", "orders", "--print-acks", "--quiet", "--output", "json"];
             let produced = node.feed(&args, b"a\nb\n");
@@ -98,12 +129,12 @@ fn released_fields_are_printed_with_values_of_the_same_type() {
 }
 
 /// Returns the names and types of the fields in a command's JSON output, regardless of the exit code.
-fn of_command(node: &Node, command: &str) -> BTreeSet<String> {
+fn of_command(node: &Node, folder: &Path, command: &str) -> BTreeSet<String> {
     let args: Vec<&str> = command.split(' ').chain(["--output", "json"]).collect();
-    let output = node.run(&args);
+    let output = node.command(&args).current_dir(folder).output().expect("the binary runs");
     assert!(!output.stdout.is_empty(), "{command}: {}", stderr(&output));
-    let name: Vec<&str> = command.split(' ').take(2).collect();
-    of_lines(&name.join(" "), &output.stdout)
+    let words = if args[0] == "rabbitmq" && args[1] != "import" { 3 } else { 2 };
+    of_lines(&args[..words].join(" "), &output.stdout)
 }
 
 fn of_command_without_node(args: &[&str]) -> Vec<u8> {
