@@ -40,6 +40,7 @@ use tokio::time::{sleep, timeout};
 use crate::clock::MachineClock;
 use crate::console::Console;
 use crate::faults::FaultKind;
+use crate::features::Feature;
 use crate::group_checker::GroupChecker;
 use crate::impairment::Impairment;
 use crate::machine::{name_of, session_timeout};
@@ -183,7 +184,7 @@ impl Load {
             has_mix: options.has_mix,
             stubs: options.stubs,
             may_erase_early: administers || faults.contains(&FaultKind::FullDisk),
-            workers: if seed.is_multiple_of(4) || options.has_only_queue { workers } else { 0 },
+            workers: if Feature::Workers.is_in(seed) || options.has_only_queue { workers } else { 0 },
         };
         if !options.has_only_queue && !options.has_mix && options.impairment.is_none() {
             return load;

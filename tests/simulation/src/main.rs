@@ -21,6 +21,7 @@ mod clients;
 mod clock;
 mod console;
 mod faults;
+mod features;
 mod firewall;
 mod group_checker;
 mod impairment;
@@ -45,9 +46,9 @@ use highwater_harness::random_seed;
 
 use crate::clients::mix::stubs::StubLoad;
 use crate::faults::FaultKind;
+use crate::features::Feature;
 use crate::impairment::Impairment;
 use crate::run::Options;
-use crate::seeded_random::SeededRandom;
 
 /// Simulates clusters, injects faults, and checks every promise.
 #[derive(Parser, Clone)]
@@ -82,6 +83,9 @@ struct Arguments {
     /// Let each seed draw its own mix of transactions, compaction, queues, deletions and resets on the same topics.
     #[arg(long, conflicts_with_all = ["only_queue", "operator", "half_working", "classic_group"])]
     mix: bool,
+    /// Skip each seed of the mix whose features have all been in earlier seeds.
+    #[arg(long, requires = "mix")]
+    each_feature_once: bool,
     /// What clients with nothing but generated stubs do in the mix. By default, the seed decides.
     #[arg(long, value_enum, requires = "mix")]
     stubs: Option<StubLoad>,
@@ -120,7 +124,7 @@ struct Arguments {
 
 impl Arguments {
     fn options(&self) -> Options {
-        let is_drawn = |feature, one_in| self.mix && SeededRandom::new(self.seed, feature).one_in(one_in);
+        let is_drawn = |feature: Feature| self.mix && feature.is_in(self.seed);
         Options {
             seed: self.seed,
             nodes: self.nodes,
@@ -128,10 +132,10 @@ impl Arguments {
             has_only_queue: self.only_queue,
             has_operator: self.operator,
             impairment: self.half_working.then(|| Impairment::of_seed(self.seed)),
-            has_tls: self.tls || is_drawn("tls", 10),
+            has_tls: self.tls || is_drawn(Feature::Tls),
             has_compaction: self.compaction,
             has_transactions: self.transactions,
-            has_bucket: self.bucket || is_drawn("tiering", 5),
+            has_bucket: self.bucket || is_drawn(Feature::Bucket),
             has_mix: self.mix,
             stubs: self.stubs.unwrap_or(if self.mix { StubLoad::of_seed(self.seed) } else { StubLoad::Off }),
             faults: self.faults.clone(),

@@ -8,6 +8,7 @@ use highwater_client::v1::{DeleteDefinitionRequest, SetDefinitionRequest};
 use highwater_client::{Client, NewQueue};
 
 use super::{Calls, Problem};
+use crate::features::Feature;
 
 const HOSTS: [&str; 3] = ["/", "north", "south"];
 const QUEUE: &str = "hosted";
@@ -18,8 +19,7 @@ const MOMENT: Duration = Duration::from_millis(10);
 const OUTLASTING_DELAY: Duration = Duration::from_secs(2);
 
 pub(super) async fn play(calls: &Calls<'_>) {
-    // The levels of delayed messages make a seed slower, so most seeds go without.
-    if calls.shared.seed % 13 == 11 {
+    if Feature::VirtualHosts.is_in(calls.shared.seed) {
         futures_util::future::join_all(HOSTS.map(|host| use_host(calls, host))).await;
     }
 }

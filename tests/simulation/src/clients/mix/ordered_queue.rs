@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Calls, Problem, RETRY_INTERVAL};
 use crate::clients::amqp_connection::AmqpConnection;
 use crate::clients::{CALL_TIMEOUT, Shared};
+use crate::features::Feature;
 use crate::network::SimNetwork;
 use crate::seeded_random::SeededRandom;
 
@@ -51,8 +52,7 @@ struct Key {
 
 pub(super) async fn play(calls: &Calls<'_>) {
     let shared = calls.shared;
-    // Its messages make a seed slower, so most seeds go without.
-    if shared.seed % 6 != 1 {
+    if !Feature::OrderedQueue.is_in(shared.seed) {
         return;
     }
     let admin = calls.client.admin();
