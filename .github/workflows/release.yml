@@ -1,4 +1,4 @@
-# Publishes a release when a tag such as v0.4.0 is pushed. The steps are in deploy/release, where they can run by hand.
+# Publishes a release when a tag such as v1.2.3 is pushed. The steps are in deploy/release, where they can run by hand.
 #
 # The image goes to the repository that the variable IMAGE names, in the form REGISTRY/OWNER/highwater. The login is the
 # variable REGISTRY_USER with the secret REGISTRY_PASSWORD. Without IMAGE, the image is attached to the release.
@@ -17,6 +17,21 @@ defaults:
     shell: bash
 
 jobs:
+  gate:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          # The upgrade tests build the released versions from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: rustup toolchain install
+      # The faults of disks and networks need root.
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run --full
+
   package:
     strategy:
       matrix:
@@ -52,7 +67,7 @@ jobs:
 
   # Compiles nothing, so no build script of a dependency runs in the job that may write.
   publish:
-    needs: package
+    needs: [gate, package]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:

@@ -3,6 +3,7 @@
 import itertools
 import shutil
 import tomllib
+from collections import defaultdict
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -34,6 +35,21 @@ def pytest_runtest_makereport(item: pytest.Function) -> Generator[None, pytest.T
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    list_slowest_modules(terminalreporter)
+    list_skipped(terminalreporter)
+
+
+def list_slowest_modules(terminalreporter: pytest.TerminalReporter) -> None:
+    seconds: defaultdict[str, float] = defaultdict(float)
+    for report in itertools.chain(*terminalreporter.stats.values()):
+        if isinstance(report, pytest.TestReport):
+            seconds[report.fspath] += report.duration
+    terminalreporter.line("slowest modules:")
+    for module in sorted(seconds, key=lambda module: -seconds[module])[:20]:
+        terminalreporter.line(f"  {seconds[module]:4.0f} s  {module}")
+
+
+def list_skipped(terminalreporter: pytest.TerminalReporter) -> None:
     """Lists the skipped tests, and the parts that other tests have skipped with `record_property("skipped", line)`."""
     for report in terminalreporter.stats.get("skipped", []):
         terminalreporter.line(skipped(report.nodeid, report.longrepr[2].removeprefix("Skipped: ")))

@@ -8,7 +8,7 @@
 use std::process::Command;
 
 use highwater_chaos::requirements;
-use highwater_harness::{kafka_jars, seed, skip, skip_outside_ci};
+use highwater_harness::{is_quick, kafka_jars, seed, skip, skip_outside_ci};
 
 #[test]
 fn faults_under_load_break_no_promise() {
@@ -22,6 +22,9 @@ fn faults_under_load_break_no_promise() {
     // Use half of the normal load, so that the consumer group can catch up in time after each fault. The
     // clients and nodes are debug builds and share the machine with other tests.
     run(seed, "--rate 50 --messages 10 --no-transactions");
+    if is_quick() {
+        return;
+    }
     // That load already keeps two cores busy, so most transactions beside it would time out.
     run(seed, "--rate 5 --messages 2 --tls false --faults kill,isolate,pause");
     // These faults last longer. With a light load, the clients have little to catch up on afterwards.

@@ -3,6 +3,7 @@
 Needs Linux; for kafkajs also node and npm, and for spring javac 17 or later and mvn.
 """
 
+import os
 from contextlib import closing
 
 import pytest
@@ -16,9 +17,11 @@ SCENARIOS = {
     for framework, faults in (rabbitmq_scenarios.SCENARIOS | kafka_scenarios.SCENARIOS).items()
     for fault, scenario in faults.items()
 }
+# One for each protocol.
+QUICK = ["celery, killed node", "librdkafka, killed leader"]
 
 
-@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize("name", QUICK if os.environ.get("HIGHWATER_DEPTH") == "quick" else SCENARIOS)
 def test_a_framework_works_again_after_a_fault(name, tmp_path):
     with DevCluster(tmp_path, 3) as cluster, closing(Trial(cluster)) as trial:
         print(SCENARIOS[name](trial))

@@ -12,11 +12,13 @@
 //! | choose a port before its listener starts | [`free_address`] |
 //! | call a node's HTTP listener | [`HttpRequest`] |
 //! | make a randomized test repeatable | [`seed`], [`seeds`] |
+//! | run fewer cases of a long test for each change | [`is_quick`] |
 //! | leave out what the machine cannot run | [`require!`], [`skip`] |
 //!
 //! The harness never depends on a crate that a node consists of, so the tests of every layer can use it without building
 //! the layers above.
 
+mod depth;
 mod folder;
 mod http_request;
 mod in_process;
@@ -28,6 +30,7 @@ mod seeding;
 mod stopwatch;
 mod waiting;
 
+pub use depth::is_quick;
 pub use folder::Folder;
 pub use http_request::{HttpRequest, HttpResponse};
 pub use in_process::start_in_process;

@@ -11,7 +11,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use highwater_client::{Client, ClientError, ProducerRecord, TransactionConfig};
-use highwater_harness::{Machines, Process, free_address, program, require, wait_for};
+use highwater_harness::{Machines, Process, free_address, is_quick, program, skip_outside_ci, wait_for};
 use serde_json::Value;
 
 use crate::released::classic_groups::{self, Joined};
@@ -31,22 +31,26 @@ const TAKE: &[&str] = &["queue", "take", "emails"];
 /// Time between two numbers that a producing program gets. `queue put` has no rate limit of its own.
 const NUMBER_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Returns the binaries built by `tests/released/build`, or the reason for skipping the test.
-fn released_binaries() -> Result<Vec<PathBuf>, String> {
+/// Returns the binaries built by `tests/released/build`. A quick run uses only the last release.
+fn released_binaries() -> Vec<PathBuf> {
     let beside = Path::new(BINARY).ancestors().nth(2).expect("the target directory").join("released");
-    let states = std::fs::read_dir(beside).into_iter().flatten().map(|state| state.expect("a state").path());
-    let binaries: Vec<PathBuf> =
-        states.map(|state| state.join("highwater")).filter(|binary| binary.exists()).collect();
-    if binaries.is_empty() {
-        return Err("no released version is built: tests/released/build builds them".to_owned());
+    let newest_first = include_str!("../../../../tests/released/versions.txt").lines().rev();
+    let mut binaries = Vec::new();
+    for line in newest_first.take(if is_quick() { 1 } else { usize::MAX }) {
+        let (version, commit) = line.split_once(' ').expect("a version and its commit");
+        let binary = beside.join(commit).join("highwater");
+        if binary.exists() {
+            binaries.push(binary);
+        } else {
+            skip_outside_ci(&format!("version {version} is not built: tests/released/build builds it"));
+        }
     }
-    Ok(binaries)
+    binaries
 }
 
 #[test]
 fn a_cluster_is_upgraded_node_by_node_while_released_programs_produce_and_consume() {
-    let binaries = require!(released_binaries());
-    for released in binaries {
+    for released in released_binaries() {
         eprintln!("from {}", released.display());
         upgrade(&released);
     }
@@ -54,9 +58,8 @@ fn a_cluster_is_upgraded_node_by_node_while_released_programs_produce_and_consum
 
 #[test]
 fn a_cluster_with_a_held_feature_level_goes_back_after_its_last_node_was_upgraded() {
-    let binaries = require!(released_binaries());
-    // Version 0.2.0 lacks six of this build's levels, so it would refuse the data without the hold.
-    for released in binaries.iter().filter(|path| !path.ends_with("b874332/highwater")) {
+    // Version 0.2.0 lacks several of this build's levels, so it would refuse the data without the hold.
+    for released in released_binaries().iter().filter(|path| !path.ends_with("b874332/highwater")) {
         eprintln!("back to {}", released.display());
         upgrade_and_go_back(released);
     }
