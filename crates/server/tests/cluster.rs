@@ -1,5 +1,5 @@
 //! Tests that three nodes form a cluster, replicate topics, and survive the loss of one node. The nodes run in
-//! this process and communicate over real sockets.
+//! this process. They communicate over real sockets, unless a test waits for a deadline.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use std::time::Duration;
 use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
 use highwater_server::NodeConfig;
-use highwater_types::NodeId;
 use tokio::time::sleep;
 
 use crate::support;
+use crate::support::simulated_cluster::SimulatedCluster;
 use crate::support::{TestNode, batch, describe, produce, three_nodes, until_healthy};
 
 /// Returns the leader of a topic's only partition once all nodes agree on it.
@@ -87,10 +87,10 @@ async fn a_replicated_topic_accepts_records_after_the_loss_of_its_leader() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn creating_a_topic_returns_within_the_deadline_and_counts_pending_partitions() {
-    let mut nodes = three_nodes().await;
-    let directory = nodes.pop().expect("node 3").stop().await;
+    let (cluster, mut nodes) = SimulatedCluster::start().await;
+    nodes.pop().expect("node 3").stop().await;
     let create = v1::CreateTopicRequest {
         name: "orders".to_owned(),
         partitions: 6,
@@ -99,20 +99,18 @@ async fn creating_a_topic_returns_within_the_deadline_and_counts_pending_partiti
     };
     let mut request = tonic::Request::new(create);
     request.set_timeout(Duration::from_secs(10));
-    let created = nodes[0].admin().await.create_topic(request).await.expect("created").into_inner();
+    let created = nodes[0].admin().create_topic(request).await.expect("created").into_inner();
     assert!((1..6).contains(&created.partitions_pending), "{created:?}");
     assert_eq!(describe(&nodes[0], "orders").await.topic_id, created.topic_id);
     let more =
         v1::AddPartitionsRequest { topic: "orders".to_owned(), total_partitions: 9, ..Default::default() };
     let mut request = tonic::Request::new(more);
     request.set_timeout(Duration::from_secs(10));
-    let added = nodes[0].admin().await.add_partitions(request).await.expect("added").into_inner();
+    let added = nodes[0].admin().add_partitions(request).await.expect("added").into_inner();
     assert!(added.partitions_pending > created.partitions_pending, "{added:?}");
 
-    let seeds = vec![nodes[0].node.grpc_address().to_string()];
-    let change = |config| NodeConfig { node: NodeId(3), seeds, ..config };
-    nodes.push(soon("node 3 starts", TestNode::start_in(directory, change)).await);
-    until_healthy(&nodes[0], 3).await;
+    nodes.push(cluster.start_node(3).await);
+    support::until_healthy_at(nodes[0].admin(), 3).await;
     // The leadership of some partitions may still be moving to the restarted node.
     eventually("all nine are led", async || {
         let led = describe(&nodes[0], "orders").await.partitions;

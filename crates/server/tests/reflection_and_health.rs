@@ -18,7 +18,8 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{FileDescriptorResponse, ServerReflectionRequest};
 use tonic_reflection::pb::v1alpha;
 
-use crate::support::{TestNode, append, three_nodes};
+use crate::support::simulated_cluster::SimulatedCluster;
+use crate::support::{TestNode, append};
 
 const SERVICES: [&str; 2] = ["highwater.v1.LogService", "highwater.v1.AdminService"];
 
@@ -106,10 +107,10 @@ async fn reflection_knows_the_details_of_errors() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn data_services_are_unhealthy_without_a_majority_but_not_during_an_election() {
-    let mut nodes = three_nodes().await;
-    let mut health = HealthClient::new(nodes[2].connect().await);
+    let (cluster, mut nodes) = SimulatedCluster::start().await;
+    let mut health = HealthClient::new(nodes[2].channel());
     let request = |service: &str| HealthCheckRequest { service: service.to_owned() };
     let mut watches = Vec::new();
     for name in ["Log", "Group", "Queue", "Transaction", "Record", "Work"] {
@@ -123,16 +124,14 @@ async fn data_services_are_unhealthy_without_a_majority_but_not_during_an_electi
     let change = tokio::time::timeout(Duration::from_secs(4), watches[0].message()).await;
     assert!(change.is_err(), "{change:?}");
 
-    let second = nodes.remove(0);
-    let (node, grpc, peer) = (second.node.id(), second.node.grpc_address(), second.node.peer_address());
-    let directory = second.stop().await;
+    nodes.remove(0).stop().await;
     all_report(&mut watches, ServingStatus::NotServing).await;
     for service in ["", "highwater.v1.AdminService"] {
         let answer = health.check(request(service)).await.expect("known").into_inner();
         assert_eq!(answer.status(), ServingStatus::Serving, "{service}");
     }
 
-    let _second = TestNode::start_in(directory, |config| NodeConfig { node, grpc, peer, ..config }).await;
+    let _second = cluster.start_node(2).await;
     all_report(&mut watches, ServingStatus::Serving).await;
 }
 

@@ -6,15 +6,17 @@ use std::time::Duration;
 
 use highwater_harness::{soon, until};
 use highwater_proto::v1;
+use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_server::{NodeConfig, NodeData, NodeEnvironment};
-use highwater_storage::disk::{RealDisk, SimDisk};
+use highwater_storage::disk::{Disk as _, RealDisk, SimDisk};
 use highwater_storage::{Durability, LogId, NewEntry, NewPayload, RaftLogOptions, SegmentOptions};
 use highwater_types::{
     Clock as _, PartitionId, PartitionIndex, RaftGroupId, RaftIndex, SystemClock, SystemRandom, Term, TopicId,
 };
 
-use crate::support;
 use crate::support::broker_on_store::{open, small_journal};
+use crate::support::simulated::NOW;
+use crate::support::simulated_cluster::SimulatedCluster;
 use crate::support::{
     TestNode, append, append_at, batch, bounds, busy_upkeep, data, describe, fetch, log_files, values,
 };
@@ -181,9 +183,27 @@ async fn data_that_the_metadata_do_not_mention_is_left_alone() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn followers_free_the_disk_space_of_deleted_records_without_further_writes() {
-    let (nodes, topic) = support::clusters::with_segments(20).await;
+    let (cluster, nodes) = SimulatedCluster::start().await;
+    let (mut admin, mut log) = (nodes[0].admin(), LogServiceClient::new(nodes[0].channel()));
+    let configs = [(SMALL_SEGMENTS.0.to_owned(), SMALL_SEGMENTS.1.to_owned())].into();
+    let create = v1::CreateTopicRequest {
+        name: "orders".to_owned(),
+        partitions: 1,
+        replication_factor: 3,
+        configs,
+        ..Default::default()
+    };
+    let topic = admin.create_topic(create).await.expect("created").into_inner().topic_id;
+    for number in 0..20 {
+        assert_eq!(append_at(&mut log, "orders", 0, &[number; 2000], NOW).await, i64::from(number));
+    }
+    let segments = |disk: &SimDisk| {
+        let files = disk.list(format!("topics/{topic}/0").as_ref()).unwrap_or_default();
+        files.iter().filter(|name| name.ends_with(".log")).count()
+    };
+    until("every replica has several segments", || cluster.disks.iter().all(|disk| segments(disk) > 3)).await;
     let request = v1::DeleteRecordsRequest {
         topic: "orders".to_owned(),
         partitions: vec![v1::DeleteRecordsPartition { partition: 0, before_offset: 19 }],
@@ -191,14 +211,14 @@ async fn followers_free_the_disk_space_of_deleted_records_without_further_writes
     };
     // Deleting again changes nothing, and is necessary if the leader has just changed.
     soon("the records are deleted", async {
-        let (mut admin, mut log) = (nodes[0].admin().await, nodes[0].log().await);
         while bounds(&mut log, "orders", 0).await != Ok((19, 20)) {
             admin.delete_records(request.clone()).await.expect("in band");
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
     })
     .await;
-    let has_one_segment = |node: &TestNode| log_files(&node.partition_directory(&topic, 0)).len() == 1;
-    until("every replica has only the last segment", || nodes.iter().all(has_one_segment)).await;
+    until("every replica has only the last segment", || cluster.disks.iter().all(|disk| segments(disk) == 1))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -17,7 +17,8 @@ use tonic::transport::Channel;
 
 use crate::support::kafka_client::KafkaClient;
 use crate::support::secure_node::{ADMIN, Client, SecureNode};
-use crate::support::{TestNode, batch, code, fetch, produce, three_nodes};
+use crate::support::simulated_cluster::SimulatedCluster;
+use crate::support::{TestNode, batch, code, fetch, produce};
 
 /// A record with one integer, `amount`.
 pub(crate) fn record(name: &str) -> v1::SchemaDefinition {
@@ -66,10 +67,10 @@ async fn subjects(channel: &Channel) -> Result<Vec<String>, String> {
         .collect())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn writers_on_all_nodes_get_different_ids_and_a_lone_node_calls_none_unknown() {
-    let mut nodes = three_nodes().await;
-    let channels = join_all(nodes.iter().map(TestNode::connect)).await;
+    let (_cluster, mut nodes) = SimulatedCluster::start().await;
+    let channels: Vec<_> = nodes.iter().map(|node| node.channel()).collect();
     let names: Vec<_> = (0..12).map(|number| format!("R{number}")).collect();
     let writers =
         names.iter().zip(channels.iter().cycle()).map(|(name, channel)| register(channel, name, record(name)));

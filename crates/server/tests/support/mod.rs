@@ -8,12 +8,14 @@ pub(crate) mod gated_disk;
 pub(crate) mod group_sessions;
 pub(crate) mod identity_provider;
 pub(crate) mod kafka_client;
+mod memory_network;
 pub(crate) mod own_process;
 pub(crate) mod peer_link;
 pub(crate) mod promql;
 pub(crate) mod secure_node;
 pub(crate) mod share_member;
 pub(crate) mod simulated;
+pub(crate) mod simulated_cluster;
 pub(crate) mod stragglers;
 pub(crate) mod work_queues;
 
@@ -400,13 +402,17 @@ pub(crate) async fn values(
 }
 
 /// Returns the description of a topic, including offsets.
-pub(crate) async fn describe(node: &TestNode, topic: &str) -> v1::TopicDescription {
+pub(crate) async fn describe(node: &impl AnyNode, topic: &str) -> v1::TopicDescription {
     let request = v1::DescribeTopicsRequest {
         names: vec![topic.to_owned()],
         include_offsets: true,
         ..Default::default()
     };
-    let answer = node.admin().await.describe_topics(request).await.expect("answered").into_inner();
+    let answer = AdminServiceClient::new(node.grpc().await)
+        .describe_topics(request)
+        .await
+        .expect("answered")
+        .into_inner();
     match answer.results.into_iter().next().and_then(|result| result.result).expect("one") {
         v1::describe_topics_result::Result::Topic(topic) => topic,
         v1::describe_topics_result::Result::Error(error) => panic!("{error:?}"),

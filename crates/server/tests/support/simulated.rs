@@ -1,41 +1,31 @@
 //! A complete node in a simulated environment: the test controls the disk, clock, randomness and network, and
 //! waiting takes no real time.
 
-use std::future::{Future, Ready, ready};
-use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use highwater_client::{Client, ClientConfig};
 use highwater_harness::{HttpRequest, PATIENCE, start_in_process};
-use highwater_peer::{Dialer, PeerStream};
 use highwater_proto::v1::CreateTopicRequest;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
-use highwater_server::{Listener, Node, NodeConfig, NodeData, NodeEnvironment};
+use highwater_server::{Node, NodeConfig, NodeData, NodeEnvironment};
 use highwater_storage::disk::SimDisk;
 use highwater_types::{Clock, Random, TimestampMs};
-use http::Uri;
-use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::io::{DuplexStream, copy_bidirectional};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
-use tokio_stream::StreamExt as _;
-use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::{Channel, Endpoint};
-use tower_service::Service;
 
 use super::AnyNode;
 use super::amqp_client::AmqpClient;
 use super::kafka_client::KafkaClient;
+use super::memory_network::{MemoryNetwork, Port};
 
-/// Capacity of a connection in each direction.
-const PIPE_BYTES: usize = 64 << 10;
 /// Time of the simulated clock: 14 November 2023.
 pub(crate) const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 
@@ -70,53 +60,11 @@ impl Clock for Stopped {
 }
 
 /// A clock that shows [`NOW`] at the given instant, and follows the simulated time.
-struct Running(Instant);
+pub(super) struct Running(pub(super) Instant);
 
 impl Clock for Running {
     fn now(&self) -> TimestampMs {
         TimestampMs(NOW.0 + i64::try_from(self.0.elapsed().as_millis()).expect("a short test"))
-    }
-}
-
-/// A network without other nodes.
-struct Nowhere;
-
-#[tonic::async_trait]
-impl Dialer for Nowhere {
-    async fn connect(&self, _address: &str) -> io::Result<Box<dyn PeerStream>> {
-        Err(io::ErrorKind::ConnectionRefused.into())
-    }
-}
-
-/// An in-memory port. Its listener accepts the connections that clients open to it.
-#[derive(Clone)]
-struct Port(mpsc::UnboundedSender<DuplexStream>);
-
-impl Port {
-    /// Opens a port and its listener.
-    fn open(address: SocketAddr) -> (Self, Listener) {
-        let (sender, arrivals) = mpsc::unbounded_channel();
-        (Self(sender), Listener::new(address, UnboundedReceiverStream::new(arrivals).map(Ok)))
-    }
-
-    fn connect(&self) -> io::Result<DuplexStream> {
-        let (near, far) = tokio::io::duplex(PIPE_BYTES);
-        self.0.send(far).map_err(|_| io::ErrorKind::ConnectionRefused)?;
-        Ok(near)
-    }
-}
-
-impl Service<Uri> for Port {
-    type Response = TokioIo<DuplexStream>;
-    type Error = io::Error;
-    type Future = Ready<io::Result<TokioIo<DuplexStream>>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, _: Uri) -> Self::Future {
-        ready(self.connect().map(TokioIo::new))
     }
 }
 
@@ -134,7 +82,7 @@ pub(crate) struct Simulated {
 impl Simulated {
     /// Starts a node whose wall clock stands still.
     pub(crate) async fn start(disk: &SimDisk, random: Arc<dyn Random>) -> Self {
-        Self::start_on(disk, random, Arc::new(Stopped), |config| config).await
+        Self::start_on(MemoryNetwork::default(), disk, random, Arc::new(Stopped), |config| config).await
     }
 
     /// Starts a node with an empty disk and a wall clock that runs. `change` modifies its configuration.
@@ -147,28 +95,30 @@ impl Simulated {
         disk: &SimDisk,
         change: impl FnOnce(NodeConfig) -> NodeConfig,
     ) -> Self {
-        Self::start_on(disk, seeded(1), Arc::new(Running(Instant::now())), change).await
+        Self::start_on(MemoryNetwork::default(), disk, seeded(1), Arc::new(Running(Instant::now())), change)
+            .await
     }
 
     /// Shuts the node down, and starts it again on its disk. The wall clock goes on.
     pub(crate) async fn restart(self, disk: &SimDisk, change: impl FnOnce(NodeConfig) -> NodeConfig) -> Self {
         self.node.shutdown().await.expect("a clean shutdown");
         // With the seed of the first start, the node would draw the same ids again.
-        Self::start_on(disk, seeded(u64::MAX), self.clock, change).await
+        Self::start_on(MemoryNetwork::default(), disk, seeded(u64::MAX), self.clock, change).await
     }
 
-    async fn start_on(
+    pub(super) async fn start_on(
+        network: MemoryNetwork,
         disk: &SimDisk,
         random: Arc<dyn Random>,
         clock: Arc<dyn Clock>,
         change: impl FnOnce(NodeConfig) -> NodeConfig,
     ) -> Self {
         let config = change(NodeConfig::local(PathBuf::from("simulated")));
-        let (grpc, grpc_listener) = Port::open(config.grpc);
-        let (http, http_listener) = Port::open(config.http);
-        let (peer, peer_listener) = Port::open(config.peer);
-        let (kafka, kafka_listener) = Port::open(SocketAddr::from(([127, 0, 0, 1], 9092)));
-        let (amqp, amqp_listener) = Port::open(SocketAddr::from(([127, 0, 0, 1], 5672)));
+        let (grpc, grpc_listener) = network.listen(config.grpc);
+        let (http, http_listener) = network.listen(config.http);
+        let (peer, peer_listener) = network.listen(config.peer);
+        let (kafka, kafka_listener) = network.listen(SocketAddr::from(([127, 0, 0, 1], 9092)));
+        let (amqp, amqp_listener) = network.listen(SocketAddr::from(([127, 0, 0, 1], 5672)));
         let parts = NodeEnvironment {
             clock: Arc::clone(&clock),
             random,
@@ -178,8 +128,8 @@ impl Simulated {
             peer: peer_listener,
             kafka: Some(kafka_listener),
             amqp: Some(amqp_listener),
-            dialer: Arc::new(Nowhere),
-            dial: Arc::new(|endpoint| endpoint.connect_lazy()),
+            dialer: Arc::new(network.clone()),
+            dial: Arc::new(move |endpoint| endpoint.connect_with_connector_lazy(network.clone())),
             tls: None,
             own_thread: false,
         };
@@ -187,10 +137,18 @@ impl Simulated {
         Self { node, grpc, kafka, amqp, peer, http, clock }
     }
 
+    pub(crate) async fn stop(self) {
+        self.node.shutdown().await.expect("a clean shutdown");
+    }
+
+    pub(crate) fn admin(&self) -> AdminServiceClient<Channel> {
+        AdminServiceClient::new(self.channel())
+    }
+
     /// Creates a topic with the default configuration.
     pub(crate) async fn create(&self, name: &str, partitions: u32) {
         let topic = CreateTopicRequest { name: name.to_owned(), partitions, ..Default::default() };
-        AdminServiceClient::new(self.channel()).create_topic(topic).await.expect("created");
+        self.admin().create_topic(topic).await.expect("created");
     }
 
     /// Sends a GET request to the HTTP listener. Returns the status and the body.

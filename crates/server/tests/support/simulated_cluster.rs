@@ -1,0 +1,50 @@
+//! Three nodes in simulated time, for scenarios that wait for elections, leases or deadlines between nodes.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use highwater_server::NodeConfig;
+use highwater_storage::disk::SimDisk;
+use highwater_types::{NodeId, Random};
+use tokio::time::Instant;
+
+use super::memory_network::MemoryNetwork;
+use super::simulated::{Running, Simulated, seeded};
+use super::until_healthy_at;
+
+/// What outlasts the nodes: their disks, their network and their clock.
+pub(crate) struct SimulatedCluster {
+    pub(crate) disks: [SimDisk; 3],
+    network: MemoryNetwork,
+    began: Instant,
+    random: Arc<dyn Random>,
+}
+
+impl SimulatedCluster {
+    /// Node 1 bootstraps the cluster, and the others join it. On return, any one of them may fail.
+    pub(crate) async fn start() -> (Self, Vec<Simulated>) {
+        let disks = [1, 2, 3].map(SimDisk::new);
+        let cluster =
+            Self { disks, network: MemoryNetwork::default(), began: Instant::now(), random: seeded(1) };
+        let mut nodes = Vec::new();
+        for id in 1..=3 {
+            nodes.push(cluster.start_node(id).await);
+        }
+        until_healthy_at(nodes[0].admin(), 3).await;
+        (cluster, nodes)
+    }
+
+    /// Starts a node with the disk and the addresses of its id.
+    pub(crate) async fn start_node(&self, id: u8) -> Simulated {
+        let own = |first: SocketAddr| SocketAddr::from(([127, 0, 0, id], first.port()));
+        let change = |first: NodeConfig| NodeConfig {
+            node: NodeId(id.into()),
+            grpc: own(first.grpc),
+            peer: own(first.peer),
+            seeds: if id == 1 { Vec::new() } else { vec![first.grpc.to_string()] },
+            ..first
+        };
+        let (disk, clock) = (&self.disks[usize::from(id - 1)], Arc::new(Running(self.began)));
+        Box::pin(Simulated::start_on(self.network.clone(), disk, Arc::clone(&self.random), clock, change)).await
+    }
+}
