@@ -23,7 +23,7 @@ fn faults_under_load_break_no_promise() {
     // clients and nodes are debug builds and share the machine with other tests.
     run(seed, "--rate 50 --messages 10 --no-transactions");
     if is_quick() {
-        return;
+        return skip("transactions and machines that half work: .ci/run --full runs them");
     }
     // That load already keeps two cores busy, so most transactions beside it would time out.
     run(seed, "--rate 5 --messages 2 --tls false --faults kill,isolate,pause");

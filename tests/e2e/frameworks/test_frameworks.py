@@ -3,11 +3,10 @@
 Needs Linux; for kafkajs also node and npm, and for spring javac 17 or later and mvn.
 """
 
-import os
 from contextlib import closing
 
 import pytest
-from harness import DevCluster
+from harness import IS_QUICK, DevCluster
 
 from frameworks import kafka_scenarios, rabbitmq_scenarios
 from frameworks.trial import Trial
@@ -21,7 +20,7 @@ SCENARIOS = {
 QUICK = ["celery, killed node", "librdkafka, killed leader"]
 
 
-@pytest.mark.parametrize("name", QUICK if os.environ.get("HIGHWATER_DEPTH") == "quick" else SCENARIOS)
+@pytest.mark.parametrize("name", QUICK if IS_QUICK else SCENARIOS)
 def test_a_framework_works_again_after_a_fault(name, tmp_path):
     with DevCluster(tmp_path, 3) as cluster, closing(Trial(cluster)) as trial:
         print(SCENARIOS[name](trial))

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 
-from harness import ROOT, DevCluster, Failure, NotYet, install, skipped, wait_for
+from harness import IS_QUICK, ROOT, DevCluster, Failure, NotYet, install, skipped, wait_for
 
 from grpc_examples.flow import Flow, Outcome, SessionFlow
 from grpc_examples.proxies import start_proxies
@@ -35,7 +35,8 @@ def test_no_example_loses_repeats_or_reorders_a_record_while_nodes_fail(tmp_path
 
 def start_flows(cluster: DevCluster, report: Callable[[str], None]) -> list[Flow]:
     commands = {}
-    for language, (tool, command) in LANGUAGES.items():
+    for language in ["python"] if IS_QUICK else LANGUAGES:
+        tool, command = LANGUAGES[language]
         if shutil.which(tool):
             install([EXAMPLES / language / "setup"], ROOT)
             commands[language] = command

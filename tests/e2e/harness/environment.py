@@ -8,6 +8,8 @@ ROOT = Path(__file__).resolve().parents[3]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "highwater"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR") or ROOT / "target")
 BINARY = Path(os.environ.get("HIGHWATER_BINARY") or TARGET / "release/highwater").absolute()
+# One case of each long kind is enough.
+IS_QUICK = os.environ.get("HIGHWATER_DEPTH") == "quick"
 # A node refuses a variable with its prefix that is no setting, and must not find the caller's keys for S3.
 WITHHELD_PREFIXES = ("HIGHWATER_", "AWS_", "RESTORE_AWS_")
 

@@ -3,4 +3,5 @@
 //! If one feature of tokio or serde differs, cargo compiles all crates above them again. This package is a default
 //! member of the workspace, so `cargo run` builds the very libraries and the very binary that `tests/run` needs.
 //!
-//! These features only add items that a node never calls. Builds with `-p highwater`, such as the packages, lack them.
+//! These features add items that a node never calls. `test-util` also makes tokio take a lock when its timer reads the
+//! clock. `cargo install` and builds with `-p highwater`, such as the packages, have none of them.
