@@ -37,9 +37,7 @@ use crate::cli::{Cli, Command};
 
 /// Keeps users from judging or deploying what a plain `cargo run` builds.
 const SLOW_BUILD_WARNING: Option<&str> = if cfg!(debug_assertions) {
-    Some(
-        "this build is not optimized, and many times slower: for real loads, build with `cargo build --release`",
-    )
+    Some("this build is not optimized, and many times slower: for real loads, use `cargo run --release`")
 } else {
     None
 };
