@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from harness import Cluster, DevCluster, debian_program, log_tails, skipped
+from harness import IS_QUICK, Cluster, DevCluster, debian_program, log_tails, skipped
 from playwright.sync_api import Browser
 
 from backup.bucket_clusters import KEYS, BucketCluster, Directory, Minio
@@ -51,6 +51,8 @@ def list_slowest_modules(terminalreporter: pytest.TerminalReporter) -> None:
 
 def list_skipped(terminalreporter: pytest.TerminalReporter) -> None:
     """Lists the skipped tests, and the parts that other tests have skipped with `record_property("skipped", line)`."""
+    if IS_QUICK:
+        terminalreporter.line(skipped("further frameworks, examples, restores and console cases", ".ci/run --full runs them"))
     for report in terminalreporter.stats.get("skipped", []):
         terminalreporter.line(skipped(report.nodeid, report.longrepr[2].removeprefix("Skipped: ")))
     for report in terminalreporter.stats.get("passed", []):
