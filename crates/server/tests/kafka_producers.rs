@@ -1,5 +1,6 @@
 //! Tests idempotent producers that use Kafka's protocol.
 
+use highwater_harness::eventually;
 use highwater_kafka_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use highwater_kafka_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
@@ -9,10 +10,12 @@ use highwater_kafka_wire::messages::produce::{
 };
 use highwater_kafka_wire::{Api, ErrorCode};
 use highwater_records::BatchBuilder;
-use highwater_types::{Clock as _, ProducerEpoch, ProducerId, Sequence, SystemClock};
+use highwater_types::{Clock as _, ProducerEpoch, ProducerId, Sequence, SystemClock, TimestampMs};
 
 use crate::support::kafka_client::KafkaClient;
-use crate::support::{TestNode, with_kafka};
+use crate::support::simulated::NOW;
+use crate::support::simulated_cluster::SimulatedCluster;
+use crate::support::{TestNode, describe, until_healthy_at, with_kafka};
 
 /// Last version of `Produce` that identifies topics by name.
 const VERSION: i16 = 12;
@@ -26,9 +29,13 @@ async fn with_orders() -> (TestNode, KafkaClient) {
 
 /// Returns a produce request with one record.
 fn batch(producer: i64, epoch: i16, sequence: i32) -> ProduceRequest {
+    batch_at(SystemClock.now(), producer, epoch, sequence)
+}
+
+fn batch_at(time: TimestampMs, producer: i64, epoch: i16, sequence: i32) -> ProduceRequest {
     let mut builder =
         BatchBuilder::new().producer(ProducerId(producer), ProducerEpoch(epoch), Sequence(sequence));
-    builder.append(None, Some(b"value"), &[], SystemClock.now()).expect("fits");
+    builder.append(None, Some(b"value"), &[], time).expect("fits");
     let records = builder.build().expect("not empty").into_bytes();
     let partition = PartitionProduceData { index: 0, records: Some(records) };
     let topic =
@@ -97,6 +104,29 @@ async fn a_rejected_first_batch_is_not_overtaken_by_the_second_even_on_another_c
             assert_eq!((produced.error_code, produced.base_offset), (ErrorCode::None.code(), offset));
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gap_behind_a_passing_refusal_is_retried_and_only_a_lasting_one_is_out_of_order() {
+    let (cluster, mut nodes) = SimulatedCluster::start().await;
+    nodes[0].create("orders", 1).await;
+    let leader = describe(&nodes[0], "orders").await.partitions[0].leader_node_id.expect("led") as u8;
+    let node = nodes.remove(usize::from(leader) - 1);
+    let mut client = node.kafka_client();
+    let mut send = async |sequence| produce(&mut client, &batch_at(NOW, 5, 0, sequence)).await.error_code;
+    assert_eq!(send(0).await, 0);
+    for follower in nodes.drain(..) {
+        follower.stop().await;
+    }
+    eventually("the leader has lost its majority", async || send(0).await != 0).await;
+    assert_eq!(send(1).await, ErrorCode::LeaderNotAvailable.code());
+    for id in (1..=3).filter(|id| *id != leader) {
+        nodes.push(cluster.start_node(id).await);
+    }
+    until_healthy_at(node.admin(), 3).await;
+    assert_eq!([send(2).await, send(3).await], [ErrorCode::NotEnoughReplicas.code(); 2]);
+    assert_eq!(send(2).await, ErrorCode::OutOfOrderSequenceNumber.code(), "the retries began without 1");
+    assert_eq!([send(1).await, send(2).await, send(3).await], [0; 3]);
 }
 
 #[tokio::test]

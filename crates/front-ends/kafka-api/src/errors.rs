@@ -75,14 +75,18 @@ pub(crate) fn admin_code(error: &BrokerError) -> Kafka {
     }
 }
 
+/// Tells a producer that its batch was not stored. Every client sends it again with the same epoch and sequence.
+pub(crate) const SEND_AGAIN: Kafka = Kafka::NotEnoughReplicas;
+
 /// Returns the Kafka error code to use in `Produce`. If a temporary error prevented the write, the code makes
 /// clients retry.
 pub(crate) fn produce_code(error: &BrokerError) -> Kafka {
     match error.code {
-        ErrorCode::ConcurrentTransactions | ErrorCode::Throttled => Kafka::NotEnoughReplicas,
+        // On their own codes, librdkafka fails the batch and begins a new epoch.
+        ErrorCode::ConcurrentTransactions | ErrorCode::Throttled => SEND_AGAIN,
         // The retry will be accepted. On `UNKNOWN_PRODUCER_ID`, aiokafka, KafkaJS and librdkafka give up.
-        ErrorCode::UnknownProducerId => Kafka::NotEnoughReplicas,
-        ErrorCode::Timeout if mutant!(TimeoutAsRejected) => Kafka::NotEnoughReplicas,
+        ErrorCode::UnknownProducerId => SEND_AGAIN,
+        ErrorCode::Timeout if mutant!(TimeoutAsRejected) => SEND_AGAIN,
         // On `OFFSET_NOT_AVAILABLE`, librdkafka gives up.
         ErrorCode::OffsetNotAvailable => Kafka::LeaderNotAvailable,
         _ => code(error),

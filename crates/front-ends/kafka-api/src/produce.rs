@@ -41,6 +41,8 @@ const HELD_BATCHES_MIN: usize = 8;
 const ENLISTS_SINCE: i16 = 12;
 /// Reason for rejecting a batch that is not allowed to be its producer's first one.
 const NOT_FIRST: &str = "the partition does not know this producer, and an earlier batch may still be missing; send the batches again, in order";
+/// Reason for rejecting a batch whose predecessor is still to be retried.
+const AFTER_REJECTED: &str = "an earlier batch of this producer was refused; send the batches again, in order";
 /// Reason for rejecting all batches of a topic.
 const NOT_ALLOWED: &str = "the user has no right to write to this topic, or to use this transactional id";
 
@@ -258,17 +260,24 @@ impl Handler {
                 return failed(index, code, reason.to_owned());
             }
         };
+        let follows_rejected = producer
+            .and_then(|batch| self.rejected_producers.lock().follows_rejected(batch, &topic.name, index));
         note_rejection(&topic.name);
         Box::pin(self.wait_for_successor(&mut error)).await;
-        let reason =
-            if error.code == ErrorCode::UnknownProducerId { NOT_FIRST.to_owned() } else { error.to_string() };
+        let (code, reason) = match error.code {
+            ErrorCode::OutOfOrderSequence if follows_rejected == Some(true) => {
+                (errors::SEND_AGAIN, AFTER_REJECTED.to_owned())
+            }
+            ErrorCode::UnknownProducerId => (errors::produce_code(&error), NOT_FIRST.to_owned()),
+            _ => (errors::produce_code(&error), error.to_string()),
+        };
         // After a sequence error, clients use the log start to find out whether retention has caused it.
         let log_start = call.session.log_start(&topic, partition_index(index));
         PartitionProduceResponse {
             log_start_offset: log_start.map_or(-1, |offset| offset.0),
             current_leader: self.producer_leader(&error, endpoints),
             record_errors: record_errors(&error),
-            ..failed(index, errors::produce_code(&error), reason)
+            ..failed(index, code, reason)
         }
     }
 

@@ -1,8 +1,11 @@
-//! Decides whether a batch may be the first of a producer that its partition does not know.
+//! Decides whether a producer still has an earlier batch to retry.
 //!
-//! Kafka accepts any sequence from such a producer, and clients rely on this after a topic was created again. But
-//! producers pipeline their batches. If the first is rejected and the second is accepted, the retry of the first is
-//! out of order. A batch that follows a rejected one is therefore rejected too, with an error that clients retry.
+//! Producers pipeline their batches, and a refusal can pass between two of them. A batch that follows a rejected one
+//! therefore gets an error that clients retry, where Kafka has other answers:
+//! - Kafka accepts any sequence from a producer that the partition does not know, and clients rely on this after a topic
+//!   was created again. But the retry of the rejected batch would then be out of order.
+//! - Kafka answers a gap with `OUT_OF_ORDER_SEQUENCE_NUMBER`. librdkafka then begins a new epoch, and sends the batches
+//!   of all its partitions again with new sequences, also those that are stored already.
 //!
 //! Clients begin their retries with their oldest batch. So if a sequence is not above the one that was rejected
 //! last, the producer has no earlier batch to retry:
@@ -74,15 +77,19 @@ impl RejectedProducers {
         partition: i32,
         had_other_leader: bool,
     ) -> FirstSequence {
+        match self.follows_rejected(batch, topic, partition).unwrap_or(had_other_leader) {
+            true => FirstSequence::Zero,
+            false => FirstSequence::Any,
+        }
+    }
+
+    /// Returns whether a batch comes after the one that was rejected last, or `None` if none was.
+    pub(crate) fn follows_rejected(&self, batch: ProducerBatch, topic: &str, partition: i32) -> Option<bool> {
         let rejected = |topic: &str| {
             let key = (batch.producer, batch.epoch, partition, topic.to_owned());
             self.recent.get(&key).or_else(|| self.older.get(&key))
         };
-        let may_be_first = match rejected(topic).or_else(|| rejected(UNKNOWN_TOPIC)) {
-            Some(last) => !follows(batch.sequence, *last),
-            None => !had_other_leader,
-        };
-        if may_be_first { FirstSequence::Any } else { FirstSequence::Zero }
+        rejected(topic).or_else(|| rejected(UNKNOWN_TOPIC)).map(|last| follows(batch.sequence, *last))
     }
 }
 
