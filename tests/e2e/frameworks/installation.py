@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from harness import installed, python_with
+from harness import ROOT, install, installed, python_with
 
 CLIENTS = Path(__file__).resolve().parent / "clients"
+JAVAC = ["javac", "-Xlint:all", "-Werror", "-proc:none"]
+# The JVM starts with less CPU time without its optimizing compiler.
+JAVA = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 
 
 def python(*arguments: object) -> list[object]:
@@ -27,7 +30,22 @@ def java(main_class: str) -> list[object]:
     source = f"{main_class}.java"
     folder = installed("frameworks/java", [CLIENTS / "pom.xml", CLIENTS / source], lambda _: [
         ["mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=lib"],
-        ["javac", "-Xlint:all", "-Werror", "-proc:none", "-cp", "lib/*", source],
+        [*JAVAC, "-cp", "lib/*", source],
     ])
-    # The JVM starts with less CPU time without its optimizing compiler.
-    return ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", f"{folder}:{folder}/lib/*", main_class]
+    return [*JAVA, "-cp", f"{folder}:{folder}/lib/*", main_class]
+
+
+def kafka_java(main_class: str) -> list[object]:
+    """Compiles a class that needs Kafka's client, and returns its command."""
+    jars = Path(install([ROOT / "tests/kafka/fetch-jars.sh"], ROOT).splitlines()[-1])
+    source, client = f"{main_class}.java", next(jars.glob("kafka-clients-*.jar"))
+    folder = installed(f"frameworks/{client.stem}", [CLIENTS / source], lambda _: [[*JAVAC, "-cp", client, source]])
+    logging = f"-Dlog4j2.configurationFile={ROOT}/tests/kafka/tool_runs/log4j2.properties"
+    return [*JAVA, logging, "-cp", f"{folder}:{jars}/*", main_class]
+
+
+def go(source: str) -> list[object]:
+    """Vets and compiles a program with the modules that the benchmarks pin, and returns its command."""
+    files = [ROOT / "benches/load/go.mod", ROOT / "benches/load/go.sum", CLIENTS / source]
+    folder = installed("frameworks/go", files, lambda _: [["go", "vet"], ["go", "build", "-buildvcs=false", "-o", "client"]])
+    return [folder / "client"]
