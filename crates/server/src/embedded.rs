@@ -13,7 +13,8 @@ use std::task::{Context, Poll};
 use highwater_gateway::dial::Dial;
 use highwater_peer::{Dialer, PeerStream};
 use highwater_storage::disk::SimDisk;
-use highwater_types::{Random as _, SystemClock, SystemRandom};
+use highwater_system::MachineClock;
+use highwater_types::{Random as _, SystemRandom};
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use tokio::io::DuplexStream;
@@ -107,7 +108,7 @@ impl EmbeddedNode {
         let connector = InMemoryConnector(connector);
         let dial: Dial = Arc::new(move |endpoint| endpoint.connect_with_connector_lazy(connector.clone()));
         let parts = NodeEnvironment {
-            clock: Arc::new(SystemClock),
+            clock: Arc::new(MachineClock::default()),
             random: Arc::new(SystemRandom),
             data,
             grpc: Listener::new(config.grpc, ReceiverStream::new(arrivals).map(Ok)),

@@ -4,4 +4,7 @@
 //! This is the only crate with `unsafe` code or memory-mapped files. It does not know what any file contains.
 
 pub mod disk;
+mod machine_clock;
 pub mod os;
+
+pub use machine_clock::MachineClock;

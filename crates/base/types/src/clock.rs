@@ -41,6 +41,12 @@ pub trait Clock: Send + Sync + 'static {
     fn trusted(&self) -> Option<TimestampMs> {
         Some(self.now())
     }
+
+    /// Returns for how long the machine has been suspended since this clock was created. The monotonic clock leaves
+    /// that time out, so it would look like a jump of the wall clock.
+    fn suspended(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// The system's wall clock.

@@ -1,7 +1,7 @@
 //! The time by which a node expires data: the time that a majority of the nodes agrees on (R24).
 //!
-//! Every clock is kept as its distance from this process's monotonic clock. That distance changes only when a clock
-//! jumps.
+//! Every clock is kept as its distance from this process's monotonic clock, to which the time of a suspend is added.
+//! That distance changes only when a clock jumps.
 //!
 //! | situation | the node's time |
 //! | --- | --- |
@@ -84,14 +84,15 @@ fn agree(one: i64, other: i64) -> bool {
 
 impl ClusterClock {
     pub(crate) fn new(machine: Arc<dyn Clock>, last_agreed: Option<TimestampMs>) -> Self {
-        let now = machine.now().0;
+        let suspended_ms = machine.suspended().as_millis().try_into().unwrap_or(u64::MAX);
+        let now = machine.now().0.saturating_sub_unsigned(suspended_ms);
         Self {
             machine,
             origin: Instant::now(),
             state: RwLock::new(State {
                 now,
                 latest: now,
-                floor: last_agreed.map(|time| time.0.saturating_sub_unsigned(TOLERANCE_MS)),
+                floor: last_agreed.map(|time| time.0.saturating_sub_unsigned(TOLERANCE_MS + suspended_ms)),
                 ..State::default()
             }),
         }
@@ -131,7 +132,7 @@ impl ClusterClock {
     }
 
     fn uptime_ms(&self) -> i64 {
-        self.origin.elapsed().as_millis().try_into().unwrap_or(i64::MAX)
+        (self.origin.elapsed() + self.machine.suspended()).as_millis().try_into().unwrap_or(i64::MAX)
     }
 
     fn distance(&self, time: TimestampMs) -> i64 {
@@ -201,7 +202,10 @@ impl Clock for ClusterClock {
     }
 
     fn latest(&self) -> TimestampMs {
-        self.time_at(self.state.read().latest)
+        let state = self.state.read();
+        let latest = self.time_at(state.latest);
+        // The clock may have jumped since the last comparison, and no majority says that it is wrong.
+        if state.is_agreed { latest } else { latest.max(self.machine.now()) }
     }
 
     fn trusted(&self) -> Option<TimestampMs> {
@@ -277,6 +281,34 @@ mod tests {
             hear(&clock, 2, other, None);
             assert_eq!((clock.trusted(), clock.now().0), (None, RIGHT));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_suspend_is_no_jump() {
+        struct Laptop(AtomicI64);
+        impl Clock for Laptop {
+            fn now(&self) -> TimestampMs {
+                TimestampMs(RIGHT + self.0.load(Ordering::Relaxed))
+            }
+            fn suspended(&self) -> Duration {
+                Duration::from_millis(self.0.load(Ordering::Relaxed).unsigned_abs())
+            }
+        }
+        let laptop = Arc::new(Laptop(YEAR.into()));
+        let clock = ClusterClock::new(laptop.clone(), None);
+        for years in 1..=2 {
+            laptop.0.store(years * YEAR, Ordering::Relaxed);
+            clock.compare(&BTreeSet::new());
+            assert_eq!((clock.trusted(), clock.fault()), (Some(laptop.now()), None));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_single_node_stamps_with_a_later_time_at_once() {
+        let (machine, clock) = started_at(RIGHT);
+        clock.compare(&BTreeSet::new());
+        machine.0.fetch_add(YEAR, Ordering::Relaxed);
+        assert_eq!((clock.now().0, clock.latest().0), (RIGHT, RIGHT + YEAR));
     }
 
     #[tokio::test(start_paused = true)]

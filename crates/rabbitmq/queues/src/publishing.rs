@@ -106,7 +106,7 @@ impl Publishing {
             let (publisher, _) = self.stream.get_or_insert_with(|| self.engine.publisher(&self.rights));
             let Some(slot) = publisher.try_reserve() else { return };
             let Some(batch) = self.unsent.take(id) else { return };
-            let Ok(data) = batch.data(|| self.engine.0.broker.clock().now()) else {
+            let Ok(data) = batch.data(|| self.engine.0.broker.clock().latest()) else {
                 // `next` reports the error.
                 return self.unsent.put_back(id, batch);
             };
@@ -129,7 +129,7 @@ impl Publishing {
             slot = publisher.reserve(), if next.is_some() => {
                 let slot = slot?;
                 if let Some((id, batch)) = next.and_then(|id| Some((id, self.unsent.take(id)?))) {
-                    let data = batch.data(|| self.engine.0.broker.clock().now());
+                    let data = batch.data(|| self.engine.0.broker.clock().latest());
                     let result = data.map(|data| slot.publish(id, &batch.queue, data));
                     self.in_flight.insert(id, batch);
                     return Ok(result.is_err().then_some(Published { id, result }));

@@ -7,9 +7,10 @@ use highwater_archive::Bucket;
 use highwater_gateway::dial::Dial;
 use highwater_peer::{Dialer, TcpDialer};
 use highwater_storage::disk::{Disk, raise_open_files_max};
+use highwater_system::MachineClock;
 use highwater_system::os;
 use highwater_tls::{Application, CertificateOwner, NodeTls, PlainClients, TlsConnector};
-use highwater_types::{Clock, Random, SystemClock, SystemRandom};
+use highwater_types::{Clock, Random, SystemRandom};
 use tonic::transport::Endpoint;
 
 use super::tls_dialer::TlsDialer;
@@ -147,7 +148,7 @@ impl NodeEnvironment {
             }
             None => (Arc::new(TcpDialer), Arc::new(|endpoint| endpoint.connect_lazy())),
         };
-        let (clock, random) = (Arc::new(SystemClock), Arc::new(SystemRandom));
+        let (clock, random) = (Arc::new(MachineClock::default()), Arc::new(SystemRandom));
         let data = NodeData::Directory;
         Ok(Self { clock, random, data, grpc, http, peer, kafka, amqp, tls, dialer, dial, own_thread: true })
     }

@@ -182,3 +182,8 @@ pub fn is_paused(pid: u32) -> bool {
         text.is_ok_and(|text| text.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('T')))
     })
 }
+
+/// Returns the monotonic clock that goes on while the machine is suspended.
+pub fn clock_with_suspend() -> libc::clockid_t {
+    libc::CLOCK_BOOTTIME
+}

@@ -178,3 +178,8 @@ pub fn is_paused(pid: u32) -> bool {
     };
     listed.stdout.trim_ascii_start().first().is_none_or(|state| *state == b'T')
 }
+
+/// On macOS, this clock counts a suspend. Where it does not, a suspend looks like a jump of the wall clock.
+pub fn clock_with_suspend() -> libc::clockid_t {
+    libc::CLOCK_MONOTONIC
+}

@@ -32,7 +32,7 @@ impl Queues {
         let (image, mut steps) = (self.cluster.image(), Vec::new());
         for batch in changes.chunks(HOST_CHANGES_PER_COMMAND_MAX) {
             let prepared = self.steps(batch).and_then(|batch| {
-                let command = image.command_for(batch.clone(), self.clock.now());
+                let command = image.command_for(batch.clone(), self.clock.latest());
                 image.check_proposal(&command).map(|()| batch).map_err(|error| refused(&error))
             });
             match prepared {
@@ -57,7 +57,7 @@ impl Queues {
         if changes.iter().any(declares_delayed_exchange) {
             self.ensure_delayed_topic().await?;
         }
-        let command = self.cluster.image().command_for(steps.clone(), self.clock.now());
+        let command = self.cluster.image().command_for(steps.clone(), self.clock.latest());
         if let Err(refused) = self.cluster.propose(&command).await {
             // The metadata has changed since the check. Check again, to get an error with a reply code.
             self.cluster.wait_for_version(refused.metadata_version).await?;

@@ -94,7 +94,7 @@ impl QueueEngine {
             Some(idle) => idle,
             None => self.new_producer().await?,
         };
-        let batch = producer.stamp(records.len()).batch(records, shared.broker.clock().now())?;
+        let batch = producer.stamp(records.len()).batch(records, shared.broker.clock().latest())?;
         let mut unknown = None;
         let appended = loop {
             let left = deadline.saturating_duration_since(Instant::now()).max(RETRY_INTERVAL);
