@@ -83,6 +83,14 @@ impl Topics {
     async fn create_any(&self, request: CreateTopic, internal: bool) -> Result<CreatedTopic, BrokerError> {
         let answer_by = answer_by(request.wait_max);
         TopicName::new(&request.name)?;
+        // The balancer adds replicas to internal topics later.
+        if !internal
+            && request.placement.is_none()
+            && self.cluster.image().topic_by_name(&request.name).is_none()
+        {
+            self.wait_for_first_voters(request.replication_factor, request.wait_max).await;
+            self.check_first_voters(request.replication_factor)?;
+        }
         let topic = TopicId::draw(&*self.random);
         let image = self.cluster.image();
         let is_placed = request.placement.is_some();
@@ -179,6 +187,7 @@ impl Topics {
 
     /// Assigns the replicas of the topics of new queues to nodes.
     pub(crate) fn place_queues(&self, count: u32) -> Result<Vec<Vec<NodeId>>, BrokerError> {
+        self.check_first_voters(None)?;
         self.place(&self.cluster.image(), count, self.default_replication_factor())
     }
 

@@ -48,7 +48,13 @@ impl Queues {
     /// Validates the changes before proposing them, because a rejection by the metadata leader contains only a
     /// message and no AMQP reply code.
     pub(super) async fn commit(&self, changes: &[HostChange]) -> Result<Vec<TopicId>, QueueError> {
-        let mut steps = self.steps(changes)?;
+        let mut steps = match self.steps(changes) {
+            Ok(steps) => steps,
+            Err(_) => {
+                self.topics.wait_for_first_voters(None, None).await;
+                self.steps(changes)?
+            }
+        };
         if self.check(&steps).is_err() {
             self.cluster.refresh().await?;
             steps = self.steps(changes)?;

@@ -1,12 +1,19 @@
 //! Decides how many partitions and replicas a topic gets if the request does not specify them.
 
+use std::time::Duration;
+
 use highwater_controller::{MetadataImage, NodeMode};
+use highwater_types::ErrorCode;
+use tokio::time::timeout;
 
 use super::Topics;
+use crate::error::BrokerError;
 use crate::options::BrokerOptions;
 
 /// Upper limit for the default replication factor.
 const DEFAULT_REPLICATION_FACTOR_MAX: u32 = 3;
+/// Nodes that are started together join within this time, and clients wait longer for their answer.
+const FIRST_VOTERS_WAIT: Duration = Duration::from_secs(10);
 
 /// Defaults for topic creation.
 #[derive(Debug, Clone, Copy)]
@@ -27,6 +34,29 @@ impl Topics {
     pub fn default_replication_factor(&self) -> u32 {
         let configured = self.defaults.replication_factor;
         configured.unwrap_or_else(|| default_replication_factor(&self.cluster.image()))
+    }
+
+    /// Refuses a topic that needs first voters which have not joined yet. With the default replication factor, it would
+    /// otherwise have too few replicas for good.
+    pub(super) fn check_first_voters(&self, requested: Option<u32>) -> Result<(), BrokerError> {
+        let image = self.cluster.image();
+        let (joined, missing) = (image.nodes().count(), self.cluster.missing_first_voters(&image));
+        let wanted = requested.or(self.defaults.replication_factor).unwrap_or(DEFAULT_REPLICATION_FACTOR_MAX);
+        let Some(node) = missing.first().filter(|_| joined < wanted as usize) else { return Ok(()) };
+        let message = format!(
+            "node {node} of cluster.first_voters has not joined yet, and would get no replica: start it and try \
+             again, or ask for a replication factor of {joined}"
+        );
+        Err(BrokerError::new(ErrorCode::Unavailable, message))
+    }
+
+    /// Gives [`Topics::check_first_voters`] some time to pass.
+    pub(crate) async fn wait_for_first_voters(&self, requested: Option<u32>, wait_max: Option<Duration>) {
+        let mut images = self.cluster.watch();
+        let joined =
+            async { while self.check_first_voters(requested).is_err() && images.changed().await.is_ok() {} };
+        let wait = wait_max.map_or(FIRST_VOTERS_WAIT, |max| max.min(FIRST_VOTERS_WAIT));
+        self.stopping.run_until_cancelled(timeout(wait, joined)).await;
     }
 }
 
