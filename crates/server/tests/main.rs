@@ -75,6 +75,7 @@ mod quotas;
 mod read_and_poll;
 mod reflection_and_health;
 mod replica_placed_again;
+mod replication_factor;
 mod retention;
 mod round_trip;
 mod schema_validation;

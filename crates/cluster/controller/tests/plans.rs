@@ -126,7 +126,8 @@ fn added_replicas_go_to_other_racks_and_the_least_useful_ones_are_removed() {
         };
         let led_by = leaders(&state);
         let to = |state: &MetadataState, factor| {
-            let moves = plan_replication(state.image(), topic_id(1), factor, seed).expect("possible");
+            let moves =
+                plan_replication(state.image(), topic_id(1), factor, |_, _| true, seed).expect("possible");
             assert_eq!(moves.len(), 20);
             let replication_factors = [(topic_id(1), factor)].into();
             MetadataCommand::ReassignPartitions { moves, replication_factors, at: NOW }
@@ -150,10 +151,10 @@ fn a_replication_factor_that_is_not_possible_is_refused() {
     fill(&mut state, 1, 2, 1, 0);
     accept(&mut state, &set_mode(3, NodeMode::Draining));
     for requested in [0, 3] {
-        let refused = plan_replication(state.image(), topic_id(1), requested, 0);
+        let refused = plan_replication(state.image(), topic_id(1), requested, |_, _| true, 0);
         assert_eq!(refused, Err(MetadataError::ReplicationFactor { requested, nodes: 2 }));
     }
-    let unknown = plan_replication(state.image(), topic_id(7), 1, 0);
+    let unknown = plan_replication(state.image(), topic_id(7), 1, |_, _| true, 0);
     assert_eq!(unknown, Err(MetadataError::UnknownTopic { topic: topic_id(7) }));
 }
 

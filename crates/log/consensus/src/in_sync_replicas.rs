@@ -98,7 +98,7 @@ impl RaftGroup {
     }
 
     /// Returns whether a member acknowledges this leader's requests.
-    fn is_followed_by(&self, member: NodeId) -> bool {
+    pub(crate) fn is_followed_by(&self, member: NodeId) -> bool {
         let acks = &self.shared.acks;
         let (Some(vote), Some(run)) =
             (self.log().vote(), self.shared.liveness.support_from(member, Duration::ZERO))

@@ -13,6 +13,7 @@
 //! - A move never leaves fewer copies than desired: new replicas have the log before an old replica is removed.
 //!   A replica that has lost its data or is rejoining as a new member does not count as a copy.
 //! - A learner becomes a voter only once it keeps up with the leader; see [`crate::replica_lag`].
+//! - A change that keeps a voter which is not in sync waits for it, unless the group tolerates as many failures as before.
 
 mod replica_move_steps;
 
@@ -54,7 +55,7 @@ pub enum ReconcileOutcome {
     /// One step was taken. More steps may follow.
     Stepped,
     /// Some members must catch up before the next step. Maps each of them to the number of entries it is
-    /// behind, or to `u64::MAX` if it did not respond and could not be added. Empty if only this node remains
+    /// behind, or to `u64::MAX` if it does not respond. Empty if only this node remains
     /// to be removed or demoted. In that case, it must first transfer its leadership.
     CatchingUp(BTreeMap<NodeId, u64>),
 }
@@ -87,6 +88,12 @@ impl RaftGroup {
         let mut lag = self.lag(raft);
         lag.extend(self.keeping_up(raft).into_iter().map(|node| (node, 0)));
         lag.extend(self.never_heard(raft).into_iter().map(|node| (node, u64::MAX)));
+        // In an idle group, even a dead or quarantined member lacks no entry.
+        for (node, lag) in lag.iter_mut().filter(|(node, _)| **node != self.shared.node.0) {
+            if !self.is_followed_by(NodeId(*node)) || !self.shared.acks.failing_for(NodeId(*node)).is_zero() {
+                *lag = u64::MAX;
+            }
+        }
         let is_missing = |member: &&Member| !actual.members.contains_key(&member.node.0);
         let joining = desired.all().filter(is_missing).filter(|member| !self.is_silent(member.node));
         let known = self.identify(joining.copied().collect()).await;

@@ -389,3 +389,23 @@ async fn a_leader_that_is_to_be_removed_serves_until_its_successor_removes_it() 
     cluster.produce(successor, 1).await.unwrap();
     assert_eq!(cluster.values(successor), expected(0..2));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_healthy_voter_stays_while_one_that_is_to_remain_is_down() {
+    let cluster = Cluster::new(1);
+    cluster.start_all(&NODES).await;
+    let leader = cluster.leader().await;
+    cluster.produce(leader, 0).await.unwrap();
+    let down = other_than(leader);
+    let voters = [cluster.member(leader), cluster.member(down)].into();
+    until_within(SERVING, "it lacks nothing", || cluster.values(down) == expected(0..1)).await;
+    cluster.kill(down);
+    until_within(SERVING, "the leader notices", || !cluster.host(leader).is_reachable(down)).await;
+    let desired = DesiredMembers { voters, ..DesiredMembers::default() };
+    let outcome = cluster.group(leader).reconcile(&desired).await.unwrap();
+    assert_eq!(outcome, ReconcileOutcome::CatchingUp([(down, u64::MAX)].into()));
+    cluster.produce(leader, 1).await.unwrap();
+    cluster.start(down).await;
+    cluster.change_voters(&[leader, down]).await;
+    cluster.produce(leader, 2).await.unwrap();
+}

@@ -11,6 +11,7 @@ use highwater_client::{Client, ClientConfig};
 use highwater_harness::{HttpRequest, PATIENCE, start_in_process};
 use highwater_proto::v1::CreateTopicRequest;
 use highwater_proto::v1::admin_service_client::AdminServiceClient;
+use highwater_proto::v1::log_service_client::LogServiceClient;
 use highwater_server::{Node, NodeConfig, NodeData, NodeEnvironment};
 use highwater_storage::disk::SimDisk;
 use highwater_types::{Clock, Random, TimestampMs};
@@ -141,13 +142,29 @@ impl Simulated {
         self.node.shutdown().await.expect("a clean shutdown");
     }
 
+    /// Ends the node without another write to its disk, as `kill -9` does.
+    pub(crate) async fn kill(self, disk: &SimDisk) {
+        disk.kill();
+        // The last checkpoint fails.
+        let _ = self.node.shutdown().await;
+    }
+
+    pub(crate) fn log(&self) -> LogServiceClient<Channel> {
+        LogServiceClient::new(self.channel())
+    }
+
     pub(crate) fn admin(&self) -> AdminServiceClient<Channel> {
         AdminServiceClient::new(self.channel())
     }
 
     /// Creates a topic with the default configuration.
     pub(crate) async fn create(&self, name: &str, partitions: u32) {
-        let topic = CreateTopicRequest { name: name.to_owned(), partitions, ..Default::default() };
+        self.create_replicated(name, partitions, 0).await;
+    }
+
+    pub(crate) async fn create_replicated(&self, name: &str, partitions: u32, replication_factor: u32) {
+        let topic =
+            CreateTopicRequest { name: name.to_owned(), partitions, replication_factor, ..Default::default() };
         self.admin().create_topic(topic).await.expect("created");
     }
 

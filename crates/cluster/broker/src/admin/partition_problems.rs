@@ -47,6 +47,15 @@ impl ClusterReports {
         answering > record.replicas.len() / 2
     }
 
+    /// Returns whether a replica is in sync and intact, and its node can store more.
+    pub(super) fn is_sound(&self, id: PartitionId, node: NodeId) -> bool {
+        let Some(Ok(report)) = self.nodes.get(&node) else { return false };
+        let mut states = self.attention.get(&id).into_iter().flatten();
+        report.takes_records()
+            && report.quarantined.iter().all(|(damaged, _)| *damaged != id)
+            && states.all(|state| state.node != node || state.is_in_sync)
+    }
+
     fn answers(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(Result::is_ok)
     }

@@ -17,7 +17,7 @@ use super::nodes::{StuckPartition, cannot_leave};
 use super::{Admin, ClusterReports};
 use crate::cluster::{find_node, find_partition, find_topic};
 use crate::error::BrokerError;
-use crate::node_report::{ReplicaRole, ReplicaState};
+use crate::node_report::ReplicaState;
 use crate::request::{PartitionRef, TopicRef};
 
 /// Goal of a reassignment plan.
@@ -119,7 +119,7 @@ impl Admin {
             }
             ReassignmentGoal::Replicate(topic, factor) => {
                 let topic = find_topic(image, &topic)?.id;
-                let moves = plan_replication(image, topic, factor, seed)
+                let moves = plan_replication(image, topic, factor, |id, node| reports.is_sound(id, node), seed)
                     .map_err(|error| BrokerError::new(error.code(), error.to_string()))?;
                 let (moves, factors) = self.check_moves(image, moves)?;
                 (moves, Vec::new(), factors)
@@ -250,7 +250,7 @@ impl Admin {
                 leaving: moving.leaving.to_vec(),
                 started_at: moving.started_at,
                 leader,
-                waits_for: waits_for(leader, &states),
+                waits_for: waits_for(reports, leader, &states),
                 states,
                 size_bytes,
             })
@@ -260,12 +260,17 @@ impl Admin {
 }
 
 /// Describes what a reassignment is waiting for, according to the partition's leader.
-fn waits_for(leader: Option<NodeId>, states: &[ReplicaState]) -> String {
+fn waits_for(reports: &ClusterReports, leader: Option<NodeId>, states: &[ReplicaState]) -> String {
     if leader.is_none() {
         return "a leader: no node that answers leads the partition".to_owned();
     }
-    let behind = states.iter().filter(|state| !state.is_leaving && state.role != Some(ReplicaRole::Voter));
-    let behind: Vec<String> = behind.map(ReplicaState::problem).collect();
+    let problem = |state: &ReplicaState| match reports.nodes.get(&state.node) {
+        Some(Ok(report)) if !report.takes_records() => {
+            Some(format!("node {} cannot store anything", state.node))
+        }
+        _ => (!state.is_in_sync).then(|| state.problem()),
+    };
+    let behind: Vec<String> = states.iter().filter(|state| !state.is_leaving).filter_map(problem).collect();
     if behind.is_empty() { "the change of its members".to_owned() } else { behind.join("; ") }
 }
 

@@ -76,6 +76,12 @@ impl PartitionSupervisor {
             .await
     }
 
+    /// Returns whether a majority of the nodes can store records.
+    fn has_space<'a>(&self, nodes: impl ExactSizeIterator<Item = &'a NodeId>) -> bool {
+        let count = nodes.len();
+        nodes.filter(|node| !self.leaders.has_full_disk(**node)).count() * 2 > count
+    }
+
     /// Takes the next step toward the replicas that the metadata assigns to a partition. Once the partition has
     /// these replicas, reports to the metadata group that the reassignment is complete.
     async fn step(&self, image: &MetadataImage, id: PartitionId, group: &RaftGroup) -> Progress {
@@ -84,7 +90,10 @@ impl PartitionSupervisor {
             return Progress::Unsettled;
         }
         let desired = DesiredMembers { voters: members(image, id).gather(), learners: BTreeSet::new() };
-        if change_members(&self.cluster, group, &desired).await == Progress::Unsettled {
+        // A replica on a full disk is in sync until the next record comes.
+        let loses_space =
+            !self.has_space(record.replicas.iter()) && self.has_space(group.status().all_voters().iter());
+        if loses_space || change_members(&self.cluster, group, &desired).await == Progress::Unsettled {
             return Progress::Unsettled;
         }
         let Some(moved) = &record.reassignment else { return Progress::Settled };

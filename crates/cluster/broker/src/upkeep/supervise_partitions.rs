@@ -31,7 +31,7 @@ const CATCH_UP_INTERVAL: Duration = Duration::from_secs(1);
 /// Supervises the partitions led by this node.
 pub(super) struct PartitionSupervisor {
     pub(super) cluster: Arc<Cluster>,
-    leaders: Arc<Leaders>,
+    pub(super) leaders: Arc<Leaders>,
     replicas: Arc<LocalReplicas>,
 }
 

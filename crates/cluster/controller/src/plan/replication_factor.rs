@@ -1,7 +1,7 @@
 //! Plans moves that change the replication factor of a topic. For new replicas, prefers racks that the
-//! partition does not use yet, then nodes with the fewest replicas. Removes excess replicas in this order: from
-//! nodes that are not serving, from racks with other replicas of the partition, and from the nodes with the
-//! most replicas. The preferred leader does not change.
+//! partition does not use yet, then nodes with the fewest replicas. Removes excess replicas in this order: those
+//! that are not sound, from nodes that are not serving, from racks with other replicas of the partition, and from
+//! the nodes with the most replicas. A preferred leader that is sound does not change.
 
 use highwater_types::{NodeId, PartitionId, PartitionIndex, TopicId};
 
@@ -12,6 +12,7 @@ use crate::partition::PartitionPhase;
 use crate::partition_move::PartitionMove;
 
 /// Plans one move per partition, in partition order, to change the topic to the given replication factor.
+/// `is_sound` says whether a replica is in sync, intact, and able to store more.
 ///
 /// # Errors
 /// Returns [`MetadataError::UnknownTopic`] if the topic does not exist, and [`MetadataError::StillCreating`] if
@@ -21,6 +22,7 @@ pub fn plan_replication(
     image: &MetadataImage,
     topic: TopicId,
     replication_factor: u32,
+    is_sound: impl Fn(PartitionId, NodeId) -> bool,
     seed: u64,
 ) -> Result<Vec<PartitionMove>, MetadataError> {
     let record = image.topic(topic).ok_or(MetadataError::UnknownTopic { topic })?;
@@ -44,7 +46,8 @@ pub fn plan_replication(
             replicas.push(node);
         }
         while replicas.len() > wanted {
-            let node = replicas.remove(dispensable(&load, &replicas));
+            let unsound = replicas.iter().rposition(|node| !is_sound(PartitionId { topic, index }, *node));
+            let node = replicas.remove(unsound.unwrap_or_else(|| dispensable(&load, &replicas)));
             load.node_mut(node).replicas -= 1;
         }
         let replicas_before = partition.replicas.to_vec();

@@ -116,8 +116,10 @@ fn next_step(actual: &Actual, wanted: &Wanted, lag: &BTreeMap<u64, u64>) -> Step
     let is_joining = wanted_voters.iter().any(|node| !voters.contains(node) && is_wanted_member(node));
     // Remove one voter at a time, so that entries acknowledged in the meantime have as many copies as
     // possible. Never remove the last voter.
-    if let Some(first) = lost_voters.first().filter(|_| !is_joining && lost_voters.len() < voters.len()) {
-        return Step::Change(vec![ChangeMembers::RemoveVoters(BTreeSet::from([*first]))], false);
+    let removable = lost_voters.first().filter(|_| lost_voters.len() < voters.len());
+    let remove = |voter: &u64| Step::Change(vec![ChangeMembers::RemoveVoters(BTreeSet::from([*voter]))], false);
+    if let Some(voter) = removable.filter(|_| !is_joining) {
+        return remove(voter);
     }
     if !lost_learners.is_empty() {
         return Step::Change(vec![ChangeMembers::RemoveNodes(lost_learners)], false);
@@ -140,6 +142,16 @@ fn next_step(actual: &Actual, wanted: &Wanted, lag: &BTreeMap<u64, u64>) -> Step
         if !behind.is_empty() {
             return Step::Wait(behind);
         }
+        let lag_of =
+            |node: &u64| if is_replaced(node) { u64::MAX } else { lag.get(node).copied().unwrap_or(0) };
+        let out_of_sync: BTreeMap<NodeId, u64> =
+            wanted_voters.iter().map(|node| (NodeId(*node), lag_of(node))).filter(|(_, lag)| *lag > 0).gather();
+        // A joint change whose new voters cannot commit can be neither completed nor undone.
+        let (before, after) = (failures_tolerated(&voters, lag_of), failures_tolerated(wanted_voters, lag_of));
+        if !out_of_sync.is_empty() && (after.is_none() || after < before) {
+            // Waiting would never bring a lost voter in sync.
+            return removable.map_or(Step::Wait(out_of_sync), remove);
+        }
         // Keep removed voters as learners until the next step, because one of them may still be the leader.
         return Step::Change(vec![ChangeMembers::ReplaceAllVoters(wanted_voters.clone())], true);
     }
@@ -152,6 +164,11 @@ fn next_step(actual: &Actual, wanted: &Wanted, lag: &BTreeMap<u64, u64>) -> Step
         true => Step::Nothing,
         false => Step::Wait(unidentified.iter().map(|node| (NodeId(*node), u64::MAX)).gather()),
     }
+}
+
+/// Returns how many more of the voters can fail, or `None` if those in sync are no majority.
+fn failures_tolerated(voters: &BTreeSet<u64>, lag_of: impl Fn(&u64) -> u64) -> Option<usize> {
+    voters.iter().filter(|voter| lag_of(voter) == 0).count().checked_sub(voters.len() / 2 + 1)
 }
 
 #[cfg(test)]
@@ -208,6 +225,13 @@ mod tests {
             }
         }
         panic!("it never settles");
+    }
+
+    #[test]
+    fn a_move_does_not_wait_for_a_voter_that_has_lost_its_data() {
+        let five = actual(&[1, 2, 3, 4, 5], &[(1, 1), (2, 1), (3, 1), (4, 1), (5, 1)]);
+        let moved = settle(five, &wanted(&[(1, 1), (3, 2), (6, 1)]), 3);
+        assert_eq!(moved.configs, [BTreeSet::from([1, 3, 6])]);
     }
 
     #[test]

@@ -1,0 +1,35 @@
+//! Tests that a topic gets the replicas that its user meant, and keeps those that work.
+
+use highwater_broker::{ReassignmentGoal, TopicRef};
+use highwater_proto::v1::CreateTopicRequest;
+use highwater_server::{FirstVoter, NodeConfig};
+use highwater_storage::disk::SimDisk;
+use highwater_types::NodeId;
+
+use crate::support::code;
+use crate::support::simulated::Simulated;
+use crate::support::simulated_cluster::SimulatedCluster;
+
+#[tokio::test(start_paused = true)]
+async fn no_topic_gets_fewer_replicas_because_first_voters_are_late() {
+    let disk = SimDisk::new(1);
+    let voter = |id| FirstVoter { node: NodeId(id), address: format!("127.0.0.{id}:7400") };
+    let node = Simulated::with_running_clock_on(&disk, |config| config).await;
+    let node =
+        node.restart(&disk, |config| NodeConfig { first_voters: (1..=3).map(voter).collect(), ..config }).await;
+    let request = CreateTopicRequest { name: "orders".to_owned(), ..Default::default() };
+    let refused = node.admin().create_topic(request).await.expect_err("two nodes are missing");
+    assert_eq!(code(&refused), "UNAVAILABLE");
+    assert!(refused.message().contains("node 2 of cluster.first_voters has not joined"), "{refused}");
+    node.create_replicated("scratch", 1, 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_plan_for_fewer_replicas_drops_those_that_do_not_work() {
+    let (_cluster, mut nodes) = SimulatedCluster::start().await;
+    nodes[0].create("orders", 6).await;
+    nodes.pop().expect("three").stop().await;
+    let goal = ReassignmentGoal::Replicate(TopicRef::named("orders"), 2);
+    let moves = nodes[0].node.broker().admin().plan_reassignment(goal).await.expect("possible").plan.moves;
+    assert_eq!(moves.iter().filter(|planned| !planned.replicas.contains(&NodeId(3))).count(), 6, "{moves:?}");
+}
