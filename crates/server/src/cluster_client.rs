@@ -26,8 +26,9 @@ use tonic::transport::Channel;
 
 use crate::cluster_service::metadata_quorum::read_quorum;
 
-/// Timeout for one attempt to change the metadata.
-const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for one attempt to change the metadata. With syncs of three seconds, a commit behind another one takes
+/// up to twelve. The caller notices a failed leader by itself.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for asking the metadata leader whether a node is allowed to discard its data. It is long because the
 /// leader first queries all other nodes.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(10);

@@ -83,6 +83,7 @@ mod schemas;
 mod secrets_in_logs;
 mod self_care;
 mod simulated_node;
+mod slow_majority;
 mod small_pages;
 mod small_requests;
 mod stalled_disk;

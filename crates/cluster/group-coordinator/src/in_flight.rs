@@ -66,12 +66,12 @@ impl<P: Future<Output = Result<(), CoordinatorError>> + Unpin> InFlightEntries<P
         self.entries.len() < ENTRIES_MAX && waiting < QUEUE_MAX
     }
 
-    /// Adds an entry containing these decisions.
-    pub(crate) fn send(&mut self, entry: P, decisions: Vec<PendingDecision>) {
+    /// Adds an entry containing these decisions. On slow disks, it gets more than [`DEADLINE`], or none would ever succeed.
+    pub(crate) fn send(&mut self, entry: P, decisions: Vec<PendingDecision>, commit_time_max: Duration) {
         assert!(self.entries.len() < ENTRIES_MAX, "{} entries are in flight already", self.entries.len());
         self.entries.push_back(Sent {
             entry,
-            deadline: Instant::now() + DEADLINE,
+            deadline: Instant::now() + DEADLINE.max(commit_time_max),
             decisions,
             reads: Vec::new(),
         });

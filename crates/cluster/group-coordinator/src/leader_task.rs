@@ -150,7 +150,7 @@ impl<R: Replica> LeaderTask<R> {
     /// this node has applied all earlier entries.
     async fn take_over(&self, term: Term) -> Result<Leadership<R::Proposed>, CoordinatorError> {
         let mut first = InFlightEntries::new();
-        first.send(self.propose(term, Bytes::new()).await?, Vec::new());
+        first.send(self.propose(term, Bytes::new()).await?, Vec::new(), self.parts.replica.commit_time_max());
         first.next_outcome().await.outcome?;
         let (state, config) = (self.parts.applied.now(), self.parts.config.clone());
         let coordinator = Coordinator::take_over(state, config, self.now().uptime);
@@ -335,7 +335,7 @@ impl<R: Replica> LeaderTask<R> {
             let mut entry = Vec::from(codec::encode_records(&records));
             entry.extend(transactions);
             match self.propose(leadership.term, entry.into()).await {
-                Ok(entry) => leadership.in_flight.send(entry, decisions),
+                Ok(entry) => leadership.in_flight.send(entry, decisions, self.parts.replica.commit_time_max()),
                 Err(error) => {
                     leadership.is_over = true;
                     self.deliver_all(decisions, &Err(error));

@@ -4,6 +4,7 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_consensus::{ConsensusError, Proposal, ProposalHandle, RaftGroup, RaftGroupStatus};
@@ -26,6 +27,9 @@ pub trait Replica: Send + Sync + 'static {
     /// all. Its position in the log is fixed once this function returns. If the call is cancelled earlier, the
     /// entry may or may not enter the log.
     fn propose(&self, term: Term, entry: Bytes) -> impl Future<Output = Self::Proposed> + Send;
+
+    /// Returns how long a commit may take on the replicas' disks and links.
+    fn commit_time_max(&self) -> Duration;
 
     /// Returns the current status of the Raft group.
     fn status(&self) -> RaftGroupStatus;
@@ -55,6 +59,10 @@ impl Replica for RaftGroup {
     async fn propose(&self, term: Term, entry: Bytes) -> ProposedEntry {
         let proposed = self.propose_many(Some(term), vec![Proposal::InOrder(entry)]).await.pop();
         ProposedEntry(proposed.expect("every proposal has a handle"))
+    }
+
+    fn commit_time_max(&self) -> Duration {
+        RaftGroup::commit_time_max(self)
     }
 
     fn status(&self) -> RaftGroupStatus {

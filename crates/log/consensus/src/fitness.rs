@@ -138,6 +138,8 @@ impl Peer {
 /// This node's fitness, and what it knows of the others'.
 pub(crate) struct FitnessJudge {
     own: NodeId,
+    /// How long this node has lately had to wait for its disk.
+    pub(crate) disk_wait: Duration,
     peers: BTreeMap<NodeId, Peer>,
     /// The links between live nodes that fail now, and since when.
     failing: BTreeMap<Link, Instant>,
@@ -161,6 +163,7 @@ impl FitnessJudge {
             peers: BTreeMap::new(),
             failing: BTreeMap::new(),
             unreached_ports: Vec::new(),
+            disk_wait: Duration::ZERO,
             fitness: Fitness::Fit,
             heirs: BTreeSet::new(),
             suspect_links: Vec::new(),
@@ -229,6 +232,19 @@ impl FitnessJudge {
 
     fn reports(&self) -> impl Iterator<Item = (NodeId, &Vitals)> {
         self.peers.iter().filter_map(|(node, peer)| Some((*node, peer.vitals()?)))
+    }
+
+    /// Returns how long a node has lately had to wait for its disk, or `None` if it does not answer. The limit keeps a disk
+    /// that hangs from stretching the deadlines of other nodes without end.
+    pub(crate) fn disk_wait_of(&self, node: NodeId) -> Option<Duration> {
+        let wait = match node == self.own {
+            true => self.disk_wait,
+            false => {
+                let peer = self.peers.get(&node).filter(|peer| peer.is_reached())?;
+                peer.vitals().map_or(Duration::ZERO, |vitals| vitals.disk_wait)
+            }
+        };
+        Some(wait.min(HUNG_AFTER))
     }
 
     fn longest_wait_of_other_disks(&self) -> Duration {

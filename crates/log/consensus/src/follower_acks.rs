@@ -161,6 +161,10 @@ impl FollowerAcks {
         CommitInFlight { acks: self, member }
     }
 
+    pub(crate) fn has_append_in_flight(&self, member: NodeId) -> bool {
+        self.known.lock().commits_in_flight.contains_key(&member)
+    }
+
     /// Returns whether the member has acknowledged the commit index `committed` to the leader identified by
     /// `vote`.
     pub(crate) fn knows_commit(&self, member: NodeId, vote: Vote, committed: Option<LogId>) -> bool {

@@ -222,7 +222,8 @@ impl RaftGroup {
                     return None;
                 }
             }
-            let enough = CLOSE.max(started.elapsed() / CLOSE_FRACTION);
+            let enough =
+                CLOSE.max(started.elapsed() / CLOSE_FRACTION).max(self.shared.liveness.travel_time(member));
             if begun.elapsed() <= enough {
                 return Some(enough);
             }

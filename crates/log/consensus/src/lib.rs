@@ -48,6 +48,7 @@ mod replica_identity;
 mod replica_lag;
 mod run_to_end;
 mod segment_repair;
+mod slow_majority;
 mod status_publisher;
 mod throttle;
 mod transport;

@@ -273,6 +273,17 @@ impl Liveness {
         self.peers.read().get(&node)?.round_trip
     }
 
+    /// Returns what a deadline must allow for the way to a node and back. A round trip can take twice its shortest time.
+    pub(crate) fn travel_time(&self, node: NodeId) -> Duration {
+        2 * self.round_trip(node).unwrap_or_default()
+    }
+
+    /// Returns how long a node needs to answer after one sync, or `None` if it does not answer at all.
+    pub(crate) fn delay_of(&self, node: NodeId) -> Option<Duration> {
+        let disk_wait = self.judge.read().disk_wait_of(node)?;
+        Some(disk_wait + self.round_trip(node).unwrap_or_default())
+    }
+
     /// Returns whether all promises made by earlier processes of this node have expired.
     pub(crate) fn may_vote(&self) -> bool {
         self.started_at.elapsed() > SUPPORT

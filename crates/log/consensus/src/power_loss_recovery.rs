@@ -28,8 +28,6 @@ use crate::raft_group::{RaftGroup, RaftGroupStatus};
 pub(crate) const RECOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// Time without a leader before the first recovery attempt.
 pub(crate) const RECOVERY_DELAY: Duration = Duration::from_secs(1);
-/// Timeout for a voter's response.
-const DEADLINE: Duration = Duration::from_millis(500);
 
 impl RaftGroup {
     /// Returns whether any voter may have lost acknowledged entries, as far as this replica can tell.
@@ -130,7 +128,7 @@ impl RaftGroup {
             return Some(self.log_status());
         }
         let to = self.member(voter)?;
-        match self.shared.transport.call(to, self.id(), PeerRequest::GetLogStatus, DEADLINE).await {
+        match self.query(to, PeerRequest::GetLogStatus).await {
             Ok(PeerReply::LogStatus(answer)) => Some(answer),
             _ => None,
         }
@@ -144,7 +142,7 @@ impl RaftGroup {
         }
         let Some(to) = self.member(voter) else { return };
         let request = PeerRequest::SetVoteFloor(floor);
-        let answer = self.shared.transport.call(to, self.id(), request, DEADLINE).await;
+        let answer = self.query(to, request).await;
         if !matches!(answer, Ok(PeerReply::SetVoteFloor(true))) {
             tracing::debug!(group = %self.id(), %voter, "a voter in doubt did not accept its vote floor; the next attempt sends it again");
         }

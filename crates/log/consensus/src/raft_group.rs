@@ -20,6 +20,7 @@ use crate::follower_acks::FollowerAcks;
 use crate::follower_fast_path::FastPath;
 use crate::follower_reservations::FollowerReservations;
 use crate::liveness::Liveness;
+use crate::message::{Member, PeerReply, PeerRequest};
 use crate::openraft_adapter::convert::fatal_error;
 use crate::openraft_adapter::state_machine::StateMachine;
 use crate::openraft_adapter::type_config::Types;
@@ -27,11 +28,13 @@ use crate::proposal_order::ProposalOrder;
 use crate::rejoin_as_new_member::RejoinRequests;
 use crate::replica_identity::ReplicaIdentity;
 use crate::replica_lag::ReplicaLag;
-use crate::transport::Transport;
+use crate::transport::{Transport, TransportError};
 
 /// Timeout for building the snapshot that a purge needs. After a timeout, the next checkpoint retries the
 /// purge.
 const PURGE_DEADLINE: Duration = Duration::from_secs(10);
+/// Timeout for a query to a nearby replica. The caller repeats it.
+const QUERY_DEADLINE: Duration = Duration::from_millis(400);
 
 /// Status of a group, as seen by this node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -171,6 +174,11 @@ impl RaftGroup {
         &self.shared.log
     }
 
+    /// Returns whether the group is quarantined. Unlike [`RaftGroup::status`], this takes no lock.
+    pub fn is_quarantined(&self) -> bool {
+        self.shared.raft.is_none()
+    }
+
     /// Returns the current status.
     pub fn status(&self) -> RaftGroupStatus {
         let mut status = self.shared.status.borrow().clone();
@@ -266,6 +274,12 @@ impl RaftGroup {
     /// left. The group resumes automatically once the problem is resolved. Cancel-safe.
     pub async fn wait_for_full_disk(&self) {
         self.shared.apply_retry.until_waiting().await;
+    }
+
+    /// Sends another replica a request that it answers without its disk.
+    pub(crate) async fn query(&self, to: Member, request: PeerRequest) -> Result<PeerReply, TransportError> {
+        let deadline = QUERY_DEADLINE + self.shared.liveness.travel_time(to.node);
+        self.shared.transport.call(to, self.id(), request, deadline).await
     }
 
     pub(crate) fn raft(&self) -> Option<&Raft<Types, StateMachine>> {

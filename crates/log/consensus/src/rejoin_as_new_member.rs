@@ -41,8 +41,6 @@ pub(crate) const REJOIN_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a rejoin request remains valid.
 const REQUEST_LASTS: Duration = Duration::from_secs(2);
 const _: () = assert!(REJOIN_INTERVAL.as_millis() < REQUEST_LASTS.as_millis(), "a request is repeated in time");
-/// Timeout for the response to a rejoin request or an identity query.
-const DEADLINE: Duration = Duration::from_millis(400);
 /// Placeholder that matches any incarnation of the receiver.
 const ANY_INCARNATION: Incarnation = Incarnation(0);
 
@@ -136,7 +134,7 @@ impl RaftGroup {
     pub(crate) async fn identify(&self, joining: Vec<Member>) -> BTreeMap<NodeId, MemberInfo> {
         let asked = joining.into_iter().map(|member| async move {
             let to = Member { incarnation: ANY_INCARNATION, ..member };
-            let call = self.shared.transport.call(to, self.id(), PeerRequest::Identify, DEADLINE);
+            let call = self.query(to, PeerRequest::Identify);
             match call.await {
                 Ok(PeerReply::Identity(info)) if info.node_incarnation == member.incarnation => {
                     Some((member.node, info))
@@ -202,7 +200,7 @@ impl RaftGroup {
             tokio::spawn(async move {
                 let to = Member { node, incarnation: ANY_INCARNATION };
                 let request = PeerRequest::Rejoin(rejoin);
-                let answer = group.shared.transport.call(to, group.id(), request, DEADLINE).await;
+                let answer = group.query(to, request).await;
                 if let Err(error) = answer {
                     tracing::debug!(group = %group.id(), %node, %error, "the request to rejoin the group failed");
                 }

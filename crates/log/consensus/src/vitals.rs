@@ -107,7 +107,7 @@ impl RaftHost {
             durable_lsn: store.durable_lsn(),
             machine_time: self.clock.machine_time(),
             agreed_time: self.clock.agreed(),
-            disk_wait: delay.commit.max(delay.stalled),
+            disk_wait: delay.wait(),
             replication_wait: judge.replication_wait(),
             fitness: if store.quarantine().is_some() { Fitness::Unfit } else { judge.fitness_of(self.node()) },
             reached,
@@ -126,8 +126,10 @@ impl RaftHost {
     /// Called once in each round of pings.
     pub(crate) fn judge_vitals(&self, peers: &BTreeSet<NodeId>) {
         self.clock.compare(peers);
-        let disk = DiskFault::of(self.store().disk_delay());
+        let delay = self.store().disk_delay();
+        let disk = DiskFault::of(delay);
         let mut judge = self.liveness().judge.write();
+        judge.disk_wait = delay.wait();
         let before = judge.fitness_of(self.node());
         judge.decide(peers, disk);
         let (after, is_dispensable) = (judge.fitness_of(self.node()), judge.is_dispensable());

@@ -83,3 +83,13 @@ async fn a_request_that_overtakes_another_is_not_taken_for_a_lost_log() {
     tokio::join!(write(&cluster, leader, 1..501), disturb);
     until_all_have(&cluster, 0..501).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn voters_on_other_continents_elect_write_and_fail_over() {
+    let (cluster, leader) = distant(ms(300)).await;
+    write(&cluster, leader, 1..1001).await;
+    cluster.kill(leader);
+    let successor = cluster.leader_among(|node| node != leader).await;
+    write(&cluster, successor, 1001..1101).await;
+    assert_eq!(cluster.values(successor).len(), 1101);
+}

@@ -156,6 +156,10 @@ pub(crate) struct FakeReplica {
 impl Replica for FakeReplica {
     type Proposed = Pin<Box<dyn Future<Output = Result<(), CoordinatorError>> + Send>>;
 
+    fn commit_time_max(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+
     async fn propose(&self, term: Term, entry: Bytes) -> Self::Proposed {
         let mut state = self.log.0.lock();
         if state.leader != Some(self.node) || state.term != term {

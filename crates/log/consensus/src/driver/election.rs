@@ -16,6 +16,7 @@
 //! - The delays of 100 ms and 200 ms double after each election that produces no leader although a majority is
 //!   alive. Otherwise, a group on an overloaded machine might never elect a leader: if votes take longer than
 //!   the delay, the next candidate starts a new term before the previous one has received its votes.
+//! - Slow disks and long links add a pause of their own (see `slow_majority.rs`).
 
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
@@ -29,14 +30,13 @@ use super::campaign_limit::{CAMPAIGN_TIME_MAX, CampaignLimit, Priority};
 use crate::leader_lease::lease;
 use crate::raft_group::{RaftGroup, RaftGroupStatus};
 use crate::raft_host::RaftHost;
+use crate::slow_majority::FOUNDING_TERM;
 
 /// A replica delays its election by this much for each live replica ahead of it in the group's election order.
 const RANK_DELAY: Duration = Duration::from_millis(150);
 /// In a new group, the other replicas wait this much longer while the first candidate's node is alive. A busy node starts its
 /// groups late. A node with a full disk never does, so a longer wait would slow down the creation of large topics.
 const HEAD_START: Duration = Duration::from_secs(1);
-/// Each initial voter votes for itself in this term, so only a sole voter wins it.
-const FOUNDING_TERM: Term = Term(1);
 /// Minimum interval between elections started by the same replica. Replicas later in the election order wait
 /// longer, to avoid repeated split votes.
 const RETRY_DELAY: Duration = Duration::from_millis(100);

@@ -13,7 +13,7 @@ use crate::openraft_adapter::append_request_size::ENTRIES_PER_REQUEST_MAX;
 /// limited before they reach this queue.
 const CORE_QUEUE_LEN: u64 = 4096;
 
-/// Timeout for a vote request. It includes the time for the voter to sync its vote to disk.
+/// Time in which nearby voters with fast disks answer a candidate. `slow_majority.rs` gives others longer.
 const VOTE_DEADLINE_MS: u64 = 400;
 
 /// Returns the configuration of one group's core.
@@ -31,7 +31,7 @@ pub(crate) fn core_config(group: RaftGroupId) -> Result<Arc<Config>, ConsensusEr
         // The driver enables elections in the metadata group once this replica is a member.
         enable_elect: false,
         // Partition groups do not use openraft's timer. For them, the next three settings are the heartbeat
-        // timeout, the vote request timeout and the leader lease.
+        // timeout, the pre-vote timeout and the leader lease.
         heartbeat_interval: if is_metadata { 250 } else { 200 },
         election_timeout_min: if is_metadata { 1000 } else { VOTE_DEADLINE_MS },
         election_timeout_max: u64::try_from(lease(group).as_millis()).unwrap_or(u64::MAX),

@@ -33,12 +33,13 @@ use crate::openraft_adapter::replication_stream::{Appended, ReplicationStream};
 use crate::openraft_adapter::type_config::Types;
 use crate::rejoin_as_new_member::RejoinRequests;
 use crate::replica_lag::ReplicaLag;
+use crate::slow_majority::CampaignPause;
 use crate::throttle::Throttle;
 use crate::transport::{Transport, TransportError};
 
-/// Timeout for an append request. The follower's disk may be slow, and other requests may be queued ahead of
-/// this one.
-const APPEND_DEADLINE: Duration = Duration::from_secs(10);
+/// Timeout for a request that is answered after a sync: an append or a vote. The receiver's disk may be slow, and other
+/// requests may be queued ahead of this one.
+const SYNC_DEADLINE: Duration = Duration::from_secs(10);
 /// Timeout for sending and installing a snapshot. The largest snapshot contains the metadata of a whole
 /// cluster.
 const SNAPSHOT_DEADLINE: Duration = Duration::from_secs(300);
@@ -62,6 +63,7 @@ pub(crate) struct GroupNetwork {
     /// Sends the commit index in a heartbeat if no request with entries carries it.
     pub(crate) driver: Arc<Driver>,
     pub(crate) activity: Arc<WriteActivity>,
+    pub(crate) campaign_pause: Arc<CampaignPause>,
 }
 
 impl RaftNetworkFactory<Types> for GroupNetwork {
@@ -142,10 +144,10 @@ impl RemoteReplica {
         }
         let _in_flight =
             (!is_heartbeat).then(|| self.network.acks.send_commit(self.target.node, request.committed));
-        let deadline = if is_heartbeat { option.soft_ttl() } else { APPEND_DEADLINE };
+        let deadline = if is_heartbeat { self.prompt_deadline(&option) } else { SYNC_DEADLINE };
         let called = self.call(RPCTypes::AppendEntries, PeerRequest::AppendEntries(request), deadline).await;
         self.check_still_leads(ack.vote.term)?;
-        let reply = match called.inspect_err(|_| self.note_failure()) {
+        let reply = match called.inspect_err(|error| self.note_failure(is_heartbeat, error)) {
             Ok(PeerReply::AppendEntries(reply)) => reply,
             Err(_) if mutant!(AckBeforeMajority) => AppendReply::Stored,
             Err(error) => return Err(error),
@@ -234,8 +236,14 @@ impl RemoteReplica {
 
     /// Records that a request failed, and wakes the group so that the leader sends another one. The group may
     /// already be parked if a newer request has succeeded.
-    fn note_failure(&self) {
-        self.network.acks.failed(self.target.node);
+    fn note_failure(&self, is_heartbeat: bool, error: &RPCError<Types>) {
+        let (acks, node) = (&self.network.acks, self.target.node);
+        // A heartbeat waits behind the sync of an append, whose own outcome says whether the follower works.
+        let has_waited =
+            is_heartbeat && matches!(error, RPCError::Timeout(_)) && acks.has_append_in_flight(node);
+        if !has_waited {
+            acks.failed(node);
+        }
         self.network.driver.wake(self.network.group);
     }
 
@@ -244,9 +252,17 @@ impl RemoteReplica {
     /// acknowledgement would grant. Always `false` for the metadata group, whose followers have their own
     /// timers and need real heartbeats.
     pub(super) fn is_acknowledged(&self, wanted: Ack) -> bool {
+        // Over a long link, no promise arrives that young. A lease that outlasts it only lets the core take proposals,
+        // because the promise itself decides whether the leader serves.
+        let remaining = LEASE.saturating_sub(self.network.liveness.travel_time(self.target.node));
         let lasts = self.network.group != RaftGroupId::Metadata
-            && self.network.liveness.support_from(self.target.node, LEASE) == wanted.run;
+            && self.network.liveness.support_from(self.target.node, remaining) == wanted.run;
         lasts && self.network.acks.will_cover(self.target.node, wanted)
+    }
+
+    /// Returns the timeout for a request that needs no sync.
+    fn prompt_deadline(&self, option: &RPCOption) -> Duration {
+        option.soft_ttl() + self.network.liveness.travel_time(self.target.node)
     }
 
     fn mismatch(&self) -> RPCError<Types> {
@@ -258,10 +274,10 @@ impl RemoteReplica {
         &self,
         request: RaftVoteRequest<Types>,
         kind: fn(VoteRequest) -> PeerRequest,
-        option: &RPCOption,
+        deadline: Duration,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let request = kind(convert::vote_request(&request));
-        match self.call(RPCTypes::Vote, request, option.soft_ttl()).await? {
+        match self.call(RPCTypes::Vote, request, deadline).await? {
             PeerReply::Vote(reply) => Ok(convert::raft_vote_reply(reply)),
             _ => Err(self.mismatch()),
         }
@@ -293,9 +309,9 @@ impl RaftNetworkV2<Types> for Peer {
     async fn vote(
         &mut self,
         request: RaftVoteRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.replica.ask_for_vote(request, PeerRequest::Vote, &option).await
+        self.replica.ask_for_vote(request, PeerRequest::Vote, SYNC_DEADLINE).await
     }
 
     async fn pre_vote(
@@ -303,7 +319,13 @@ impl RaftNetworkV2<Types> for Peer {
         request: RaftVoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.replica.ask_for_vote(request, PeerRequest::PreVote, &option).await
+        // Both the driver and openraft's own timer begin each campaign here.
+        if self.replica.network.pauses_campaign(option.hard_ttl()) {
+            return Err(RPCError::Unreachable(Unreachable::new(&AnyError::error(
+                "slow voters need more time",
+            ))));
+        }
+        self.replica.ask_for_vote(request, PeerRequest::PreVote, self.replica.prompt_deadline(&option)).await
     }
 
     async fn full_snapshot(
@@ -340,7 +362,11 @@ impl RaftNetworkV2<Types> for Peer {
         self.replica.network.acks.begin_transfer(message.vote);
         match self
             .replica
-            .call(RPCTypes::TransferLeader, PeerRequest::TransferLeader(message), option.soft_ttl())
+            .call(
+                RPCTypes::TransferLeader,
+                PeerRequest::TransferLeader(message),
+                self.replica.prompt_deadline(&option),
+            )
             .await?
         {
             PeerReply::TransferLeader(true) => Ok(Ok(())),

@@ -220,6 +220,7 @@ impl RaftHost {
             transport: self.parts.transport.clone(),
             acks: parts.acks.clone(),
             activity: parts.activity.clone(),
+            campaign_pause: Arc::default(),
             lag: parts.lag.clone(),
             status: parts.status.clone(),
             liveness: self.liveness.clone(),

@@ -23,6 +23,13 @@ pub struct DiskDelay {
     pub is_slow: bool,
 }
 
+impl DiskDelay {
+    /// Returns how long a commit is likely to take.
+    pub fn wait(&self) -> Duration {
+        self.commit.max(self.stalled)
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct CommitTiming(Mutex<State>);
 
