@@ -22,6 +22,8 @@ pub struct NodeReport {
     pub disk_free_bytes: u64,
     /// Total size of all segments, in bytes.
     pub data_bytes: u64,
+    /// Size of the damaged data that the node has given up and still keeps.
+    pub set_aside_bytes: u64,
     /// Number of running replicas.
     pub replicas: u32,
     /// Reason why the node is read-only, if it is.

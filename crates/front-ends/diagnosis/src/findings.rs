@@ -60,6 +60,8 @@ pub enum FindingKind {
     /// The nodes report a problem that this program does not recognize.
     Other,
     DiskLow,
+    /// A node keeps damaged data that it has given up.
+    DataSetAside,
     CertificateExpires,
     /// Some clients or nodes connect without TLS to a node that has a certificate.
     PlainConnections,
@@ -147,6 +149,7 @@ pub(crate) fn notices(status: &ClusterStatus) -> Vec<Finding> {
     let mut found: Vec<Finding> = Vec::new();
     for node in &status.nodes {
         found.extend(if node.is_vacated { Some(vacated(node)) } else { low_disk(node) });
+        found.extend(data_set_aside(node));
         found.extend(certificate_notice(node));
         found.extend(plain_connections(node));
         found.extend(mode_notice(node));
@@ -355,6 +358,14 @@ fn low_disk(node: &NodeView) -> Option<Finding> {
     let message = format!("the disk of node {} has {percent}% left", node.node_id);
     let next = "free some space, shorten a topic's retention, or add a node";
     Some(node_finding(FindingKind::DiskLow, node, message, next.to_owned()))
+}
+
+fn data_set_aside(node: &NodeView) -> Option<Finding> {
+    let size = bytes(node.set_aside_bytes.filter(|size| *size > 0)?);
+    let message = format!("node {} keeps {size} of damaged data that it has given up", node.node_id);
+    let next = "the other nodes had all of it: delete quarantine/aside-* in its directories, or the node does when its \
+                disk is full";
+    Some(node_finding(FindingKind::DataSetAside, node, message, next.to_owned()))
 }
 
 fn certificate_notice(node: &NodeView) -> Option<Finding> {

@@ -57,6 +57,8 @@ pub struct NodeView {
     pub disk_free_bytes: Option<u64>,
     /// Disk space used by the node's journal and segments.
     pub data_bytes: Option<u64>,
+    /// Disk space used by damaged data that the node has given up.
+    pub set_aside_bytes: Option<u64>,
     pub server_version: Option<String>,
     pub uptime_ms: Option<u64>,
     pub metadata_version: Option<u64>,
@@ -120,6 +122,7 @@ impl From<v1::NodeStatus> for NodeView {
             disk_total_bytes: report.map(|report| report.disk_total_bytes),
             disk_free_bytes: report.map(|report| report.disk_free_bytes),
             data_bytes: report.map(|report| report.data_bytes),
+            set_aside_bytes: report.map(|report| report.set_aside_bytes),
             server_version: report.and_then(|report| non_empty(&report.server_version)),
             uptime_ms: report.map(|report| report.uptime_ms),
             metadata_version: report.map(|report| report.metadata_version),

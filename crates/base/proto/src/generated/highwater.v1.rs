@@ -1660,6 +1660,9 @@ pub struct NodeReport {
     /// What only half works on the node. Any fault makes the cluster unhealthy.
     #[prost(message, repeated, tag = "13")]
     pub faults: ::prost::alloc::vec::Vec<NodeFault>,
+    /// Size of the damaged data that the node has given up and still keeps in `quarantine/`. Up to a minute old.
+    #[prost(uint64, tag = "14")]
+    pub set_aside_bytes: u64,
 }
 /// A fault of a node that still runs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,6 +1,8 @@
 //! Creates this node's status report: disk usage, the partitions that the node leads, and replicas with
 //! problems.
 
+use std::sync::atomic::Ordering;
+
 use highwater_consensus::RaftGroup;
 use highwater_controller::PartitionPhase;
 use highwater_types::{Distribution, limits};
@@ -50,6 +52,7 @@ impl Admin {
             disk_free_bytes: if is_full { free.min(limits::DISK_RESERVE_BYTES) } else { free },
             data_bytes: groups.iter().map(|(_, group)| size(group)).sum(),
             replicas: u32::try_from(groups.len()).unwrap_or(u32::MAX),
+            set_aside_bytes: self.replicas.damage().set_aside_bytes.load(Ordering::Relaxed),
             read_only: self.cluster.read_only(),
             tls: self.tls.get().map(|report| report()),
             quarantined: self.replicas.damaged_replicas(),

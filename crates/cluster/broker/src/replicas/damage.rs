@@ -28,6 +28,8 @@ pub(crate) struct Damage {
     repaired_bytes: AtomicU64,
     fetched_bytes: AtomicU64,
     failed_repairs: AtomicU64,
+    /// Size of the data in `quarantine/`, as last measured.
+    pub(crate) set_aside_bytes: AtomicU64,
     /// Error from the last failed repair of each segment, keyed by the partition and the segment's first
     /// offset.
     failures: Mutex<BTreeMap<(PartitionId, Offset), String>>,

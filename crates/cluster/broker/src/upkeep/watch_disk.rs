@@ -1,10 +1,11 @@
 //! Notices when this node's disk becomes full or has space again. Logs it and tells the other nodes, so that leadership moves
-//! away and back. While there is space, keeps the [`reserve`] allocated.
+//! away and back. While there is space, keeps the [`reserve`] allocated. Data that was [`set_aside`] stays only as long.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use highwater_storage::directory::reserve;
+use highwater_storage::directory::{reserve, set_aside};
 use highwater_storage::disk::blocking;
 use tokio::time::{Instant, sleep};
 
@@ -37,14 +38,28 @@ pub(super) async fn watch_disk(leaders: Arc<Leaders>, replicas: Arc<LocalReplica
                 false => tracing::info!(free_bytes, "the disk has space again"),
             }
             leaders.set_own_disk(node, is_full);
+            look_at_data_aside(&replicas, is_full).await;
         }
         if !is_full && Instant::now() >= refill_at {
             let filled = Arc::clone(store.disk());
             if let Err(error) = blocking(&**store.disk(), move || reserve::fill(&*filled, &journal)).await {
                 tracing::debug!(%error, "no disk space was reserved");
             }
+            look_at_data_aside(&replicas, is_full).await;
             refill_at = Instant::now() + REFILL_INTERVAL;
         }
         sleep(LOOK_INTERVAL).await;
     }
+}
+
+async fn look_at_data_aside(replicas: &LocalReplicas, is_full: bool) {
+    let disk = replicas.host().store().disk();
+    let looked_at = Arc::clone(disk);
+    let measured = blocking(&**disk, move || {
+        if is_full && let Err(error) = set_aside::delete(&*looked_at) {
+            tracing::warn!(%error, "the data in quarantine/ could not be deleted");
+        }
+        set_aside::size_bytes(&*looked_at)
+    });
+    replicas.damage().set_aside_bytes.store(measured.await, Ordering::Relaxed);
 }

@@ -84,6 +84,7 @@ pub fn report(report: &NodeReport) -> v1::NodeReport {
         disk_total_bytes: report.disk_total_bytes,
         disk_free_bytes: report.disk_free_bytes,
         data_bytes: report.data_bytes,
+        set_aside_bytes: report.set_aside_bytes,
         leaders: count(report.led.len()),
         replicas: report.replicas,
         quarantined: count(report.quarantined.len()),
@@ -180,6 +181,7 @@ pub fn node_report(message: internal::ReportNodeResponse) -> NodeReport {
         disk_total_bytes: told.disk_total_bytes,
         disk_free_bytes: told.disk_free_bytes,
         data_bytes: told.data_bytes,
+        set_aside_bytes: told.set_aside_bytes,
         replicas: told.replicas,
         read_only: Some(told.read_only_reason).filter(|reason| !reason.is_empty()),
         faults: told

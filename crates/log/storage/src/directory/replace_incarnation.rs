@@ -22,6 +22,7 @@ use highwater_types::{Clock, Incarnation, Random};
 
 use super::identity::Identity;
 use super::layout::{CHECKPOINT, JOURNAL, QUARANTINE, TOPICS};
+use super::set_aside;
 use crate::disk::Disk;
 
 /// Prefix of the directories in `quarantine/` that contain old data. Marker files never have this prefix,
@@ -30,14 +31,16 @@ const OLD_DATA_PREFIX: &str = "aside-";
 /// Subdirectories moved to `quarantine/`.
 const MOVED: [&str; 3] = [JOURNAL, CHECKPOINT, TOPICS];
 
-/// Replaces the incarnation and moves the old incarnation's data to quarantine. Returns the new identity and
-/// the path of the old data. On return, the directory is as empty as a new one, and all changes are durable.
+/// Replaces the incarnation and moves the old incarnation's data to quarantine, in place of any earlier copy.
+/// Returns the new identity and the path of the old data. On return, the directory is as empty as a new one, and all
+/// changes are durable.
 pub(super) fn begin(
     disk: &dyn Disk,
     old: Identity,
     clock: &dyn Clock,
     random: &dyn Random,
 ) -> io::Result<(Identity, PathBuf)> {
+    set_aside::delete(disk)?;
     let incarnation = Incarnation(random.next_u64());
     let replaces = Some(old.incarnation);
     let identity = Identity { incarnation, created: clock.now(), founder: false, replaces, ..old };

@@ -3,7 +3,7 @@
 use std::io::IoSlice;
 use std::path::Path;
 
-use highwater_storage::directory::{DirectoryError, Identity, layout};
+use highwater_storage::directory::{DirectoryError, Identity, layout, set_aside};
 use highwater_storage::disk::{Disk, SimDisk, sigbus};
 
 use crate::data_directory::support::{Counter, FixedClock, open_simulated};
@@ -96,4 +96,14 @@ fn old_data_in_quarantine_can_be_deleted_in_part() {
     assert_eq!(directory.identity(), identity);
     assert!(disk.exists(&journal).unwrap());
     assert!(directory.unreadable_files().unwrap().is_empty(), "what was set aside is no mark");
+}
+
+#[test]
+fn only_the_newest_data_stays_aside() {
+    let (disk, _) = directory_with_data(0);
+    let (mut directory, random) = (open_simulated(&disk).unwrap(), Counter::default());
+    let first = directory.replace_incarnation(&FixedClock, &random).unwrap();
+    assert_eq!(set_aside::size_bytes(&disk), "journalcheckpointtopics".len() as u64);
+    let second = directory.replace_incarnation(&FixedClock, &random).unwrap();
+    assert_eq!([first, second].map(|aside| disk.exists(&aside).unwrap()), [false, true]);
 }
