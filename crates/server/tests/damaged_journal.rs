@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use highwater_harness::{soon, until};
+use highwater_harness::{eventually, soon, until};
 use highwater_proto::v1;
 use highwater_server::{Node, NodeConfig, NodeFailure, StartError};
 use highwater_types::NodeId;
@@ -116,6 +116,11 @@ async fn a_node_whose_journal_is_damaged_comes_back_as_a_new_member_and_keeps_th
     assert!(log_files(&node.partition_directory(&topic, 0)).len() >= 8, "it has every record again");
     reads_all(&node, RECORDS + 5).await;
     support::until_ready(&node).await;
+    let kept_bytes: u64 = kept.iter().map(|file| file.metadata().expect("kept").len()).sum();
+    eventually("the status shows the old data", async || {
+        node.node.broker().admin().node_report().await.set_aside_bytes == kept_bytes
+    })
+    .await;
     // Stop one of the other replicas. The partition then accepts records only if the new replica counts
     // toward the majority.
     nodes.pop().expect("two").stop().await;
@@ -133,7 +138,7 @@ async fn a_node_whose_journal_is_damaged_comes_back_as_a_new_member_and_keeps_th
 }
 
 #[tokio::test]
-async fn a_node_with_one_replica_out_of_service_rejoins_and_gets_its_damaged_direct_write_back() {
+async fn a_node_with_one_replica_out_of_service_keeps_its_data_and_gets_its_damaged_direct_write_back() {
     let mut nodes = support::three_nodes().await;
     let topic = nodes[0].create_replicated("orders", 1, 3, &[]).await;
     support::until_led(&nodes[0], "orders").await;
@@ -159,7 +164,7 @@ async fn a_node_with_one_replica_out_of_service_rejoins_and_gets_its_damaged_dir
     let before = identity(&wreck, "incarnation");
 
     let node = again(wreck, place, &nodes[0]).await;
-    assert_ne!(identity(&node.directory, "incarnation"), before);
+    assert_eq!(identity(&node.directory, "incarnation"), before);
     support::until_healthy(&nodes[0], 3).await;
     soon("it has the whole record again", until_stored(&segments, &large)).await;
 }

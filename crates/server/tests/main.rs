@@ -33,6 +33,7 @@ mod group_stalls;
 mod groups;
 mod grpc_conventions;
 mod half_working_links;
+mod healing;
 mod hidden_names;
 mod hung_client;
 mod hung_leader;

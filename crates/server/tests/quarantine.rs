@@ -1,4 +1,4 @@
-//! Tests nodes with corrupt data. A corrupt partition is out of service, but the others still work. A node with
+//! Tests nodes with corrupt data. A corrupt batch cannot be read, but everything else still works. A node with
 //! a corrupt journal is read-only.
 
 use std::fs;
@@ -45,7 +45,7 @@ fn outcome(answer: v1::ProduceStreamResponse) -> Result<i64, String> {
 }
 
 #[tokio::test]
-async fn a_damaged_partition_fails_and_others_on_the_same_stream_continue() {
+async fn a_partition_with_damaged_old_records_takes_new_ones_like_the_others() {
     let node = node_with_a_damaged_partition().await;
     let requests = (0..12_u32).map(|number| v1::ProduceStreamRequest {
         correlation_id: u64::from(number % 3),
@@ -59,7 +59,7 @@ async fn a_damaged_partition_fails_and_others_on_the_same_stream_continue() {
         outcomes[lane].push(outcome(answer));
     }
     let live: Vec<_> = (3..7).map(Ok).collect();
-    assert_eq!(outcomes, [live.clone(), vec![Err(QUARANTINED.to_owned()); 4], live]);
+    assert_eq!(outcomes, vec![live; 3]);
 }
 
 #[tokio::test]
@@ -88,9 +88,11 @@ async fn every_response_reports_a_damaged_partition() {
     let read = data(behind.results.into_iter().next().expect("one")).map(|data| data.next_offset);
     assert_eq!(read, Ok(3), "behind the damage it can be read");
     for described in describe(&node, "orders").await.partitions {
-        let error = described.error.map(|error| error.code).unwrap_or_default();
-        assert_eq!(error == QUARANTINED, described.partition == DAMAGED, "{error}");
+        assert_eq!((described.leader_node_id, described.error), (Some(1), None), "clients can find it");
     }
+    let status = node.admin().await.get_cluster_status(v1::GetClusterStatusRequest::default()).await;
+    let damaged = status.expect("a status").into_inner().quarantined.expect("set").partitions;
+    assert!(damaged.iter().map(|problem| problem.partition).eq([DAMAGED]), "{damaged:?}");
     let (status, _) = node.http("/readyz").await;
     assert_eq!(status, 200, "one damaged partition does not take the node out of service");
     let node = node.restart().await;

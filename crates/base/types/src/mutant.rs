@@ -153,7 +153,7 @@ pub enum Mutant {
     PointerBeforeSync,
     /// The journal points into a new segment whose name is not durable (R26).
     PointerBeforeName,
-    /// A log silently ends before a damaged batch to which the journal points (R26).
+    /// A log takes the stand-in for a damaged batch to be the batch (R26).
     LostBatchIgnored,
     /// The place of a truncated batch is reused before the truncation is durable (R27).
     PlaceReusedEarly,

@@ -10,6 +10,7 @@ mod catch_up;
 mod cluster_status;
 mod discard_damaged_data;
 mod elect_leaders;
+mod heal_replicas;
 mod log_directory;
 mod metadata_quorum;
 mod metrics;

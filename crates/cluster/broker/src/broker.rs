@@ -97,7 +97,7 @@ impl Broker {
             let mut tasks = upkeep
                 .start(interval, options.scrub_bytes_per_second, options.catch_up_bytes_per_second)
                 .await?;
-            tasks.push(broker.start_balancer());
+            tasks.push(broker.start_self_care());
             tasks.push(broker.start_ending_transactions(unsent, interval));
             tasks.extend(broker.backups.start(interval));
             broker.tasks = Mutex::new(tasks);
@@ -178,10 +178,10 @@ impl Broker {
         }
     }
 
-    fn start_balancer(&self) -> JoinHandle<()> {
+    fn start_self_care(&self) -> JoinHandle<()> {
         let (admin, stopping) = (Arc::clone(&self.admin), self.stopping.clone());
         tokio::spawn(async move {
-            stopping.run_until_cancelled(admin.balance()).await;
+            stopping.run_until_cancelled(async { tokio::join!(admin.balance(), admin.heal_replicas()) }).await;
         })
     }
 

@@ -6,12 +6,13 @@
 //! Its submodules and `upkeep` keep these rules:
 //! - Only a first member initializes a Raft group, and only while the metadata lists the first members (R16).
 //! - Data is removed only if a committed tombstone's grace period has passed, or if a committed reassignment
-//!   has moved the replica to another node (R10). If a partition is merely missing from the metadata, its data
-//!   is kept.
+//!   has moved the replica to another node (R10), or if a quarantined replica is rebuilt from the others. If a
+//!   partition is merely missing from the metadata, its data is kept.
 //! - A task claims a replica before it starts or retires it, so the two never happen concurrently ([`slot`]).
 
 mod damage;
 mod disk_use;
+mod end_quarantine;
 mod log_options;
 mod replica_state;
 mod retire;
@@ -44,6 +45,7 @@ use tokio_util::sync::CancellationToken;
 use crate::error::BrokerError;
 pub(crate) use damage::damaged_segments;
 pub use damage::{DamageMetrics, DamagedPartition};
+pub(crate) use end_quarantine::OldData;
 use log_options::partition_log_options;
 use running::Running;
 use slot::Slot;
@@ -116,7 +118,22 @@ impl LocalReplicas {
     /// # Errors
     /// If the partition is not running on this node, returns an error that contains the reason.
     pub(crate) fn partition(&self, id: PartitionId) -> Result<Partition, BrokerError> {
+        self.partition_unless_healing(id, || false)
+    }
+
+    /// Like [`LocalReplicas::partition`], but refuses a quarantined replica that `can_heal`, with an error that clients
+    /// retry. Its log ends too early, and another replica may soon take their records.
+    pub(crate) fn partition_unless_healing(
+        &self,
+        id: PartitionId,
+        can_heal: impl FnOnce() -> bool,
+    ) -> Result<Partition, BrokerError> {
         match self.running(id)? {
+            Running::Records(_, group) if group.is_quarantined() && can_heal() => {
+                let reason = self.damage_of(id).map(|damage| damage.reason).unwrap_or_default();
+                let message = format!("the replica on this node is out of service, try again: {reason}");
+                Err(BrokerError::new(ErrorCode::LeaderNotAvailable, message))
+            }
             Running::Records(partition, _) => Ok(partition),
             Running::Groups(..) => {
                 let message = "the topic is the cluster's own and holds no records: see the calls about groups";

@@ -107,8 +107,8 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
         found.push(cluster_finding(
             Kind::NoMetadataLeader,
             message,
-            "start nodes until a majority of the metadata's voters is up; if their disks are gone for good, \
-             stop the other nodes too, and run `highwater recover` on one of them",
+            "start nodes until a majority of the metadata's voters is up; if their disks are gone for good or came \
+             back from snapshots, stop the other nodes too, and run `highwater recover` on one of them",
         ));
     }
     let describe = |first: &str| format!("`highwater partition describe {first}`");
@@ -117,7 +117,10 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
         &status.quarantined,
         Kind::PartitionsQuarantined,
         ["has a damaged replica", "have a damaged replica"],
-        |first| format!("damaged data is repaired from the other replicas: {}", describe(first)),
+        |first| match status.quarantined.partitions.first() {
+            Some(partition) => format!("{first} {}; see {}", partition.reason, describe(first)),
+            None => format!("see {}", describe(first)),
+        },
     ));
     found.extend(awaited_voters(status));
     for node in status.nodes.iter().filter(|node| !node.is_vacated) {
@@ -328,9 +331,17 @@ fn unreachable(node: &NodeView) -> Finding {
 fn read_only(node: &NodeView) -> Option<Finding> {
     let reason = node.read_only_reason.as_ref()?;
     let message = format!("node {} does not accept records: {reason}", node.node_id);
-    let next = "keep it running: it recovers by itself once the other nodes are up and have all its data; if \
-                there are no other nodes, stop it and check its data directory with `highwater inspect`";
-    Some(node_finding(FindingKind::NodeReadOnly, node, message, next.to_owned()))
+    let next = match node.only_replicas {
+        0 => "keep it running: it recovers by itself once the other nodes are up and have all its data; if \
+              there are no other nodes, stop it and check its data directory with `highwater inspect`"
+            .to_owned(),
+        count => format!(
+            "it cannot recover by itself while it has the only replica of {}: copy what can still be read, then \
+             delete these topics; if there are no other nodes, restore a backup",
+            counted(count.into(), "partition")
+        ),
+    };
+    Some(node_finding(FindingKind::NodeReadOnly, node, message, next))
 }
 
 fn full_disk(node: &NodeView) -> Option<Finding> {

@@ -24,7 +24,7 @@ use crate::throttle::Throttle;
 /// Number of bytes to copy or fetch per turn of the catch-up throttle.
 const TURN_BYTES: u32 = 1 << 20;
 /// Timeout for a member's response.
-const ANSWER_DEADLINE: Duration = Duration::from_secs(10);
+pub(crate) const ANSWER_DEADLINE: Duration = Duration::from_secs(10);
 
 /// A repaired segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -214,8 +214,8 @@ fn indexed(entries: Vec<Entry>) -> Vec<IndexedBatch> {
     batches.collect()
 }
 
-/// Reads committed batches for another member and verifies their checksums. Returns an empty list if this
-/// replica does not have the batches.
+/// Reads batches for another member and verifies their checksums. Returns an empty list if this replica does not have
+/// the batches. One from the tail may be uncommitted, so the receiver must compare its term.
 ///
 /// # Errors
 /// Returns an error if the batches are corrupt on this replica too, or if the disk fails.
@@ -226,6 +226,11 @@ pub(crate) async fn read_batches(
     let Some(segments) = log.segments().cloned() else { return Ok(Vec::new()) };
     let disk = Arc::clone(segments.disk());
     let FetchBatches { from, below, bytes_max } = wanted;
+    if Some(from) > log.applied_id().map(|applied| applied.index) {
+        let mut entries = log.load_entries(from, from.next(), 0).await.unwrap_or_default();
+        entries.retain(|entry| matches!(&entry.payload, Payload::Batch(batch) if batch.verify().is_ok()));
+        return Ok(entries);
+    }
     let bytes_max = bytes_max.min(TURN_BYTES) as usize;
     let read = blocking(&*disk, move || segments.batches_at_indexes(from, below, bytes_max)).await;
     let found = read.map_err(|error| ConsensusError::Log(error.into()))?;

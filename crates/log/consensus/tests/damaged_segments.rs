@@ -187,7 +187,7 @@ async fn a_former_leader_purges_its_log_although_a_read_has_waited_for_a_repair(
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_only_replica_with_a_damaged_segment_is_quarantined_and_says_what_to_do() {
+async fn the_only_replica_with_a_damaged_segment_goes_on_and_says_what_to_do() {
     let cluster = Cluster::new(56);
     let only = NODES[0];
     cluster.start_all(&[only]).await;
@@ -204,8 +204,10 @@ async fn the_only_replica_with_a_damaged_segment_is_quarantined_and_says_what_to
     cluster.kill(only);
     disk.remove_file(log_files(&disk).remove(0).as_ref()).unwrap();
     cluster.start(only).await;
-    let reason = cluster.group(only).status().quarantined.unwrap();
-    assert!(reason.contains("the file is missing") && reason.contains("no other replica"), "{reason}");
+    cluster.leader().await;
+    cluster.produce(only, BATCHES).await.unwrap();
+    let refused = repair(&cluster, only).await.unwrap_err();
+    assert!(refused.to_string().contains("no other replica"), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]

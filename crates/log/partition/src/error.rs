@@ -195,6 +195,20 @@ pub enum PartitionError {
         /// True if there is no other replica from which the segment could be repaired.
         is_alone: bool,
     },
+    /// The read hit corrupt batches of the only replica.
+    #[error(
+        "offsets {offset} to {} are lost: {reason}; there is no other replica to fetch them from: go on reading at \
+         offset {next} (a group with `highwater group reset`), or restore the topic from a backup",
+        .next.0 - 1
+    )]
+    Lost {
+        /// Offset at which the read started.
+        offset: Offset,
+        /// First offset behind the corruption.
+        next: Offset,
+        /// Description of the corruption.
+        reason: String,
+    },
     /// The records are in the bucket, or should go there.
     #[error(transparent)]
     Archive(Box<ArchiveError>),
@@ -254,7 +268,9 @@ impl PartitionError {
             Self::NotCompacted => ErrorCode::InvalidRequest,
             Self::NotServing => ErrorCode::OffsetNotAvailable,
             Self::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
-            Self::Quarantined { .. } | Self::Damaged { is_alone: true, .. } => ErrorCode::Quarantined,
+            Self::Quarantined { .. } | Self::Lost { .. } | Self::Damaged { is_alone: true, .. } => {
+                ErrorCode::Quarantined
+            }
             Self::DeadlinePassed | Self::OutcomeUnknown { .. } => ErrorCode::Timeout,
             // Clients can retry even after a disk failure. The node exits soon afterwards, so the next attempt
             // reaches another replica or the restarted node.

@@ -83,8 +83,21 @@ impl Replica for RaftGroup {
     }
 
     async fn read(&self, from: Offset, below: Offset, bytes_max: usize) -> Result<LogSlices, PartitionError> {
-        segments_of(self)?;
-        self.log().load_batches(from, below, bytes_max).await.map_err(|error| read_failed(self, from, &error))
+        let segments = segments_of(self)?;
+        let error = match self.log().load_batches(from, below, bytes_max).await {
+            Ok(read) => return Ok(read),
+            Err(error) => read_failed(self, from, &error),
+        };
+        if let PartitionError::Damaged { reason, is_alone: true, .. } = &error
+            && self.is_sole_voter()
+        {
+            let segments = Arc::clone(segments);
+            let end = Box::pin(self.log().reading(move || segments.end_of_damage(from))).await;
+            if let Some(next) = end.filter(|next| *next > from) {
+                return Err(PartitionError::Lost { offset: from, next, reason: reason.clone() });
+            }
+        }
+        Err(error)
     }
 
     fn offset_for_time(

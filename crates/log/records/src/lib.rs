@@ -25,6 +25,7 @@ mod record;
 mod record_input;
 mod split_batches;
 mod stamped_batch;
+mod stand_in;
 mod transaction_scan;
 mod unpacked_batch;
 mod varint;

@@ -13,6 +13,9 @@ use crate::batch::BatchBytes;
 use crate::{Attributes, Batch, BatchBuilder, BatchHeader, field};
 
 impl Batch {
+    /// Size of each batch with a marker.
+    pub const MARKER_BYTES: usize = 78;
+
     /// Builds the control batch for a marker.
     pub fn of_marker(marker: Marker, now: TimestampMs) -> Self {
         let (key, mut value) = ([0, 0, 0, marker.is_commit.into()], [0; 6]);
@@ -20,6 +23,7 @@ impl Batch {
         let mut builder = BatchBuilder::new();
         builder.append(Some(&key), Some(&value), &[], now.max(TimestampMs(0))).expect("the record is tiny");
         let plain = builder.build().expect("it has a record");
+        assert_eq!(plain.size_in_bytes(), Self::MARKER_BYTES, "markers have one size");
         let header = BatchHeader {
             attributes: Attributes::MARKER,
             producer_id: marker.producer,

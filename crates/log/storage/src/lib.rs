@@ -28,8 +28,8 @@ pub use directory::layout;
 pub use entry::{Entry, LogId, Payload, Vote};
 pub use highwater_system::disk;
 pub use raft_log::{
-    AppliedEntry, BuiltSnapshot, Durability, LogError, NewEntry, NewPayload, RaftLog, RaftLogOptions,
-    RaftLogSnapshot, Reservation, ReserveError, SnapshotError,
+    AppliedEntry, BuiltSnapshot, Durability, LogError, LostBatch, NewEntry, NewPayload, RaftLog,
+    RaftLogOptions, RaftLogSnapshot, Reservation, ReserveError, SnapshotError,
 };
 pub use segment::SegmentOptions;
 pub use store::{OnFailure, OpenError, Store, StoreError, StoreMetrics, StoreOptions};

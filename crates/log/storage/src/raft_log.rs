@@ -23,6 +23,7 @@ mod direct_target;
 mod error;
 mod fsync_policy;
 mod install_snapshot;
+mod lost_batches;
 mod options;
 mod purge;
 mod read;
@@ -48,12 +49,14 @@ pub use apply::AppliedEntry;
 pub use checkpoint_section::{EntryMessage, LogIdMessage, RaftLogSection, SnapshotRecord, VoteMessage};
 pub use error::LogError;
 pub use fsync_policy::Durability;
+pub use lost_batches::LostBatch;
 pub use options::RaftLogOptions;
 pub use reserve_disk_space::{Reservation, ReserveError};
 pub use snapshot::{RaftLogSnapshot, SnapshotError};
 pub use snapshot_for_lagging_follower::BuiltSnapshot;
 
 pub(crate) use capture_checkpoint::{CapturedLog, SyncWork};
+pub(crate) use lost_batches::HAS_STAND_INS;
 pub(crate) use purge::detach;
 pub(crate) use replica_identity::ReplicaIdentity;
 pub(crate) use retained_snapshots::{RetainedSnapshot, RetainedSnapshots};
@@ -104,6 +107,7 @@ pub(crate) struct InitialState {
     pub(crate) kept: BTreeMap<RaftIndex, Entry>,
     pub(crate) snapshots: RetainedSnapshots,
     pub(crate) tail: Tail,
+    pub(crate) lost_batches: Vec<LostBatch>,
     pub(crate) log_start: Offset,
     pub(crate) state: Bytes,
     pub(crate) quarantine: Option<String>,
@@ -127,6 +131,7 @@ impl InitialState {
             history_files: Vec::new(),
             kept_files: KeptFiles::new(),
             broken: None,
+            lost_batches: Vec::new(),
             vote: None,
             committed: None,
             purged: None,
@@ -163,6 +168,7 @@ struct LogState {
     kept: BTreeMap<RaftIndex, Box<Entry>>,
     snapshots: RetainedSnapshots,
     tail: Tail,
+    lost_batches: Vec<LostBatch>,
     log_start: Offset,
     high_watermark: Offset,
     /// See [`RaftLog::hold_records`].
@@ -187,6 +193,8 @@ pub struct RaftLog {
     /// Description of the corruption that permanently quarantines the group. It is copied to every later
     /// checkpoint, because the journal files that prove the corruption are recycled.
     broken: Option<String>,
+    /// The journal has stand-ins until this entry is applied.
+    last_stand_in: Option<RaftIndex>,
 }
 
 impl RaftLog {
@@ -199,6 +207,7 @@ impl RaftLog {
             id: initial.id,
             unopened,
             broken: initial.broken,
+            last_stand_in: initial.lost_batches.last().map(|lost| lost.id.index),
             services,
             segments: initial.segments,
             options: Mutex::new(initial.options),
@@ -216,6 +225,7 @@ impl RaftLog {
                 kept: initial.kept.into_iter().map(|(index, entry)| (index, Box::new(entry))).gather(),
                 snapshots: initial.snapshots,
                 tail: initial.tail,
+                lost_batches: initial.lost_batches,
                 log_start: initial.log_start,
                 held_from: None,
                 high_watermark: high_watermark.max(initial.log_start),

@@ -30,6 +30,7 @@ mod byte_source;
 mod damaged_segments;
 mod delete_segments;
 mod disk_space;
+mod end_of_damage;
 mod error;
 mod extent;
 mod index_entry;

@@ -128,7 +128,7 @@ fn find(disk: &SimDisk) -> Option<Found> {
         return None;
     }
     let logs: Vec<_> = store.groups().into_iter().filter_map(|id| store.group(id)).collect();
-    if logs.iter().any(|log| log.quarantine().is_some()) {
+    if logs.iter().any(|log| log.quarantine().is_some() || !log.lost_batches().is_empty()) {
         return None;
     }
     Some(logs.iter().map(|log| (log.id(), look(log))).collect())

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use highwater_storage::disk::{Disk, SimDisk};
 use highwater_storage::inspect::inspect;
 use highwater_storage::journal::JournalOptions;
-use highwater_storage::{Durability, LogId, NewPayload, RaftLog, RaftLogSnapshot, Store, StoreOptions, layout};
+use highwater_storage::{
+    Durability, LogId, LostBatch, NewPayload, RaftLog, RaftLogSnapshot, Store, StoreOptions, layout,
+};
 use highwater_types::RaftIndex;
 use highwater_types::limits::DISK_RESERVE_BYTES;
 
@@ -252,7 +254,7 @@ async fn the_entries_after_an_installed_snapshot_outlast_their_segment() {
 }
 
 #[tokio::test]
-async fn damage_to_the_only_copy_quarantines_the_group_and_is_never_taken_for_its_end() {
+async fn damage_to_the_only_copy_is_never_taken_for_the_end_and_another_copy_mends_it() {
     let damages: [fn(&SimDisk, &Path); 4] = [
         |disk, file| disk.flip_bit(file, LARGE as u64 * 3 / 2, 0).unwrap(),
         // The batch's own checksum does not cover its offset.
@@ -264,6 +266,7 @@ async fn damage_to_the_only_copy_quarantines_the_group_and_is_never_taken_for_it
         let mut node = Node::new(1);
         node.append(1, LARGE).await.unwrap();
         node.append(1, LARGE).await.unwrap();
+        let copies = node.log.entries(RaftIndex(0), RaftIndex(2), usize::MAX).unwrap();
         node.disk.kill();
         // The inspection reports a directory with a damaged identity too, but refuses one without any.
         node.disk.create(Path::new(layout::IDENTITY)).unwrap();
@@ -275,14 +278,17 @@ async fn damage_to_the_only_copy_quarantines_the_group_and_is_never_taken_for_it
         damage(&node.disk, &first_segment());
         assert_eq!(lost(), 1);
 
-        let damaged = node.disk.read_cached(first_segment()).ok();
+        // The second start finds the stand-ins that the first one has written.
         for _ in 0..2 {
-            let store = open(node.disk.for_process(), &node.random).unwrap();
-            let reason = store.group(partition(1)).unwrap().quarantine().unwrap().to_owned();
-            assert!(reason.contains("is lost") && reason.contains("00.log"), "{reason}");
-            node.disk.kill();
+            let log = node.restart();
+            let lost = log.lost_batches();
+            assert!(!lost.is_empty() && log.quarantine().is_none());
+            for LostBatch { id, .. } in lost {
+                assert!(!log.supply_lost_batch(log.entry(id.index).unwrap()), "a stand-in is no copy");
+                assert!(log.supply_lost_batch(copies[id.index.0 as usize].clone()));
+            }
+            assert_eq!((log.lost_batches(), look(&log).entries), (Vec::new(), node.acknowledged.clone()));
         }
-        assert_eq!(node.disk.read_cached(first_segment()).ok(), damaged);
     }
 }
 

@@ -63,6 +63,12 @@ impl ClusterJoin {
         self.readiness.set(waiting.unwrap_or_default());
     }
 
+    /// Tells clients and `/readyz` what the start waits for.
+    pub(super) fn show_obstacle(&self, obstacle: Option<String>) {
+        self.bootstrap.set_obstacle(obstacle);
+        self.readiness.set(Health::Waiting(self.bootstrap.unavailable_reason()));
+    }
+
     /// Runs `joining`. If the cluster lets the node wait, shows the reason to clients and in `/readyz`.
     pub(super) async fn showing_obstacles<T>(&self, known: &KnownNodes, joining: impl Future<Output = T>) -> T {
         let (mut joining, mut obstacles) = (std::pin::pin!(joining), known.obstacles());
@@ -70,10 +76,7 @@ impl ClusterJoin {
             tokio::select! {
                 biased;
                 joined = &mut joining => return joined,
-                Ok(()) = obstacles.changed() => {
-                    self.bootstrap.set_obstacle(obstacles.borrow_and_update().clone());
-                    self.readiness.set(Health::Waiting(self.bootstrap.unavailable_reason()));
-                }
+                Ok(()) = obstacles.changed() => self.show_obstacle(obstacles.borrow_and_update().clone()),
             }
         }
     }

@@ -35,10 +35,14 @@ impl DiscardCheck {
         Self { identity: directory.identity(), addresses }
     }
 
+    pub(super) fn has_peers(&self) -> bool {
+        !self.addresses.is_empty()
+    }
+
     /// Queries the other nodes repeatedly, for at most [`DISCARD_CHECK_TIMEOUT`]. Returns whether this node is
     /// allowed to discard its data.
     pub(super) async fn is_discardable_at_start(&self, channels: &Channels) -> bool {
-        if self.addresses.is_empty() {
+        if !self.has_peers() {
             return false;
         }
         let asked = timeout(DISCARD_CHECK_TIMEOUT, self.wait_until_discardable(channels)).await;
@@ -55,7 +59,7 @@ impl DiscardCheck {
     /// nodes to ask.
     pub(super) async fn wait_until_discardable(&self, channels: &Channels) {
         let Identity { cluster, node, incarnation, .. } = self.identity;
-        if self.addresses.is_empty() {
+        if !self.has_peers() {
             return std::future::pending().await;
         }
         let mut attempt = 0_u32;

@@ -21,6 +21,9 @@ use crate::cluster_client::Channels;
 use crate::config::NodeConfig;
 use crate::error::{NodeFailure, StartError};
 
+const WAITS_FOR_MAJORITY: &str = "the node waits until a majority without it has all its data; if there is none, as when \
+                                  all disks came back from snapshots, stop all nodes and use `highwater recover`";
+
 /// Where a node's data and journal are.
 pub(super) struct Location {
     pub(super) data: NodeData,
@@ -87,7 +90,16 @@ pub(super) async fn open(
     let is_discarded = match find_damage(&store) {
         Some(damage) => {
             tracing::error!(damage, "the data of this node is damaged");
-            DiscardCheck::new(config, &directory).is_discardable_at_start(channels).await
+            let check = DiscardCheck::new(config, &directory);
+            // Such a node could not even serve reads. If it exited, its service manager would restart it in a loop.
+            if store.as_deref().is_ok_and(lacks_metadata) && check.has_peers() {
+                join.show_obstacle(Some(format!("{damage}; {WAITS_FOR_MAJORITY}")));
+                check.wait_until_discardable(channels).await;
+                join.show_obstacle(None);
+                true
+            } else {
+                check.is_discardable_at_start(channels).await
+            }
         }
         None => false,
     };
@@ -205,17 +217,22 @@ fn warn_of_recovery(directory: &DataDirectory) {
     );
 }
 
-/// Returns a description of the corruption if the journal, a checkpoint or the log of a whole replica is corrupt. In
-/// this case, a vote or an acknowledged record might have been lost. Damaged segments are repaired instead.
+/// Returns a description of damage that belongs to no single partition. A vote or an acknowledged record of any group
+/// might then have been lost. The replicas of partitions heal on their own.
 fn find_damage(opened: &Result<Arc<Store>, OpenError>) -> Option<String> {
     match opened {
         Ok(store) => {
-            let of_replica = |id| Some(format!("{id}: {}", store.group(id)?.quarantine()?));
-            store.quarantine().map(str::to_owned).or_else(|| store.groups().into_iter().find_map(of_replica))
+            let of_metadata = || Some(store.group(RaftGroupId::Metadata)?.quarantine()?.to_owned());
+            store.quarantine().map(str::to_owned).or_else(of_metadata)
         }
         Err(
             error @ (OpenError::Checkpoint(CheckpointError::Damaged { .. }) | OpenError::CheckpointMissing),
         ) => Some(error.to_string()),
         Err(_) => None,
     }
+}
+
+/// A damaged store has only the state of its last checkpoint, which in a young cluster is empty.
+fn lacks_metadata(store: &Store) -> bool {
+    store.group(RaftGroupId::Metadata).is_none_or(|log| log.applied_id().is_none())
 }

@@ -110,7 +110,7 @@ impl NodeStart<'_> {
         let (channels, known) = (self.channels, self.known);
         let Opened { directory, store } =
             open(self.config, self.data, &channels, &mut self.join, report.clone(), &clock, &random).await?;
-        let discard_check = store.quarantine().map(|_| DiscardCheck::new(self.config, &directory));
+        let discard_check = DiscardCheck::new(self.config, &directory);
         let identity = peer_identity(&directory, &store);
         let admission: Arc<dyn Admission> = Arc::new(PeerAdmission::new(
             identity.cluster,
@@ -141,7 +141,7 @@ impl NodeStart<'_> {
         let starting = Broker::start(options, Arc::clone(&host), remote, host.clock(), random, known.clone());
         match self.join.showing_obstacles(&known, starting).await {
             Ok(broker) => {
-                if let Some(discard_check) = discard_check {
+                if broker.cluster().read_only().is_some() {
                     tokio::spawn(stop_when_discardable(discard_check, channels, report));
                 }
                 Ok(StartedNode { directory, broker, peers })

@@ -77,7 +77,7 @@ pub(super) fn partitions_needing(reports: &ClusterReports, node: NodeId) -> Vec<
 
 /// Returns the reason why the partition might still need its replica on `node`, or `None` if it certainly does
 /// not.
-fn why_needed(reports: &ClusterReports, id: PartitionId, node: NodeId) -> Option<String> {
+pub(super) fn why_needed(reports: &ClusterReports, id: PartitionId, node: NodeId) -> Option<String> {
     let Some(leader) = reports.leader(id).filter(|leader| *leader != node) else {
         return Some("nobody leads it without this replica".to_owned());
     };

@@ -108,7 +108,8 @@ impl Partitions {
             return Err(error);
         }
         let id = PartitionId { topic: topic.id, index };
-        let partition = self.replicas.partition(id).map_err(about)?;
+        let can_heal = || record.holders().count() > 1 && self.cluster.read_only().is_none();
+        let partition = self.replicas.partition_unless_healing(id, can_heal).map_err(about)?;
         Ok(Route { topic: Arc::clone(topic), index, partition })
     }
 

@@ -33,6 +33,8 @@ pub(crate) struct Damage {
     /// Error from the last failed repair of each segment, keyed by the partition and the segment's first
     /// offset.
     failures: Mutex<BTreeMap<(PartitionId, Offset), String>>,
+    /// What each quarantined replica waits for.
+    obstacles: Mutex<BTreeMap<PartitionId, String>>,
 }
 
 impl Damage {
@@ -74,6 +76,17 @@ impl Damage {
         self.failed_repairs.fetch_add(1, Ordering::Relaxed);
         let known = self.failures.lock().insert((id, base), reason.to_owned());
         known.as_deref() != Some(reason)
+    }
+
+    /// Remembers why a replica stays quarantined, and logs a new reason.
+    pub(crate) fn note_obstacle(&self, id: PartitionId, reason: String) {
+        if self.obstacles.lock().insert(id, reason.clone()).as_ref() != Some(&reason) {
+            tracing::warn!(partition = %id, reason, "a damaged replica cannot be repaired yet");
+        }
+    }
+
+    pub(super) fn forget_obstacle(&self, id: PartitionId) {
+        self.obstacles.lock().remove(&id);
     }
 
     /// Removes the recorded repair errors of partitions that are no longer corrupt.
@@ -180,9 +193,14 @@ impl LocalReplicas {
     /// Returns the corruption in this node's replica of a partition, if any.
     pub(crate) fn damage_of(&self, id: PartitionId) -> Option<ReplicaDamage> {
         let damaged = self.group(id).map(|group| damaged_segments(&group)).unwrap_or_default();
-        let ranges = damaged.iter().map(|segment| (segment.base, segment.next)).collect();
+        let lost = self.group(id).map(|group| group.log().lost_batches()).unwrap_or_default();
+        let lost = lost.iter().map(|batch| (batch.offsets.start, batch.offsets.end));
+        let ranges = damaged.iter().map(|segment| (segment.base, segment.next)).chain(lost).collect();
         let reason = match self.quarantine_reason(id) {
-            Some(reason) => reason,
+            Some(reason) => match self.damage.obstacles.lock().get(&id) {
+                Some(obstacle) => format!("{reason}; it is not repaired yet: {obstacle}"),
+                None => reason,
+            },
             None => self.describe_damage(id, damaged.first()?),
         };
         Some(ReplicaDamage { reason, ranges })
@@ -193,7 +211,7 @@ impl LocalReplicas {
         let failures = self.damage.failures.lock();
         let repair = match failures.get(&(id, segment.base)) {
             Some(reason) => format!("it is not repaired yet: {reason}"),
-            None => "it is being repaired from the other replicas".to_owned(),
+            None => "a repair from other replicas is being tried".to_owned(),
         };
         let DamagedSegment { file, position, damage, .. } = segment;
         format!("{} is damaged at position {position}: {damage}; {repair}", file.display())

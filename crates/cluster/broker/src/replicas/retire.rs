@@ -37,7 +37,7 @@ impl LocalReplicas {
         retired.into_iter().map(|(id, ())| id).collect()
     }
 
-    /// Restarts a retired replica with its existing data.
+    /// Starts a replica that the caller has claimed and stopped.
     pub(crate) async fn reinstate(&self, id: PartitionId, topic: &TopicRecord) {
         let Some(placed) = topic.partition(id.index) else { return };
         let slot = self.start_partition(id, topic, placed, self.shared_by(topic)).await;

@@ -22,6 +22,8 @@ pub(super) struct Report {
 struct GroupReport {
     name: String,
     next_offset: Option<i64>,
+    /// Damaged records that only another node can supply.
+    damaged_records: i64,
     standing: Result<LogSummary, String>,
 }
 
@@ -54,6 +56,11 @@ impl Report {
         let groups = groups.into_iter().map(|(log, standing)| GroupReport {
             name: name(log.id()),
             next_offset: log.segments().map(|_| log.watermarks().log_end().0),
+            damaged_records: log
+                .lost_batches()
+                .iter()
+                .map(|lost| lost.offsets.end.0 - lost.offsets.start.0)
+                .sum(),
             standing,
         });
         let groups = groups.collect();
@@ -69,7 +76,7 @@ impl Report {
 
     pub(super) fn render(&self) -> String {
         let mut table = Table::new(&["GROUP", "TERM", "LAST", "COMMITTED", "NEXT OFFSET", "VOTERS"]);
-        for GroupReport { name, next_offset, standing } in &self.groups {
+        for GroupReport { name, next_offset, standing, .. } in &self.groups {
             let offset = next_offset.map_or_else(|| "-".to_owned(), |offset| offset.to_string());
             let row = match standing {
                 Ok(standing) => {
@@ -88,8 +95,14 @@ impl Report {
             };
             table.row(row);
         }
+        let damage = |group: &GroupReport| {
+            let GroupReport { name, damaged_records, .. } = group;
+            format!("{name} has damaged records ({damaged_records}). A recovery from this node loses them.\n")
+        };
+        let damaged: String =
+            self.groups.iter().filter(|group| group.damaged_records > 0).map(damage).collect();
         format!(
-            "node {} of cluster {}\n\n{}\nThe survivor with the highest LAST (term/index, compared in this order) has the most data.\n",
+            "node {} of cluster {}\n\n{}\nThe survivor with the highest LAST (term/index, compared in this order) has the most data.\n{damaged}",
             self.node,
             self.cluster,
             table.render()
@@ -130,6 +143,7 @@ impl Report {
                 "last": id(standing.last),
                 "committed": id(standing.committed),
                 "next_offset": group.next_offset,
+                "damaged_records": group.damaged_records,
                 "voters": standing.voters.iter().map(|voter| voter.node.0).collect::<Vec<_>>(),
             }),
             Err(reason) => json!({ "group": group.name, "out_of_service": reason }),

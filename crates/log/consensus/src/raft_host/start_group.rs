@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use highwater_storage::segment::DamagedSegment;
-use highwater_storage::{Applier, Entry, Payload, RaftLog, RaftLogOptions};
-use highwater_types::{Gather as _, NodeId, RaftGroupId, Term};
+use highwater_storage::{Applier, RaftLog, RaftLogOptions};
+use highwater_types::{Gather as _, RaftGroupId, Term};
 use openraft::Raft;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -21,7 +20,7 @@ use crate::driver::WriteActivity;
 use crate::error::ConsensusError;
 use crate::follower_acks::FollowerAcks;
 use crate::follower_reservations::FollowerReservations;
-use crate::membership::{self, MemberInfo};
+use crate::membership::MemberInfo;
 use crate::message::Member;
 use crate::openraft_adapter::config::core_config;
 use crate::openraft_adapter::convert::fatal_error;
@@ -100,30 +99,28 @@ impl RaftHost {
             }
         };
         log.install(applier)?;
-        let group = match log.quarantine() {
-            Some(reason) => self.quarantined(log.clone(), reason.to_owned()),
-            None => match damage_of_only_replica(self.node(), &log) {
-                Some(reason) => {
-                    tracing::error!(group = %id, reason, "the only replica's segments are damaged; it is quarantined");
-                    self.quarantined(log, reason)
-                }
-                None => {
-                    log.set_options(options);
-                    match self.run(log.clone(), initial).await {
-                        Ok(group) => group,
-                        // The core found the corruption while reading the log.
-                        Err(error) if error.is_damage() => {
-                            let reason = match error {
-                                ConsensusError::Quarantined { reason } => reason,
-                                other => other.to_string(),
-                            };
-                            tracing::error!(group = %id, reason, "the group's log is damaged; it is quarantined");
-                            self.quarantined(log, reason)
-                        }
-                        Err(error) => return Err(error),
+        let quarantine = match log.quarantine() {
+            Some(reason) => Some(reason.to_owned()),
+            None => self.check_tail(&log).await?,
+        };
+        let group = match quarantine {
+            Some(reason) => self.quarantined(log, reason),
+            None => {
+                log.set_options(options);
+                match self.run(log.clone(), initial).await {
+                    Ok(group) => group,
+                    // The core found the corruption while reading the log.
+                    Err(error) if error.is_damage() => {
+                        let reason = match error {
+                            ConsensusError::Quarantined { reason } => reason,
+                            other => other.to_string(),
+                        };
+                        tracing::error!(group = %id, reason, "the group's log is damaged; it is quarantined");
+                        self.quarantined(log, reason)
                     }
+                    Err(error) => return Err(error),
                 }
-            },
+            }
         };
         self.groups.write().insert(id, group.clone());
         // Wake the group after the insert, because the driver drops groups that it cannot find.
@@ -312,21 +309,4 @@ impl RaftHost {
             }
         }
     }
-}
-
-/// Describes the first corrupt segment if this is the group's only replica. Such a segment cannot be repaired,
-/// because the repair copies batches from other replicas.
-fn damage_of_only_replica(node: NodeId, log: &RaftLog) -> Option<String> {
-    let damaged = log.segments()?.damaged().into_iter().next()?;
-    let Some(Entry { payload: Payload::Membership(members), .. }) = log.applied().1 else { return None };
-    let members = membership::decode(&members).ok()?;
-    let is_alone = members.nodes().all(|(member, _)| *member == node.0);
-    let DamagedSegment { file, position, damage, .. } = damaged;
-    is_alone.then(|| {
-        format!(
-            "{} is damaged at position {position}: {damage}; there is no other replica to fetch it from: \
-             restore the topic from a backup",
-            file.display()
-        )
-    })
 }

@@ -55,7 +55,7 @@ impl BatchPointer {
     /// # Errors
     /// Returns an error that names the file if it cannot be read, or no longer has the batch.
     pub(crate) fn read(&self, disk: &dyn Disk, group: RaftGroupId) -> io::Result<StampedBatch> {
-        let path: PathBuf = layout::group_directory(group).join(log_file_name(self.segment));
+        let path = self.path(group);
         let lost = || {
             let message = format!("{} no longer has the batch at position {}", path.display(), self.position);
             io::Error::new(io::ErrorKind::InvalidData, message)
@@ -70,6 +70,29 @@ impl BatchPointer {
             return Err(lost());
         }
         Batch::parse(bytes.into()).map(StampedBatch::from_batch).map_err(|_| lost())
+    }
+
+    /// Returns whether an error of [`BatchPointer::read`] means that the batch is gone. After any other, a later attempt
+    /// may succeed.
+    pub(crate) fn is_loss(error: &io::Error) -> bool {
+        matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound)
+    }
+
+    /// Nothing can stand in for the marker of a transaction, because it decides what other records mean. The journal
+    /// therefore keeps such a batch itself. Only version 0.4.0 wrote pointers to them.
+    pub(crate) fn may_be_marker(&self) -> bool {
+        self.len as usize == Batch::MARKER_BYTES
+    }
+
+    /// Returns what the file has in the batch's place, or zeros if it ends earlier. Blocks on disk I/O.
+    pub(crate) fn remains(&self, disk: &dyn Disk, group: RaftGroupId) -> Vec<u8> {
+        let mut bytes = vec![0; self.len as usize];
+        let _ = disk.open(&self.path(group)).and_then(|file| file.read_exact_at(&mut bytes, self.position.0));
+        bytes
+    }
+
+    fn path(&self, group: RaftGroupId) -> PathBuf {
+        layout::group_directory(group).join(log_file_name(self.segment))
     }
 
     pub(super) fn encode(&self) -> Bytes {

@@ -206,9 +206,12 @@ impl Written<'_> {
         for (frame, Entry { id, payload }) in self.frames.into_iter().zip(self.entries) {
             let Payload::Batch(batch) = payload else { unreachable!("only record batches are staged") };
             let pointer = BatchPointer::to(&batch, self.staged.segment(), position);
+            position = pointer.end();
+            if pointer.may_be_marker() {
+                continue;
+            }
             let replaced = std::mem::replace(frame, Frame::new(self.group, &Change::AppendStored(id, pointer)));
             saved += replaced.len() - frame.len();
-            position = pointer.end();
         }
         saved
     }

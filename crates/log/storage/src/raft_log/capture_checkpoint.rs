@@ -8,7 +8,7 @@ use super::apply::AppliedState;
 use super::checkpoint_section::{EntryMessage, RaftLogSection};
 use super::purge::KEPT_ENTRIES_MAX;
 use super::retained_snapshots::{CapturedSnapshots, UnwrittenSnapshots};
-use super::{LogState, RaftLog};
+use super::{HAS_STAND_INS, LogState, RaftLog};
 use crate::disk::Disk;
 use crate::entry::LogId;
 use crate::history::CapturedHistory;
@@ -86,6 +86,7 @@ impl RaftLog {
             }
         };
         let (unwritten, snapshots) = state.snapshots.capture(layout::group_directory(self.id));
+        let has_stand_ins = self.last_stand_in > applied.last.map(|last| last.index);
         let section = RaftLogSection {
             group: self.id.to_bytes().to_vec(),
             options: self.options.lock().encode(),
@@ -99,7 +100,7 @@ impl RaftLog {
             log_start: state.log_start.0,
             state: encoded,
             replay_from_lsn: replay_from.lsn,
-            broken: self.broken.clone(),
+            broken: self.broken.clone().or_else(|| has_stand_ins.then(|| HAS_STAND_INS.to_owned())),
             snapshots: state.snapshots.records(),
             incarnation: state.identity.incarnation.map(|incarnation| incarnation.0),
             may_lack_acked_entries: state.identity.may_lack_acked_entries,

@@ -212,6 +212,22 @@ impl Tail {
         self.slots.get(usize::try_from(place).ok()?).map(|slot| &slot.entry)
     }
 
+    /// Replaces an entry with another copy of itself.
+    pub(crate) fn replace(&mut self, entry: Entry) {
+        let place = self.slots.partition_point(|slot| slot.entry.id() < entry.id);
+        let slot = &mut self.slots[place];
+        assert_eq!(slot.entry.id(), entry.id, "the tail has the entry");
+        self.bytes = self.bytes - loaded_bytes(&slot.entry) + entry.payload.size_bytes();
+        slot.entry = TailEntry::InMemory(entry);
+    }
+
+    /// Returns the indexes of the entries that are no record batches.
+    pub(crate) fn without_records(&self) -> impl Iterator<Item = RaftIndex> {
+        let starts = std::iter::once(self.start_offset).chain(self.slots.iter().map(|slot| slot.next_offset));
+        let empty = self.slots.iter().zip(starts).filter(|(slot, start)| slot.next_offset == *start);
+        empty.map(|(slot, _)| slot.entry.id().index)
+    }
+
     /// Loads into memory all entries that are only in the journal.
     ///
     /// # Errors

@@ -7,12 +7,12 @@
 use std::io::IoSlice;
 
 use highwater_records::StampedBatch;
-use highwater_types::{RaftIndex, Term, TimestampMs};
+use highwater_types::{FilePosition, RaftIndex, Term, TimestampMs};
 
 use super::batch_scanner::BatchLocation;
 use super::damaged_segments::mark_damaged;
 use super::disk_space::{FreeSpace, no_space};
-use super::error::SegmentError;
+use super::error::{Damage, SegmentError};
 use super::extent::Extent;
 use super::roll::{SEGMENT_OFFSETS_MAX, is_expired};
 use super::run_table::RunBatch;
@@ -140,6 +140,15 @@ impl SegmentedLog {
         self.index_group(writer, active, group, now)?;
         self.publish(active, group, now);
         self.update_room(writer, bytes);
+        if let Some(place) = group.iter().position(|append| append.batch.is_stand_in()) {
+            let position = FilePosition(active.extent.size + total_bytes(&group[..place]));
+            let lost = group[place].batch;
+            mark_damaged(
+                active,
+                position,
+                &Damage::Lost { first: lost.base_offset(), last: lost.last_offset() },
+            );
+        }
         Ok(())
     }
 
@@ -204,7 +213,7 @@ impl SegmentedLog {
                 base_offset: append.batch.base_offset(),
                 next_offset: append.batch.next_offset(),
                 segment: extent.base,
-                position: highwater_types::FilePosition(extent.size),
+                position: FilePosition(extent.size),
             });
             extend(extent, append.batch, now);
         }

@@ -204,6 +204,14 @@ pub enum Damage {
         /// Offset after the last batch.
         found: Offset,
     },
+    /// The segment has a stand-in for a batch.
+    #[error("offsets {first} to {last} are lost")]
+    Lost {
+        /// Offset of the batch's first record.
+        first: Offset,
+        /// Offset of its last record.
+        last: Offset,
+    },
     /// A block of a history file differs from what was written.
     #[error("the block's checksum is wrong")]
     Block,

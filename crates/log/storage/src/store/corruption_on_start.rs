@@ -2,8 +2,9 @@
 //!
 //! - If a segment's file is missing, too short or unreadable, the group still runs, and the segment is
 //!   repaired from other replicas.
-//! - If the list of segments, the group's journal entries, a batch to which they point, or its installed
-//!   snapshot is corrupt, the group is quarantined. Its files are kept as they are.
+//! - A lost batch to which the journal points gets a stand-in (see [`rewrite_tail`](mod@super::rewrite_tail)).
+//! - If the list of segments, the group's journal entries or its installed snapshot is corrupt, the group is
+//!   quarantined. Its files are kept as they are.
 //! - If the journal as a whole is corrupt, all groups are read-only and have the state of the last checkpoint
 //!   (see [`recovery`](super::recovery)).
 //!
@@ -44,7 +45,7 @@ impl RaftLogReplay {
         let directory = layout::group_directory(id);
         let installed = self.read_installed(&**disk, &directory);
         let start = self.segments.as_ref().map_or(Offset::ZERO, |manifest| Offset(manifest.next_offset));
-        self.check_pointers(&**disk).map_err(OpenError::io("reading the newest records"))?;
+        self.check_markers(&**disk).map_err(OpenError::io("reading the newest records"))?;
         let tail = self.take_tail(start);
         let kept = &self.kept_files;
         if let Some(reason) = &self.broken {
@@ -91,6 +92,7 @@ impl RaftLogReplay {
             history_files,
             kept_files: self.kept_files,
             broken: self.broken,
+            lost_batches: Vec::new(),
             vote: self.vote,
             committed: self.committed,
             purged: self.purged,

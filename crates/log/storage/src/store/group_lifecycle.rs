@@ -65,7 +65,7 @@ impl Store {
             return Err(StoreError::io("creating a group that is still being removed")(busy));
         }
         let identity = incarnation.map_or_else(ReplicaIdentity::default, ReplicaIdentity::new_member);
-        let log = self.empty_log(id, options, identity);
+        let log = RaftLog::open(self.empty_state(id, options, identity), self.services.clone());
         let new_incarnation = incarnation
             .map(|incarnation| Change::NewIncarnation(NewIncarnation { incarnation, is_empty: false }));
         let changes = std::iter::once(Change::Create(options.encode())).chain(new_incarnation);
@@ -81,7 +81,7 @@ impl Store {
         Ok((log, true))
     }
 
-    fn empty_log(&self, id: RaftGroupId, options: RaftLogOptions, identity: ReplicaIdentity) -> Arc<RaftLog> {
+    fn empty_state(&self, id: RaftGroupId, options: RaftLogOptions, identity: ReplicaIdentity) -> InitialState {
         let segments = options.segments.map(|segment_options| {
             Arc::new(SegmentedLog::create(
                 self.services.disk.clone(),
@@ -91,7 +91,7 @@ impl Store {
                 Offset::ZERO,
             ))
         });
-        RaftLog::open(InitialState::empty(id, options, segments, identity), self.services.clone())
+        InitialState::empty(id, options, segments, identity)
     }
 
     /// Discards all data, corrupt or not, in this node's replica of a group, and gives the replica a new
@@ -130,14 +130,16 @@ impl Store {
             journal.submit(Submission { group: id, frames, sync: true, done, direct_target: None });
         }
         durable.await?;
-        let deleted = blocking(&*self.services.disk, move || {
-            let _no_checkpoint = no_checkpoint;
-            delete_group_data(&*disk, id)
-        });
-        deleted.await.map_err(StoreError::io("deleting the files of a reset replica"))?;
-        let log = self.empty_log(id, options, ReplicaIdentity::new_member(incarnation));
+        // No checkpoint may list the old log from here on, because a replay after it would miss the reset.
+        let (deleted, _no_checkpoint) =
+            blocking(&*self.services.disk, move || (delete_group_data(&*disk, id), no_checkpoint)).await;
+        let deleted = deleted.map_err(StoreError::io("deleting the files of a reset replica"));
+        let mut initial = self.empty_state(id, options, ReplicaIdentity::new_member(incarnation));
+        // The old log is gone in any case, but the new one must not meet its files.
+        initial.quarantine = deleted.as_ref().err().map(StoreError::to_string);
+        let log = RaftLog::open(initial, self.services.clone());
         self.groups.write().insert(id, log.clone());
-        Ok(log)
+        deleted.map(|()| log)
     }
 
     /// Removes a group and deletes its data. The removal is durable on return. Call this only after a

@@ -15,10 +15,12 @@ use super::OpenError;
 use crate::disk::Disk;
 use crate::entry::{Entry, LogId, Payload, Vote};
 use crate::history::HistoryManifest;
+use crate::journal::BatchPointer;
 use crate::journal::frame::{Change, Install, NewIncarnation};
 use crate::raft_log::{
-    Durability, JournaledEntry, RaftLogOptions, RaftLogSection, RaftLogSnapshot, ReplicaIdentity,
-    RetainedSnapshot, RetainedSnapshots, SnapshotFile, SnapshotRecord, Tail, TailEntry, offset_after,
+    Durability, HAS_STAND_INS, JournaledEntry, RaftLogOptions, RaftLogSection, RaftLogSnapshot,
+    ReplicaIdentity, RetainedSnapshot, RetainedSnapshots, SnapshotFile, SnapshotRecord, Tail, TailEntry,
+    offset_after,
 };
 use crate::segment::{KeptFiles, SegmentManifest};
 
@@ -100,7 +102,7 @@ impl RaftLogReplay {
             log_start: Offset(if mutant!(LogStartForgotten) { 0 } else { section.log_start }),
             state: section.state.clone(),
             replay_from_lsn: section.replay_from_lsn,
-            broken: section.broken.clone(),
+            broken: section.broken.clone().filter(|reason| reason != HAS_STAND_INS),
             entries: BTreeMap::new(),
             kept_files: KeptFiles::new(),
             snapshots: section.snapshots.clone(),
@@ -166,24 +168,23 @@ impl RaftLogReplay {
         }
     }
 
-    /// Reads the batches to which the journal only points. Each was durable before its pointer, so one that is not
-    /// intact has been damaged (R26). The log then ends before it, and is marked as broken.
+    /// Reads the markers to which the journal only points. If one is lost, the log ends before it and is marked as
+    /// broken. Other batches get a stand-in when the tail is rewritten.
     ///
     /// # Errors
     /// Returns an error if the disk fails. As with the journal, a later start may be able to read it.
-    pub(super) fn check_pointers(&mut self, disk: &dyn Disk) -> io::Result<()> {
+    pub(super) fn check_markers(&mut self, disk: &dyn Disk) -> io::Result<()> {
         let lost = self.entries.values().find_map(|(entry, _)| {
-            let error = entry.pointer?.read(disk, entry.header.group).err()?;
+            let error =
+                entry.pointer.filter(BatchPointer::may_be_marker)?.read(disk, entry.header.group).err()?;
             Some((entry.id(), error))
         });
         let Some((id, error)) = lost else { return Ok(()) };
-        if !matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound) {
+        if !BatchPointer::is_loss(&error) {
             return Err(error);
         }
         self.entries.split_off(&id.index);
-        if !mutant!(LostBatchIgnored) {
-            self.broken.get_or_insert_with(|| format!("entry {id} is lost: {error}"));
-        }
+        self.broken.get_or_insert_with(|| format!("entry {id} is lost: {error}"));
         Ok(())
     }
 

@@ -1,17 +1,23 @@
 //! Rewrites a recovered tail to the new journal file. This is necessary because a sync of the old file may have
 //! failed. After a failed sync, the kernel marks the unwritten pages as clean, so the entries in them exist
 //! only in the page cache (R2).
+//!
+//! A batch to which the journal points was durable before its pointer, so one that is not intact has been damaged (R26).
+//! The new file gets a stand-in for it, which later starts find there.
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use highwater_types::{FilePosition, Offset};
+use highwater_records::Batch;
+use highwater_types::{FilePosition, Offset, mutant};
 
 use super::OpenError;
 use crate::disk::Disk;
-use crate::journal::RecoveryFile;
+use crate::entry::{Entry, Payload};
 use crate::journal::frame::{COMMIT_BATCH_HEADER_LEN, Change, FRAME_HEADER_LEN, Frame};
-use crate::raft_log::{InitialState, JournaledEntry, Tail, TailEntry};
+use crate::journal::{BatchPointer, RecoveryFile};
+use crate::raft_log::{InitialState, JournaledEntry, LostBatch, Tail, TailEntry};
 
 /// Approximate size of the commit batches in which a tail is written, in bytes.
 const CHUNK_BYTES: usize = 4 << 20;
@@ -25,12 +31,17 @@ pub(super) fn rewrite_tail(
     initial: &mut InitialState,
 ) -> Result<(), OpenError> {
     let mut rewritten = initial.tail.emptied();
+    let mut rewritten_end = rewritten.next_offset();
     let mut chunk = Vec::new();
     let mut chunk_bytes = 0;
     while let Some((old, next_offset)) = initial.tail.pop_journaled() {
-        let entry = old.read(disk, journal_directory).map_err(|reason| {
-            OpenError::Section(format!("entry {} of group {}: {reason}", old.id().index, initial.id))
-        })?;
+        let offsets = rewritten_end..next_offset;
+        rewritten_end = next_offset;
+        let entry = read_or_stand_in(disk, journal_directory, &old, &offsets)?;
+        if matches!(&entry.payload, Payload::Batch(batch) if batch.is_stand_in()) && !mutant!(LostBatchIgnored)
+        {
+            initial.lost_batches.push(LostBatch { id: entry.id, offsets });
+        }
         let frame = Frame::new(initial.id, &Change::Append(entry));
         chunk_bytes += frame.len();
         chunk.push((frame, next_offset));
@@ -42,6 +53,27 @@ pub(super) fn rewrite_tail(
     write_chunk(file, chunk, &mut rewritten)?;
     initial.tail = rewritten;
     Ok(())
+}
+
+fn read_or_stand_in(
+    disk: &Arc<dyn Disk>,
+    journal_directory: &Path,
+    entry: &JournaledEntry,
+    offsets: &Range<Offset>,
+) -> Result<Entry, OpenError> {
+    let (id, group) = (entry.id(), entry.header.group);
+    let invalid = |reason: String| OpenError::Section(format!("entry {} of group {group}: {reason}", id.index));
+    let Some(pointer) = entry.pointer else { return entry.read(disk, journal_directory).map_err(invalid) };
+    let batch = match pointer.read(&**disk, group) {
+        Err(error) if BatchPointer::is_loss(&error) => {
+            tracing::error!(%group, from = %offsets.start, below = %offsets.end, %error, "a batch is damaged");
+            let count = i32::try_from(offsets.end.0 - offsets.start.0).unwrap_or(i32::MAX);
+            let stand_in = Batch::stand_in(pointer.remains(&**disk, group), count);
+            stand_in.map_err(|error| invalid(error.to_string()))?.stamp(offsets.start, id.term.into())
+        }
+        read => read.map_err(OpenError::io("reading the newest records"))?,
+    };
+    Ok(Entry { id, payload: Payload::Batch(batch) })
 }
 
 fn write_chunk(

@@ -288,7 +288,10 @@ pub fn try_look(log: &Arc<RaftLog>) -> Result<Seen, LogError> {
         log_start: watermarks.log_start(),
         high_watermark: watermarks.high_watermark(),
         log_end: watermarks.log_end(),
-        quarantine: log.quarantine().map(str::to_owned),
+        quarantine: log
+            .quarantine()
+            .map(str::to_owned)
+            .or(log.lost_batches().first().map(|lost| format!("{lost:?}"))),
         entries,
     })
 }

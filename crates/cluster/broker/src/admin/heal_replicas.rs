@@ -1,0 +1,81 @@
+//! Brings this node's quarantined replicas back while it runs. Each heals on its own, whatever the others wait for.
+//!
+//! A replica that has only lost batches gets them from any other replica. If that fails, or the damage is of another kind,
+//! the replica is **rebuilt**: it deletes its data and joins its group as a new member. It does so only while a majority
+//! is in sync and intact without it, so the data holds nothing that is worth keeping.
+
+use std::time::Duration;
+
+use highwater_consensus::RaftGroup;
+use highwater_types::PartitionId;
+use tokio::time::sleep;
+
+use super::discard_damaged_data::why_needed;
+use super::{Admin, ClusterReports};
+use crate::replicas::OldData;
+
+/// Pause between two attempts, in which peers may have returned.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// Only its start puts a replica into quarantine, which is rare once the node runs.
+const LOOK_ANYWAY: Duration = Duration::from_secs(30);
+
+impl Admin {
+    /// Heals quarantined replicas until the future is dropped. A read-only node cannot store a repair.
+    pub(crate) async fn heal_replicas(&self) {
+        while self.cluster.read_only().is_none() {
+            let (quarantined, mut reports) = (self.replicas.quarantined_groups(), None);
+            for (id, group) in &quarantined {
+                match self.heal(*id, group, &mut reports).await {
+                    Ok(data) => self.restart(*id, data).await,
+                    Err(obstacle) => self.replicas.damage().note_obstacle(*id, obstacle),
+                }
+            }
+            let is_starting = self.started_at.elapsed() < LOOK_ANYWAY;
+            sleep(if is_starting || !quarantined.is_empty() { RETRY_AFTER } else { LOOK_ANYWAY }).await;
+        }
+    }
+
+    /// Returns what becomes of the replica's data, or what the replica waits for. The replicas of a round share `reports`.
+    async fn heal(
+        &self,
+        id: PartitionId,
+        group: &RaftGroup,
+        reports: &mut Option<ClusterReports>,
+    ) -> Result<OldData, String> {
+        let Err(unrepaired) = self.replicas.host().repair_tail(group).await else { return Ok(OldData::Kept) };
+        if self.cluster.image().partition(id).is_some_and(|record| record.holders().count() == 1) {
+            return Err("there is no other replica: restore the topic from a backup, or delete it".to_owned());
+        }
+        if self.leaders.leader(id).is_none() {
+            return Err(format!(
+                "{unrepaired}, and they have no leader: start their nodes; if all of them run and this stays, only \
+                 `highwater recover` on an intact one helps"
+            ));
+        }
+        let reports = match reports {
+            Some(reports) => reports,
+            None => reports.insert(self.collect_reports().await),
+        };
+        let damaged_too = || {
+            let mut in_sync = reports.attention.get(&id)?.iter().filter(|state| state.is_in_sync);
+            let other = in_sync.find(|state| !reports.is_sound(id, state.node))?;
+            Some(format!("the replica on node {} is damaged too, or its disk is full", other.node))
+        };
+        match why_needed(reports, id, self.cluster.node()).or_else(damaged_too) {
+            Some(reason) => Err(format!("{unrepaired}, and {reason}")),
+            None => Ok(OldData::Discarded),
+        }
+    }
+
+    async fn restart(&self, id: PartitionId, data: OldData) {
+        let Some(topic) = self.cluster.image().topic_on(self.cluster.node(), id.topic) else { return };
+        let (name, partition) = (&topic.name, id.index);
+        match data {
+            OldData::Kept => tracing::warn!(topic = %name, %partition, "a damaged replica was repaired"),
+            OldData::Discarded => {
+                tracing::warn!(topic = %name, %partition, "a damaged replica is copied anew from the others");
+            }
+        }
+        self.replicas.end_quarantine(id, &topic, data).await;
+    }
+}

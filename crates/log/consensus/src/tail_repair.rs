@@ -1,0 +1,132 @@
+//! Repairs a replica whose start has found batches of its tail damaged (R26).
+//!
+//! Until then, the replica is quarantined, so it neither votes nor acknowledges. Its vote and the ids of all its entries
+//! are intact, so it goes on as the same member afterwards. The repair needs no leader: entries with the same term and
+//! index are equal on all replicas, committed or not. Two damaged replicas can therefore repair each other.
+//!
+//! | who has the batch | what happens |
+//! | --- | --- |
+//! | another replica | it is copied |
+//! | nobody, because this is the only voter | the group runs, and only these offsets cannot be read |
+//! | nobody, because the log of each other voter ends before it | it was never committed, and is truncated |
+//! | no replica that answers | the replica stays quarantined |
+
+use std::sync::Arc;
+
+use highwater_storage::disk::blocking;
+use highwater_storage::{Entry, LogError, LogId, LostBatch, Payload, RaftLog};
+use highwater_types::{NodeId, Offset, RaftIndex};
+
+use crate::error::ConsensusError;
+use crate::membership;
+use crate::message::{FetchBatches, Member, PeerReply, PeerRequest};
+use crate::raft_group::RaftGroup;
+use crate::raft_host::RaftHost;
+use crate::segment_repair::ANSWER_DEADLINE;
+
+/// Why a quarantined replica is not whole yet.
+#[derive(Debug, thiserror::Error)]
+pub enum TailRepairError {
+    /// The damage is of another kind, so the replica has to be rebuilt.
+    #[error("it must be copied anew from the other replicas")]
+    NeedsRebuild,
+    /// A later attempt may succeed.
+    #[error("no other replica that answers has offset {0}")]
+    NoSource(Offset),
+    /// This node's own log failed.
+    #[error(transparent)]
+    Log(#[from] ConsensusError),
+}
+
+/// The other voters in the newest membership of a log.
+struct OtherVoters {
+    voters: Vec<Member>,
+    /// The entry of that membership.
+    since: LogId,
+}
+
+impl RaftHost {
+    /// Returns the reason for a quarantine if the log has lost batches that other replicas may have.
+    pub(crate) async fn check_tail(&self, log: &Arc<RaftLog>) -> Result<Option<String>, ConsensusError> {
+        let lost = log.lost_batches();
+        let (Some(first), Some(last)) = (lost.first(), lost.last()) else { return Ok(None) };
+        if self.other_voters(log).await?.is_some_and(|others| others.voters.is_empty()) {
+            log.give_up_lost_batches();
+            return Ok(None);
+        }
+        let (first, last) = (first.offsets.start, last.offsets.end.plus(-1));
+        Ok(Some(format!("records from offset {first} to {last} are damaged")))
+    }
+
+    /// Gets the lost batches of a quarantined replica back. On success, start the group again. Cancel-safe.
+    ///
+    /// # Errors
+    /// Returns why the replica is not whole. The batches that it has got so far stay.
+    pub async fn repair_tail(&self, group: &RaftGroup) -> Result<(), TailRepairError> {
+        let (log, lost_batches) = (group.log(), group.log().lost_batches());
+        if log.quarantine().is_some() || lost_batches.is_empty() {
+            return Err(TailRepairError::NeedsRebuild);
+        }
+        let mut others = self.other_voters(log).await?.ok_or(TailRepairError::NeedsRebuild)?;
+        for lost in lost_batches {
+            if let Some(source) = self.fetch(log, &lost, &others.voters).await {
+                // A source whose disk hangs must not delay each further batch.
+                others.voters.swap(0, source);
+                continue;
+            }
+            if !is_uncommitted(group, lost.id, &others).await {
+                return Err(TailRepairError::NoSource(lost.offsets.start));
+            }
+            log.truncate_after(lost.id.index.0.checked_sub(1).map(RaftIndex));
+            log.give_up_lost_batches();
+            log.sync().await.map_err(|error| ConsensusError::Log(LogError::Journal(error)))?;
+            break;
+        }
+        Ok(())
+    }
+
+    /// Returns which of the sources has supplied the batch.
+    async fn fetch(&self, log: &RaftLog, lost: &LostBatch, sources: &[Member]) -> Option<usize> {
+        let wanted = FetchBatches { from: lost.id.index, below: lost.id.index.next(), bytes_max: u32::MAX };
+        for (place, source) in sources.iter().enumerate().filter(|(_, source)| self.is_reachable(source.node)) {
+            let request = PeerRequest::FetchBatches(wanted);
+            if let Ok(PeerReply::Batches(entries)) =
+                self.transport().call(*source, log.id(), request, ANSWER_DEADLINE).await
+                && entries.into_iter().any(|entry| entry.id == lost.id && log.supply_lost_batch(entry))
+            {
+                return Some(place);
+            }
+        }
+        None
+    }
+
+    async fn other_voters(&self, log: &Arc<RaftLog>) -> Result<Option<OtherVoters>, ConsensusError> {
+        let read = Arc::clone(log);
+        let newest = blocking(log.disk(), move || read.newest_membership()).await?;
+        let Some(Entry { id, payload: Payload::Membership(encoded) }) = newest else { return Ok(None) };
+        let members = membership::decode(&encoded)
+            .map_err(|error| ConsensusError::Failed { reason: error.to_string() })?;
+        // While a new replica catches up, its membership may list an earlier one on this node (R16).
+        let own =
+            Member { node: self.node(), incarnation: log.incarnation().unwrap_or(self.member().incarnation) };
+        let member =
+            |node| Some(Member { node: NodeId(node), incarnation: members.get_node(&node)?.incarnation() });
+        let voters = members.voter_ids().filter_map(member).filter(|voter| *voter != own).collect();
+        Ok(Some(OtherVoters { voters, since: id }))
+    }
+}
+
+/// Returns true only if the entry has not been committed, and nobody can still count this replica's acknowledgement of it.
+/// The leader that could is one of the voters, and has the entry for as long as it leads.
+async fn is_uncommitted(group: &RaftGroup, id: LogId, others: &OtherVoters) -> bool {
+    if Some(id) <= group.log().committed() || id < others.since {
+        return false;
+    }
+    for voter in &others.voters {
+        match group.query(*voter, PeerRequest::GetLogStatus).await {
+            Ok(PeerReply::LogStatus(status)) if status.last < Some(id) && !status.may_lack_acked_entries => {}
+            _ => return false,
+        }
+    }
+    true
+}

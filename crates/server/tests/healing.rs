@@ -1,0 +1,148 @@
+//! Tests that damage to a direct write costs only that batch, and heals without an operator or a restart.
+
+use std::time::Duration;
+
+use highwater_harness::eventually;
+use highwater_proto::v1;
+use highwater_storage::disk::SimDisk;
+use tokio::time::timeout;
+
+use crate::support::simulated::{NOW, Simulated};
+use crate::support::simulated_cluster::SimulatedCluster;
+use crate::support::{append_at, data, describe, fetch, until_healthy_at, values};
+
+/// Large enough to bypass the journal.
+fn large(number: u8) -> Vec<u8> {
+    vec![b'a' + number; 300_000]
+}
+
+async fn write(node: &Simulated, number: u8) -> i64 {
+    append_at(&mut node.log(), "orders", 0, &large(number), NOW).await
+}
+
+/// Finds an intact copy of a record in the segments.
+fn find(disk: &SimDisk, number: u8) -> Option<(String, usize)> {
+    let record = large(number);
+    disk.files().into_iter().filter(|file| file.ends_with(".log")).find_map(|file| {
+        let bytes = disk.read_cached(&file).ok()?;
+        let position = bytes.windows(16).position(|window| *window == record[..16])?;
+        bytes[position..].starts_with(&record).then_some((file, position))
+    })
+}
+
+fn damage(disk: &SimDisk, number: u8) {
+    let (file, position) = find(disk, number).expect("the record is in a segment");
+    disk.flip_bit(file, position as u64 + 1000, 0).expect("flipped");
+}
+
+async fn status(node: &Simulated) -> v1::GetClusterStatusResponse {
+    node.admin()
+        .get_cluster_status(v1::GetClusterStatusRequest::default())
+        .await
+        .expect("a status")
+        .into_inner()
+}
+
+async fn until_status_says(node: &Simulated, text: &str) {
+    eventually(text, async || {
+        let damaged = status(node).await.quarantined.unwrap_or_default().partitions;
+        damaged.iter().any(|partition| partition.reason.contains(text))
+    })
+    .await;
+}
+
+async fn kill_all(cluster: &SimulatedCluster, nodes: Vec<Simulated>) {
+    cluster.disks.iter().for_each(SimDisk::kill);
+    for (node, disk) in nodes.into_iter().zip(&cluster.disks) {
+        node.kill(disk).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_single_node_serves_all_other_records_and_names_the_lost_ones() {
+    let disk = SimDisk::new(1);
+    let mut node = Simulated::with_running_clock_on(&disk, |config| config).await;
+    node.create("orders", 1).await;
+    for number in 0..4 {
+        write(&node, number).await;
+    }
+    for next in 4..6 {
+        node.kill(&disk).await;
+        if next == 4 {
+            damage(&disk, 1);
+            damage(&disk, 2);
+        }
+        node = Simulated::with_running_clock_on(&disk, |config| config).await;
+        assert_eq!(write(&node, next).await, i64::from(next));
+        until_status_says(&node, "offsets 1 to 1 are lost").await;
+        let read = async |offset| {
+            node.log().fetch(fetch("orders", 0, offset)).await.expect("in band").into_inner().results.remove(0)
+        };
+        assert_eq!(data(read(0).await).map(|data| data.next_offset), Ok(1));
+        let lost = format!("{:?}", read(1).await);
+        assert!(lost.contains("offsets 1 to 2 are lost") && lost.contains("at offset 3"), "{lost}");
+        assert!(values(&mut node.log(), "orders", 0, 3).await.into_iter().eq((3..=next).map(large)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_damaged_replicas_repair_each_other_once_both_run() {
+    let (cluster, nodes) = SimulatedCluster::start().await;
+    nodes[0].create("orders", 1).await;
+    nodes[0].create_replicated("scratch", 3, 1).await;
+    for number in 0..4 {
+        write(&nodes[0], number).await;
+    }
+    eventually("all have the records", async || cluster.disks.iter().all(|disk| find(disk, 3).is_some())).await;
+    kill_all(&cluster, nodes).await;
+    damage(&cluster.disks[0], 1);
+    damage(&cluster.disks[1], 2);
+
+    let first = cluster.start_node(1).await;
+    until_status_says(&first, "not repaired yet: no other replica that answers has offset 1").await;
+    let read = first.log().fetch(fetch("orders", 0, 0)).await.expect("in band").into_inner().results.remove(0);
+    assert_eq!(data(read), Err("LEADER_NOT_AVAILABLE".to_owned()), "it states no end of the log");
+    let _second = cluster.start_node(2).await;
+    eventually("both are whole", async || {
+        cluster.disks[..2].iter().all(|disk| (0..4).all(|number| find(disk, number).is_some()))
+    })
+    .await;
+    let _third = cluster.start_node(3).await;
+    until_healthy_at(first.admin(), 3).await;
+    assert!(values(&mut first.log(), "orders", 0, 0).await.into_iter().eq((0..4).map(large)));
+    assert!(cluster.disks.iter().flat_map(SimDisk::files).all(|file| !file.starts_with("quarantine")));
+}
+
+/// With two replicas, the batch is truncated. With three, the others go on, and the replica is rebuilt.
+#[tokio::test(start_paused = true)]
+async fn a_replica_heals_although_nobody_else_has_got_its_damaged_batch() {
+    for replicas in [2, 3] {
+        let (cluster, nodes) = SimulatedCluster::start().await;
+        nodes[0].create_replicated("orders", 1, replicas).await;
+        write(&nodes[0], 0).await;
+        let leader = describe(&nodes[0], "orders").await.partitions[0].leader_node_id.expect("led") as u8;
+        let [one, other] = [leader % 3 + 1, (leader + 1) % 3 + 1];
+        let disk = |id: u8| &cluster.disks[usize::from(id) - 1];
+        disk(one).kill();
+        disk(other).kill();
+        let written = timeout(Duration::from_millis(200), write(&nodes[usize::from(leader) - 1], 1)).await;
+        written.expect_err("no follower can store it");
+        kill_all(&cluster, nodes).await;
+        damage(disk(leader), 1);
+
+        let (one, _other) = tokio::join!(cluster.start_node(one), cluster.start_node(other));
+        if replicas == 3 {
+            eventually("the others elect a leader", async || {
+                status(&one).await.unavailable.is_none_or(|unavailable| unavailable.count == 0)
+            })
+            .await;
+        }
+        let _healed = cluster.start_node(leader).await;
+        until_healthy_at(one.admin(), 3).await;
+        assert_eq!(write(&one, 2).await, 1);
+        eventually("it has all records", async || {
+            [0, 2].iter().all(|number| find(disk(leader), *number).is_some())
+        })
+        .await;
+    }
+}
