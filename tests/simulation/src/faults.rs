@@ -45,10 +45,13 @@ pub(crate) enum FaultKind {
     EmptyDisk,
     /// A bit flips on a disk. At most one disk per run is corrupted or emptied.
     BitFlip,
+    /// A node is killed, and a bit flips in a recent batch of each of its partitions. It can hit all nodes, but no batch
+    /// twice. Only `--faults` chooses it, because with `BitFlip` or `EmptyDisk` it could destroy the last copy.
+    DamagedBatches,
 }
 
 impl FaultKind {
-    /// All kinds of faults.
+    /// The kinds from which a seed draws.
     pub(crate) const ALL: [Self; 19] = [
         Self::Kill,
         Self::PowerCut,
@@ -84,6 +87,7 @@ impl FaultKind {
                 | Self::FailedSync
                 | Self::EmptyDisk
                 | Self::BitFlip
+                | Self::DamagedBatches
         )
     }
 

@@ -44,6 +44,10 @@ impl Log {
                     break;
                 }
                 let batch = batch.map_err(|error| format!("{name}: {error}"))?;
+                // The scrub after a start finds and repairs it. Until then, this replica does not reach the end.
+                if batch.verify().is_err() {
+                    return Ok(log);
+                }
                 log.end = log.end.max(batch.next_offset().0);
                 log.batches.insert(batch.base_offset().0, batch.bytes().to_vec());
             }

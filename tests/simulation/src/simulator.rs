@@ -1,8 +1,9 @@
 //! Advances the simulated time, injects faults into the machines and the network, and restarts exited nodes.
 
+mod damage_batches;
 mod impair;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -79,6 +80,8 @@ pub(crate) struct Simulator<'a> {
     data_loss: Option<usize>,
     /// True if the disk of the machine in `data_loss` was corrupted rather than emptied.
     is_damaged: bool,
+    /// The directory and the offset of each batch that [`FaultKind::DamagedBatches`] has hit.
+    damaged_batches: BTreeSet<(String, i64)>,
     /// Target of [`Order::CopyDisk`].
     snapshot: SimDisk,
     /// What a crash has cost a node whose disk is intact. A repair would hide this from the clients.
@@ -107,6 +110,7 @@ impl<'a> Simulator<'a> {
             has_faults: false,
             data_loss: None,
             is_damaged: false,
+            damaged_batches: BTreeSet::new(),
             snapshot: SimDisk::new(seed),
             loss: None,
             trace,
@@ -427,6 +431,11 @@ impl<'a> Simulator<'a> {
                 self.kill(index);
                 let damaged = self.machines[index].flip_bit(&self.chance);
                 self.note(format_args!("damaged: {damaged:?}"));
+                self.after(lasts_ms, Action::Start(index));
+            }
+            FaultKind::DamagedBatches if is_up => {
+                self.kill(index);
+                self.damage_batches(index);
                 self.after(lasts_ms, Action::Start(index));
             }
             FaultKind::Blackout => {
