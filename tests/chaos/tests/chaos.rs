@@ -21,10 +21,12 @@ fn faults_under_load_break_no_promise() {
     let seed = seed();
     // Use half of the normal load, so that the consumer group can catch up in time after each fault. The
     // clients and nodes are debug builds and share the machine with other tests.
-    run(seed, "--rate 50 --messages 10 --no-transactions");
+    let load = "--rate 50 --messages 10 --no-transactions";
     if is_quick() {
-        return skip("transactions and machines that half work: .ci/run --full runs them");
+        run(seed, &format!("{load} --faults kill,isolate,pause,power"));
+        return skip("further faults, transactions and machines that half work: .ci/run --full runs them");
     }
+    run(seed, load);
     // That load already keeps two cores busy, so most transactions beside it would time out.
     run(seed, "--rate 5 --messages 2 --tls false --faults kill,isolate,pause");
     // These faults last longer. With a light load, the clients have little to catch up on afterwards.

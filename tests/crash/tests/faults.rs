@@ -8,9 +8,11 @@ use std::time::Duration;
 use highwater_crash::faults::{
     clock_jump, failed_sync, full_disk, graceful_stop, many_topics, refused_start, remount, requirements,
 };
-use highwater_harness::{Folder, require, seed, skip};
+use highwater_harness::{Folder, is_quick, require, seed, skip};
 
 use crate::support::promise_kept;
+
+const FULL_ONLY: &str = "takes long: .ci/run --full runs it";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_producing_by_name_and_resumes_by_itself() {
@@ -21,6 +23,9 @@ async fn a_full_disk_refuses_producing_by_name_and_resumes_by_itself() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kills_on_a_disk_full_to_the_last_block_lose_no_acked_record() {
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
     let directory = Folder::new();
     let disk = require!(requirements::loop_disk(directory.path(), full_disk::DISK_MIB));
     promise_kept(full_disk::killed_on_a_full_disk(&disk, &directory.path().join("node.log"), 3, seed()).await);
@@ -78,6 +83,9 @@ async fn a_read_only_file_system_is_refused_with_what_to_do() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_topics_survive_a_restart_and_leave_nothing_when_deleted() {
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
     let directory = Folder::new();
     let cost = promise_kept(
         many_topics::created_restarted_and_deleted(directory.path(), 1000, Duration::from_secs(5)).await,
@@ -87,6 +95,9 @@ async fn a_thousand_topics_survive_a_restart_and_leave_nothing_when_deleted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_more_topics_than_open_files_writes_reads_and_keeps_all_of_them() {
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
     let directory = Folder::new();
     promise_kept(many_topics::with_few_open_files(directory.path(), 400, 256).await);
 }

@@ -124,7 +124,6 @@ def test_three_nodes_lose_all_their_disks_under_load(bucket, start):
     assert not committed & set(again.committed) and programs.finished[0] not in again.finished
 
 
-@pytest.mark.full
 def test_messages_that_move_between_queues_during_a_point_are_not_lost(directory, start):
     nodes, sent, stopping = start(*[directory.url] * 3), {str(number).encode() for number in range(40)}, threading.Event()
     nodes.run("cluster set backup.enable=true")
@@ -175,7 +174,6 @@ def test_a_cluster_that_is_recovered_from_one_node_takes_its_cold_records_along(
     assert read(nodes, "t") == values(0, 1000)
 
 
-@pytest.mark.full
 def test_a_recovered_cluster_needs_its_old_folder_while_a_tiered_topic_can_be_undeleted(directory, start):
     nodes = start(*[directory.url] * 3)
     nodes.run("cluster set backup.enable=true")
@@ -192,7 +190,6 @@ def test_a_recovered_cluster_needs_its_old_folder_while_a_tiered_topic_can_be_un
     assert read(nodes, "t") == values(0, 1000)
 
 
-@pytest.mark.full
 def test_a_restored_topic_that_is_deleted_during_its_copy_still_needs_its_source(directory, start):
     source, nodes = start(directory.url), start(directory.url)
     enable_backup(source)
@@ -211,7 +208,6 @@ def test_a_restored_topic_that_is_deleted_during_its_copy_still_needs_its_source
     assert read(nodes, "t") == ["old"]
 
 
-@pytest.mark.full
 def test_a_cluster_is_restored_at_other_sizes_and_outlives_its_source(directory, start):
     nodes = start(*[directory.url] * 3)
     nodes.run("cluster set backup.enable=true")
@@ -301,7 +297,6 @@ def test_a_running_producer_does_not_continue_its_restored_transaction(directory
     assert read(nodes, "copy") == ["committed"]
 
 
-@pytest.mark.full
 def test_a_topic_of_another_cluster_keeps_its_retention_and_takes_new_transactions(directory, start):
     source, nodes = start(directory.url), start(directory.url)
     source.run("cluster set backup.enable=true")
@@ -345,7 +340,6 @@ def test_verify_finds_and_repairs_damage_and_a_full_point_fills_a_new_bucket(dir
         nodes.run("cluster status")
 
 
-@pytest.mark.full
 def test_a_replica_that_lacked_the_bucket_starts_while_the_metadata_keeps_changing(directory, tmp_path, start):
     mount, numbers = tmp_path / "mount", itertools.count(10**9)
     mount.symlink_to(directory.root)
@@ -366,7 +360,6 @@ def test_a_replica_that_lacked_the_bucket_starts_while_the_metadata_keeps_changi
     wait_for("the replica has started", has_started, 30)
 
 
-@pytest.mark.full
 def test_a_partition_without_a_leader_keeps_its_older_state(directory, start):
     nodes = start(*[directory.url] * 3)
     nodes.run("cluster set backup.enable=true")
@@ -384,7 +377,6 @@ def test_a_partition_without_a_leader_keeps_its_older_state(directory, start):
     assert (read(nodes, "t"), nodes.run("consume t --group g -n 1")) == (["saved", "new", "newer"], "new\n")
 
 
-@pytest.mark.full
 def test_the_last_consistent_point_outlasts_its_retention_and_a_restore_names_it(directory, start):
     nodes = start(*[directory.url] * 3)
     nodes.run("cluster set backup.enable=true")
@@ -428,7 +420,6 @@ def with_torn_point(directory, start):
     return nodes
 
 
-@pytest.mark.full
 def test_naming_a_later_point_does_not_accept_the_torn_one_in_which_a_deleted_topic_was_last(directory, start):
     nodes = with_torn_point(directory, start)
     nodes.run("topic delete t --yes")
@@ -469,6 +460,7 @@ def test_an_idle_cluster_uploads_only_its_points_even_after_a_restart(directory,
     assert directory.objects("0/*") == before and len(before) == 2
 
 
+@pytest.mark.quick
 def test_the_first_format_is_restored(directory, start):
     """The sample has a tiered topic, a tail, a group, a queue and a user. It must never be written again."""
     with tarfile.open(Path(__file__).with_name("bucket-format-1.tar.gz")) as archive:

@@ -8,11 +8,11 @@ import pytest
 from harness import wait_for
 from playwright.sync_api import expect
 
-both_ways = pytest.mark.parametrize("by", ["button", pytest.param("command", marks=pytest.mark.full)])
+both_ways = pytest.mark.parametrize("by", ["button", "command"])
 AWKWARD = "-it's $(echo run) `echo too`\n\\ \u202e ü"
 
 
-@pytest.mark.parametrize("by", ["button", "command"])
+@both_ways
 def test_a_topic_is_created_changed_written_deleted_and_restored(console, api, by):
     name, path = f"by-{by}", f"/topics/by-{by}"
 

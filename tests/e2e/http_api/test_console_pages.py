@@ -2,7 +2,6 @@
 
 import re
 
-import pytest
 from harness import DevCluster, wait_for
 from playwright.sync_api import expect
 
@@ -92,7 +91,6 @@ def test_open_pages_outlast_the_death_of_another_node_and_of_their_own(console_o
             console.forgive("net::ERR_", "503", "504")
 
 
-@pytest.mark.full
 def test_a_move_that_cannot_finish_says_what_it_waits_for(console_of, tmp_path):
     with DevCluster(tmp_path, 3) as nodes:
         api = Api(nodes)
@@ -108,7 +106,6 @@ def test_a_move_that_cannot_finish_says_what_it_waits_for(console_of, tmp_path):
         console.page.close()
 
 
-@pytest.mark.full
 def test_a_partition_without_a_leader_hides_neither_other_records_nor_that_its_lag_is_unknown(console_of, tmp_path):
     with DevCluster(tmp_path, 3) as nodes:
         api = Api(nodes)
@@ -124,7 +121,6 @@ def test_a_partition_without_a_leader_hides_neither_other_records_nor_that_its_l
         console.forgive("503", "504")
 
 
-@pytest.mark.full
 def test_without_a_majority_nothing_looks_empty_or_merely_degraded(console_of, tmp_path):
     with DevCluster(tmp_path, 3) as nodes:
         api = Api(nodes)

@@ -89,6 +89,7 @@ def test_an_error_names_its_cause_and_changes_nothing(api, topic):
     assert api.values(f"{topic}/records") == []
 
 
+@pytest.mark.full
 def test_generated_requests_get_the_responses_that_the_openapi_document_describes(tmp_path):
     with DevCluster(tmp_path) as node:
         api = Api(node)

@@ -2,7 +2,6 @@
 
 use clap::ValueEnum;
 
-use crate::clients::mix::stubs::StubLoad;
 use crate::seeded_random::SeededRandom;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -27,26 +26,18 @@ impl Feature {
     }
 }
 
-/// Returns whether `seed` has a feature or a load of the stubs that all seeds in `first..seed` lack.
-pub(crate) fn adds_a_feature(first: u64, seed: u64) -> bool {
-    let is_new = |has: &dyn Fn(u64) -> bool| has(seed) && !(first..seed).any(has);
-    is_new(&|other| StubLoad::of_seed(other) == StubLoad::of_seed(seed))
-        || Feature::value_variants().iter().any(|feature| is_new(&|other| feature.is_in(other)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clients::mix::stubs::StubLoad;
 
     #[test]
-    fn a_few_of_the_gates_seeds_have_every_feature_and_every_load() {
-        let chosen: Vec<u64> = (1..=18).filter(|seed| adds_a_feature(1, *seed)).collect();
-        assert!(chosen.len() < 9, "{chosen:?}");
+    fn the_full_gates_seeds_have_every_feature_and_every_load() {
         for feature in Feature::value_variants() {
-            assert!(chosen.iter().any(|seed| feature.is_in(*seed)), "{feature:?}");
+            assert!((1..=18).any(|seed| feature.is_in(seed)), "{feature:?}");
         }
         for load in StubLoad::value_variants().iter().filter(|load| **load != StubLoad::Off) {
-            assert!(chosen.iter().any(|seed| StubLoad::of_seed(*seed) == *load), "{load:?}");
+            assert!((1..=18).any(|seed| StubLoad::of_seed(seed) == *load), "{load:?}");
         }
     }
 }

@@ -83,9 +83,6 @@ struct Arguments {
     /// Let each seed draw its own mix of transactions, compaction, queues, deletions and resets on the same topics.
     #[arg(long, conflicts_with_all = ["only_queue", "operator", "half_working", "classic_group"])]
     mix: bool,
-    /// Skip each seed of the mix whose features have all been in earlier seeds.
-    #[arg(long, requires = "mix")]
-    each_feature_once: bool,
     /// What clients with nothing but generated stubs do in the mix. By default, the seed decides.
     #[arg(long, value_enum, requires = "mix")]
     stubs: Option<StubLoad>,

@@ -9,7 +9,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::Arguments;
-use crate::features::adds_a_feature;
 use crate::known_bugs;
 use crate::run::{Options, Outcome, STEPS, run};
 
@@ -107,8 +106,7 @@ pub(crate) struct Broken {
 /// returns false, no more seeds are started.
 fn run_all(arguments: &Arguments, mut ended: impl FnMut(u64, &Output) -> bool) -> Result<(), std::io::Error> {
     let jobs = arguments.jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from));
-    let mut seeds = (arguments.seed..arguments.seed + arguments.seeds)
-        .filter(|seed| !arguments.each_feature_once || adds_a_feature(arguments.seed, *seed));
+    let mut seeds = arguments.seed..arguments.seed + arguments.seeds;
     let (sender, outputs) = mpsc::channel();
     let (mut running, mut continues) = (0, true);
     loop {

@@ -8,9 +8,11 @@
 use std::env;
 use std::process::{Command, Output};
 
-use highwater_harness::is_quick;
+use highwater_harness::{is_quick, skip};
 
-/// A quick run has one seed of each mode.
+const FULL_ONLY: &str = "a further mode: .ci/run --full runs it";
+
+/// A quick run has one seed of each mode that it does not skip.
 fn count(full: &str) -> &str {
     if is_quick() { "1" } else { full }
 }
@@ -40,15 +42,27 @@ fn a_seed_repeats_its_trace_and_another_seed_has_another_one() {
 
 #[test]
 fn a_cluster_loses_no_acknowledged_record_under_faults_and_heals() {
-    let seeds = highwater_harness::seeds(if is_quick() { 100..101 } else { 100..108 });
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
+    let seeds = highwater_harness::seeds(100..108);
     let (first, count) = (seeds.start.to_string(), (seeds.end - seeds.start).to_string());
     let output = simulate(&["--seed", &first, "--seeds", &count]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
 }
 
 #[test]
+fn replicas_with_damaged_batches_on_all_nodes_heal_by_themselves() {
+    let output = simulate(&["--faults", "damaged-batches,isolate", "--seed", "1", "--seeds", count("4")]);
+    assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
+}
+
+#[test]
 fn members_of_a_classic_group_process_every_record_under_faults() {
-    let output = simulate(&["--classic-group", "--seed", "1", "--seeds", count("4")]);
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
+    let output = simulate(&["--classic-group", "--seed", "1", "--seeds", "4"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
 }
 
@@ -66,20 +80,25 @@ fn clients_keep_writing_while_a_machine_half_works_in_each_way() {
 
 #[test]
 fn a_compacted_topic_keeps_the_newest_value_of_each_key_under_faults() {
-    let output = simulate(&["--compaction", "--seed", "1", "--seeds", count("4")]);
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
+    let output = simulate(&["--compaction", "--seed", "1", "--seeds", "4"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
 }
 
 #[test]
 fn transactions_are_atomic_and_are_copied_exactly_once_under_faults() {
-    let output = simulate(&["--transactions", "--seed", "1", "--seeds", count("3")]);
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
+    let output = simulate(&["--transactions", "--seed", "1", "--seeds", "3"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
 }
 
 #[test]
 fn features_that_meet_on_the_same_topics_agree_with_the_model() {
-    let choice: &[&str] = if is_quick() { &["--each-feature-once"] } else { &[] };
-    let output = simulate(&[&["--mix", "--seed", "1", "--seeds", "18"], choice].concat());
+    let output = simulate(&["--mix", "--seed", "1", "--seeds", count("18")]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
 }
 
@@ -91,13 +110,19 @@ fn a_failing_bucket_loses_no_record_and_no_restore_point() {
 
 #[test]
 fn workers_of_a_queue_lose_no_message_under_faults() {
-    let output = simulate(&["--only-queue", "--seed", "1", "--seeds", count("4")]);
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
+    let output = simulate(&["--only-queue", "--seed", "1", "--seeds", "4"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
 }
 
 #[test]
 fn a_cluster_with_certificates_keeps_its_promises_and_its_seeds_repeat_their_traces() {
-    let repeated = ["--tls", "--classic-group", "--seed", "1", "--seeds", count("3"), "--jobs", "2"];
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
+    let repeated = ["--tls", "--classic-group", "--seed", "1", "--seeds", "3", "--jobs", "2"];
     let [first, second] = [(); 2].map(|()| simulate(&repeated));
     assert!(first.status.success(), "a promise was broken; the output has the command that repeats the seed");
     let results = |output: &Output| {
