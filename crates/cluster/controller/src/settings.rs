@@ -152,7 +152,7 @@ impl ChangedDefaults {
     pub fn effective(&self) -> ConfigOverrides {
         let mut defaults = self.cluster.clone();
         defaults.extend(self.node.clone());
-        defaults.retain(|name, _| Setting::find(name).is_ok());
+        defaults.retain(|name, _| Setting::named(name).is_some());
         defaults
     }
 

@@ -176,7 +176,7 @@ fn edit_list(
     value: &str,
     operation: Operation,
 ) -> Result<String, Rejection> {
-    let setting = Setting::find(name).ok().or_else(|| topic_setting(name)).filter(|setting| is_list(setting));
+    let setting = Setting::named(name).or_else(|| topic_setting(name)).filter(|setting| is_list(setting));
     let Some(setting) = setting else {
         let message = format!("words can be added and removed only in lists, and '{name}' is none");
         return Err(Rejection::new(Kafka::InvalidConfig, message));

@@ -110,14 +110,22 @@ impl Setting {
         Self { name, kind, default, documentation, store: |_, _| {} }
     }
 
+    /// Like [`Setting::find`], but spends no time on a suggestion.
+    pub fn named(name: &str) -> Option<&'static Self> {
+        SETTINGS
+            .iter()
+            .chain(SCHEMA_SETTINGS)
+            .chain(SETTINGS_WITHOUT_EFFECT)
+            .find(|setting| setting.name == name)
+    }
+
     /// Looks up a setting by name.
     ///
     /// # Errors
     /// Returns [`ConfigError::Unsupported`] for a Kafka setting that is rejected. For any other unknown name,
     /// returns [`ConfigError::Unknown`], with a suggestion if a known name is similar.
     pub fn find(name: &str) -> Result<&'static Self, ConfigError> {
-        let mut accepted = SETTINGS.iter().chain(SCHEMA_SETTINGS).chain(SETTINGS_WITHOUT_EFFECT);
-        if let Some(setting) = accepted.find(|setting| setting.name == name) {
+        if let Some(setting) = Self::named(name) {
             return Ok(setting);
         }
         if let Some(unsupported) = UNSUPPORTED_SETTINGS.iter().find(|row| row.name == name) {
