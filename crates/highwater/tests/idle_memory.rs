@@ -3,9 +3,10 @@
 use std::ops::Range;
 
 use highwater_client::{Client, NewQueue};
+use highwater_harness::Process;
 use tokio::task::JoinSet;
 
-use crate::support::node::{Node, started};
+use crate::support::node::started;
 
 /// What is left for each replica if 5,000 queues on three nodes may take 1 GiB, and each node needs 40 MiB for itself.
 const REPLICA_KIB_MAX: usize = ((1 << 20) - 3 * (40 << 10)) / 15_000;
@@ -13,13 +14,13 @@ const REPLICA_KIB_MAX: usize = ((1 << 20) - 3 * (40 << 10)) / 15_000;
 const AT_ONCE: usize = 20;
 
 /// Returns a field of what the kernel reports about a node's process.
-fn status(node: &Node, field: &str) -> String {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process.id())).expect("the node runs");
+fn status(node: &Process, field: &str) -> String {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.id())).expect("the node runs");
     status.lines().find_map(|line| line.strip_prefix(field)).expect("Linux reports it").trim().to_owned()
 }
 
 /// Returns the memory that a node has written to, in KiB.
-fn anonymous_kib(node: &Node) -> usize {
+pub(crate) fn anonymous_kib(node: &Process) -> usize {
     status(node, "RssAnon:").trim_end_matches("kB").trim().parse().expect("a number")
 }
 
@@ -42,9 +43,9 @@ async fn an_idle_queue_stays_within_its_share_of_memory() {
     let client = Client::connect([&node.address]).expect("an address");
     // The first queues also start the coordinators, and fill the node's buffers.
     create_queues(&client, 0..100).await;
-    let before = anonymous_kib(&node);
+    let before = anonymous_kib(&node.process);
     create_queues(&client, 100..700).await;
-    let kib = (anonymous_kib(&node) - before) / 600;
+    let kib = (anonymous_kib(&node.process) - before) / 600;
     assert!(kib <= REPLICA_KIB_MAX, "{kib} KiB for each queue, at most {REPLICA_KIB_MAX} are allowed");
 }
 
@@ -52,5 +53,5 @@ async fn an_idle_queue_stays_within_its_share_of_memory() {
 #[test]
 fn a_node_uses_no_huge_pages() {
     let (_folder, node) = started();
-    assert!(highwater_system::os::IS_PORTABLE || status(&node, "THP_enabled:") == "0");
+    assert!(highwater_system::os::IS_PORTABLE || status(&node.process, "THP_enabled:") == "0");
 }

@@ -3,6 +3,7 @@
 
 mod support;
 
+mod catch_up_memory;
 mod certificate_changes;
 mod cluster_init_and_recover;
 mod command_line;

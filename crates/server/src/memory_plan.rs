@@ -27,6 +27,8 @@ pub(crate) struct MemoryPlan {
     pub(crate) in_flight_bytes: usize,
     pub(crate) outbound_bytes: usize,
     pub(crate) forwarded_bytes: usize,
+    /// Comes from the rest, because it is used only while a replica is behind.
+    pub(crate) catch_up_bytes: usize,
     /// Applies twice: to bodies that are being received, and to parsed ones.
     pub(crate) http_bytes: usize,
     pub(crate) http_taken_bytes: usize,
@@ -51,6 +53,7 @@ impl MemoryPlan {
             in_flight_bytes: part(16, limits::NODE_IN_FLIGHT_BYTES_MAX),
             outbound_bytes: part(8, limits::NODE_OUTBOUND_BYTES_MAX),
             forwarded_bytes: part(32, limits::NODE_FORWARDED_BYTES_MAX),
+            catch_up_bytes: memory_bytes / 16,
             http_bytes: part(32, limits::NODE_HTTP_BYTES_MAX),
             http_taken_bytes: part(32, limits::NODE_HTTP_TAKEN_BYTES_MAX),
             queues_bytes: part(16, limits::NODE_QUEUES_BYTES_MAX),

@@ -345,6 +345,10 @@ impl FitnessJudge {
         self.peers.get(&node).and_then(Peer::vitals).map_or(Fitness::Fit, |vitals| vitals.fitness)
     }
 
+    pub(crate) fn peer_count(&self) -> usize {
+        self.peers.len()
+    }
+
     pub(crate) fn is_resigning(&self) -> bool {
         self.resigned_at.is_some_and(|at| at.elapsed() < RESIGNATION)
     }

@@ -19,6 +19,7 @@
 
 mod append_delay;
 mod apply_retry;
+mod catch_up_memory;
 mod catch_up_throttle;
 mod cluster_clock;
 mod driver;
@@ -56,6 +57,7 @@ mod transport;
 mod unsafe_recovery;
 mod vitals;
 
+pub use catch_up_memory::CatchUpMemory;
 pub use cluster_clock::{ClockFault, ClockReference};
 pub use election_metrics::ElectionMetrics;
 pub use error::{ConsensusError, RefusedRequest};

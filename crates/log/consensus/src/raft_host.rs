@@ -16,6 +16,7 @@ pub use seed_group::Seed;
 pub use start_group::InitialState;
 use tokio::sync::{Notify, watch};
 
+use crate::catch_up_memory::CatchUpMemory;
 use crate::cluster_clock::ClusterClock;
 use crate::driver::{self, Driver};
 use crate::election_metrics::ElectionMetrics;
@@ -58,6 +59,7 @@ pub struct RaftHost {
     failure: watch::Sender<Option<String>>,
     changes: watch::Sender<u64>,
     pub(crate) catch_up: Arc<Throttle>,
+    catch_up_memory: Arc<CatchUpMemory>,
     incarnations: Arc<IncarnationGenerator>,
     elections: Arc<ElectionMetrics>,
     cleaner_wanted: Notify,
@@ -77,6 +79,7 @@ impl RaftHost {
             failure: watch::Sender::new(None),
             changes: watch::Sender::new(0),
             catch_up: Arc::new(Throttle::new(0)),
+            catch_up_memory: Arc::new(CatchUpMemory::unlimited()),
             elections: Arc::default(),
             cleaner_wanted: Notify::new(),
         });
@@ -99,6 +102,11 @@ impl RaftHost {
     /// (R24).
     pub fn clock(&self) -> Arc<dyn Clock> {
         self.clock.clone()
+    }
+
+    /// Returns the limit on the memory with which followers catch up.
+    pub fn catch_up_memory(&self) -> &CatchUpMemory {
+        &self.catch_up_memory
     }
 
     pub(crate) fn incarnations(&self) -> &IncarnationGenerator {

@@ -132,6 +132,7 @@ impl NodeStart<'_> {
             random: Arc::clone(&random),
             transport: transport.clone(),
         });
+        host.catch_up_memory().set(MemoryPlan::of(self.config).catch_up_bytes);
         let options = broker_options(self.config, &directory, self.addresses, self.bucket, self.restore_bucket);
         // Start the peer server before the broker, because Raft groups with several replicas cannot elect a
         // leader without connections from other nodes.

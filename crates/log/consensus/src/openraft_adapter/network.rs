@@ -20,6 +20,7 @@ use openraft::{AnyError, OptionalSend};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::catch_up_memory::CatchUpMemory;
 use crate::catch_up_throttle::{CatchUpThrottle, LateStatus};
 use crate::driver::{Driver, WriteActivity};
 use crate::follower_acks::{Ack, FollowerAcks};
@@ -59,6 +60,7 @@ pub(crate) struct GroupNetwork {
     pub(crate) log: Arc<RaftLog>,
     /// Limits the bandwidth used for replication to lagging followers.
     pub(crate) catch_up: Arc<Throttle>,
+    pub(crate) catch_up_memory: Arc<CatchUpMemory>,
     pub(crate) rejoin_requests: Arc<RejoinRequests>,
     /// Sends the commit index in a heartbeat if no request with entries carries it.
     pub(crate) driver: Arc<Driver>,

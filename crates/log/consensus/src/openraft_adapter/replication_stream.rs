@@ -23,6 +23,7 @@ use openraft::errors::{NetworkError, RPCError};
 use openraft::network::RPCOption;
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use openraft::{AnyError, EntryPayload};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::convert;
@@ -30,6 +31,7 @@ use super::network::RemoteReplica;
 use super::type_config::{Command, Types};
 use crate::catch_up_throttle::{CatchUpThrottle, IN_STEP_ENTRIES};
 use crate::follower_acks::Ack;
+use crate::openraft_adapter::append_request_size::PROBE_BYTES_MAX;
 
 /// Maximum time to hold back requests to an unreachable node. After this time, they are sent anyway.
 const UNREACHABLE_PROBE: Duration = Duration::from_secs(5);
@@ -37,11 +39,15 @@ const UNREACHABLE_PROBE: Duration = Duration::from_secs(5);
 const PIPELINED_MAX: u32 = 12;
 /// Larger requests take longer to store than to travel.
 const PIPELINED_BYTES_MAX: usize = 1 << 20;
+/// A purge waits for the stream, so the stream must not wait for a follower whose disk hangs without end.
+const MEMORY_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The resolution of timers.
 const INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 /// Response to one request in a replication stream.
 pub(super) type Appended = Result<AppendResult<Types>, RPCError<Types>>;
+/// The reservation for a request with which the follower catches up.
+type Memory = Option<OwnedSemaphorePermit>;
 type Request = AppendEntriesRequest<Types>;
 
 /// The replication to one follower, until a request fails or openraft starts another stream.
@@ -122,7 +128,8 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
                     }
                 }
             };
-            let response = self.send(request)?;
+            let memory = reserve_memory(self.replica, &request).await?;
+            let response = self.send(request, memory)?;
             if self.interval().is_none() {
                 let response = response.await;
                 return Ok(Some(self.receive(response)));
@@ -194,7 +201,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
             self.skip(&request);
             return Ok(());
         }
-        let response = self.send(request)?;
+        let response = self.send(request, None)?;
         self.in_flight.push_back(Box::pin(async move {
             let mut response = response.await;
             // openraft would conclude that the follower has lost entries which it has just acknowledged.
@@ -206,7 +213,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
         Ok(())
     }
 
-    fn send(&mut self, request: Request) -> Result<BoxFuture<'a, Response>, RPCError<Types>> {
+    fn send(&mut self, request: Request, memory: Memory) -> Result<BoxFuture<'a, Response>, RPCError<Types>> {
         let (replica, option, sent_at) = (self.replica, self.option.clone(), Instant::now());
         let previous = request.prev_log_id;
         check_not_purged(replica, previous.as_ref())?;
@@ -216,6 +223,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> ReplicationStream<'a, S> {
         self.in_flight_bytes += bytes;
         Ok(Box::pin(async move {
             let reply = replica.append_entries(request, option).await;
+            drop(memory);
             Response { previous, last, bytes, latency: sent_at.elapsed(), reply }
         }))
     }
@@ -299,6 +307,18 @@ async fn until_reachable(replica: &RemoteReplica) -> Result<(), RPCError<Types>>
             Err(broken(&format!("the log's start is purged, and node {node} is unreachable: its entries are dropped")))
         }
     }
+}
+
+/// Waits until the follower has room for a request with entries that a majority has stored without it.
+async fn reserve_memory(replica: &RemoteReplica, request: &Request) -> Result<Memory, RPCError<Types>> {
+    let (network, bytes) = (&replica.network, request.entries.iter().map(batch_bytes).sum());
+    if bytes <= PROBE_BYTES_MAX || request.prev_log_id.as_ref().map(convert::log_id) >= network.log.applied_id()
+    {
+        return Ok(None);
+    }
+    let peers = network.liveness.judge.read().peer_count();
+    let reserved = timeout(MEMORY_WAIT_MAX, network.catch_up_memory.reserve(replica.target.node, peers, bytes));
+    reserved.await.map(Some).map_err(|_| broken("the follower is busy with other partitions"))
 }
 
 /// Returns an error if the next entries for the follower have been purged since the stream started.

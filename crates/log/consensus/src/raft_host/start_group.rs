@@ -224,6 +224,7 @@ impl RaftHost {
             purges: parts.purges.subscribe(),
             log: log.clone(),
             catch_up: self.catch_up.clone(),
+            catch_up_memory: self.catch_up_memory.clone(),
             rejoin_requests: parts.rejoin_requests.clone(),
             driver: self.driver.clone(),
         }
