@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::{Child, Output, Stdio};
 
+use highwater_client::{ClientConfig, Contact};
 use highwater_harness::{Machines, Process, program, wait_for};
 
 use crate::support::BINARY;
@@ -128,6 +129,25 @@ fn concurrent_inits_create_one_cluster() {
     (1..=3).for_each(|node| cluster.wait_until_ready(node));
     let id = cluster.cluster_id(1);
     assert_eq!([2, 3].map(|node| cluster.cluster_id(node)), [id.clone(), id]);
+}
+
+#[tokio::test]
+async fn no_topic_gets_fewer_replicas_because_nodes_of_init_are_late() {
+    let cluster = Cluster::new(3);
+    let _founder = cluster.start(1, &[]);
+    cluster.wait_until_listening(1);
+    // The last step of `cluster init`, after the other nodes have got their assignments and died.
+    let contact =
+        Contact::with_config(&cluster.machines.grpc(1), ClientConfig::new([cluster.machines.grpc(1)]))
+            .expect("an address");
+    let who = contact.identify().await.expect("it answers");
+    contact
+        .give_birth(&who, who.would_found, true, &[2, 3].map(|node| cluster.machines.grpc(node)))
+        .await
+        .expect("founded");
+    cluster.wait_until_ready(1);
+    let refused = text(&cluster.run(1, &["topic", "create", "orders"]));
+    assert!(refused.contains("one of the 3 nodes of `cluster init` has not joined"), "{refused}");
 }
 
 #[test]

@@ -1,17 +1,18 @@
 //! Tests that a topic gets the replicas that its user meant, and keeps those that work.
 
 use highwater_broker::{ReassignmentGoal, TopicRef};
+use highwater_client::NewQueue;
 use highwater_proto::v1::CreateTopicRequest;
 use highwater_server::{FirstVoter, NodeConfig};
 use highwater_storage::disk::SimDisk;
 use highwater_types::NodeId;
 
 use crate::support::code;
-use crate::support::simulated::Simulated;
+use crate::support::simulated::{Simulated, seeded};
 use crate::support::simulated_cluster::SimulatedCluster;
 
 #[tokio::test(start_paused = true)]
-async fn no_topic_gets_fewer_replicas_because_first_voters_are_late() {
+async fn no_topic_or_queue_gets_fewer_replicas_because_first_voters_are_late() {
     let disk = SimDisk::new(1);
     let voter = |id| FirstVoter { node: NodeId(id), address: format!("127.0.0.{id}:7400") };
     let node = Simulated::with_running_clock_on(&disk, |config| config).await;
@@ -21,6 +22,9 @@ async fn no_topic_gets_fewer_replicas_because_first_voters_are_late() {
     let refused = node.admin().create_topic(request).await.expect_err("two nodes are missing");
     assert_eq!(code(&refused), "UNAVAILABLE");
     assert!(refused.message().contains("node 2 of cluster.first_voters has not joined"), "{refused}");
+    let refused =
+        node.client(seeded(1)).admin().create_queue(NewQueue::new("jobs")).await.expect_err("the same");
+    assert!(refused.to_string().contains("has not joined"), "{refused}");
     node.create_replicated("scratch", 1, 1).await;
 }
 

@@ -68,6 +68,7 @@ pub struct Cluster {
     seeds: Vec<String>,
     /// Initial voters of the cluster.
     first_voters: Vec<NodeId>,
+    first_node_count: usize,
     metadata: Metadata,
     known: KnownNodes,
     metadata_group: RaftGroup,
@@ -101,6 +102,7 @@ impl Cluster {
             has_bucket: options.bucket.is_some(),
             seeds: options.seeds.clone(),
             first_voters: options.first_voters.clone(),
+            first_node_count: options.first_node_count,
             metadata,
             known,
             metadata_group,

@@ -31,6 +31,8 @@ pub struct BrokerOptions {
     pub seeds: Vec<String>,
     /// Initial voters of the cluster. The cluster is incomplete until all of them have joined.
     pub first_voters: Vec<NodeId>,
+    /// Number of nodes with which `cluster init` has founded the cluster, or 1.
+    pub first_node_count: usize,
     /// Whether this node bootstraps the cluster if no metadata exists yet.
     pub founder: bool,
     /// Default partition count for new topics.

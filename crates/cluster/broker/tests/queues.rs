@@ -59,6 +59,7 @@ async fn start(disk: &SimDisk, epoch: u64) -> Arc<Broker> {
         rack: None,
         seeds: Vec::new(),
         first_voters: Vec::new(),
+        first_node_count: 1,
         founder: true,
         default_partitions: 3,
         default_replication_factor: None,

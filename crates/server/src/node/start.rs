@@ -222,6 +222,7 @@ fn broker_options(
         rack: config.rack.clone(),
         seeds: config.addresses_to_join().into_iter().chain(told).collect(),
         first_voters: config.first_voters.iter().map(|voter| voter.node).collect(),
+        first_node_count: directory.seeds().len() + 1,
         founder: identity.founder,
         default_partitions: config.default_partitions,
         default_replication_factor: config.default_replication_factor,

@@ -67,6 +67,7 @@ pub(crate) async fn serve(store: Arc<Store>, cluster: ClusterId) -> Channel {
         rack: None,
         seeds: Vec::new(),
         first_voters: Vec::new(),
+        first_node_count: 1,
         founder: true,
         default_partitions: 1,
         default_replication_factor: None,

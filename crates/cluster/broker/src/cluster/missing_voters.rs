@@ -11,8 +11,17 @@ impl Cluster {
     /// Returns whether all initial voters have joined, and enough nodes for a replication factor.
     pub fn has_first_nodes(&self, replication_factor: Option<u32>) -> bool {
         let image = self.image();
-        self.missing_first_voters(&image).is_empty()
+        self.awaited_first_node(&image).is_none()
             && image.nodes().count() >= replication_factor.unwrap_or(1) as usize
+    }
+
+    /// Describes a node with which the cluster was meant to begin, and which has never joined.
+    pub(crate) fn awaited_first_node(&self, image: &MetadataImage) -> Option<String> {
+        match self.missing_first_voters(image).first() {
+            Some(node) => Some(format!("node {node} of cluster.first_voters")),
+            None => (image.nodes().count() + image.retired().iter().count() < self.first_node_count)
+                .then(|| format!("one of the {} nodes of `cluster init`", self.first_node_count)),
+        }
     }
 
     /// Returns the initial voters that have not joined the cluster yet, sorted by id.

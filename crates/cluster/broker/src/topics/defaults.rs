@@ -40,11 +40,11 @@ impl Topics {
     /// otherwise have too few replicas for good.
     pub(super) fn check_first_voters(&self, requested: Option<u32>) -> Result<(), BrokerError> {
         let image = self.cluster.image();
-        let (joined, missing) = (image.nodes().count(), self.cluster.missing_first_voters(&image));
+        let (joined, missing) = (image.nodes().count(), self.cluster.awaited_first_node(&image));
         let wanted = requested.or(self.defaults.replication_factor).unwrap_or(DEFAULT_REPLICATION_FACTOR_MAX);
-        let Some(node) = missing.first().filter(|_| joined < wanted as usize) else { return Ok(()) };
+        let Some(node) = missing.filter(|_| joined < wanted as usize) else { return Ok(()) };
         let message = format!(
-            "node {node} of cluster.first_voters has not joined yet, and would get no replica: start it and try \
+            "{node} has not joined yet, and would get no replica: start it and try \
              again, or ask for a replication factor of {joined}"
         );
         Err(BrokerError::new(ErrorCode::Unavailable, message))
