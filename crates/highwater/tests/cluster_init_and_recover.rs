@@ -237,3 +237,53 @@ fn recover_restores_the_cluster_from_one_survivor_and_excludes_the_lost_nodes() 
     cluster.wait_until_ready(2);
     assert_eq!(cluster.cluster_id(2), cluster.cluster_id(1));
 }
+
+/// Each node lags by one acknowledged record when its snapshot is taken.
+#[test]
+fn snapshots_of_all_nodes_come_back_with_the_records_that_any_of_them_has() {
+    let cluster = Cluster::new(3);
+    let mut nodes = three_waiting(&cluster);
+    let ok = |node, line: &str| {
+        let output = cluster.run(node, &line.split(' ').collect::<Vec<_>>());
+        assert!(output.status.success(), "{line}: {}", text(&output));
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    let until_healthy = |node| ok(node, "cluster status --wait healthy --timeout 120s");
+    let snapshot = |node| cluster.machines.file(&format!("snapshot-{node}"));
+    let input = cluster.machines.file("record");
+    std::fs::write(&input, "one\n").expect("written");
+    ok(1, "cluster init");
+    ok(1, "topic create orders");
+    for node in 1..=3 {
+        let other = node % 3 + 1;
+        until_healthy(other);
+        nodes[node - 1].kill().expect("killed");
+        ok(other, &format!("produce orders {}", input.display()));
+        let copied = program("cp").arg("-a").arg(cluster.machines.data(node)).arg(snapshot(node)).status();
+        assert!(copied.expect("cp runs").success());
+        nodes[node - 1] = cluster.start(node, &[]);
+    }
+    drop(nodes);
+    for node in 1..=3 {
+        std::fs::remove_dir_all(cluster.machines.data(node)).expect("removed");
+        std::fs::rename(snapshot(node), cluster.machines.data(node)).expect("restored");
+    }
+
+    let (newest, mut oldest) = (cluster.start(3, &[]), cluster.start(1, &[]));
+    assert_eq!(oldest.wait_until_ended().expect("it is refused").code(), Some(74));
+    wait_for("the status names the way", || {
+        text(&cluster.run(3, &["cluster", "status"])).contains("recover --snapshot")
+    });
+    drop(newest);
+    for node in 1..=3 {
+        let accepted = recover(&cluster.machines.data(node), &["--snapshot"]);
+        assert!(accepted.status.success(), "{}", text(&accepted));
+    }
+    // These two are a majority, but lack the second record.
+    let older = [1, 2].map(|node| cluster.start(node, &[]));
+    wait_for("they wait for the third", || older[1].stderr().contains("waits for the nodes that are away"));
+    let _newest = cluster.start(3, &[]);
+    until_healthy(1);
+    ok(1, &format!("produce orders {}", input.display()));
+    assert_eq!(ok(1, "consume orders --from earliest --until-end"), "one\n".repeat(3));
+}

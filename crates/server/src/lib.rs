@@ -48,7 +48,9 @@ pub use self::node::{
 };
 pub use highwater_bucket::StorageUrl;
 /// Functions and types for making a stopped node the sole voter of its Raft groups.
-pub use highwater_consensus::{ConsensusError, LogSummary, Member, make_sole_voter, summarize_log};
+pub use highwater_consensus::{
+    ConsensusError, LogSummary, Member, make_sole_voter, put_in_doubt, summarize_log,
+};
 /// Earlier names of [`LogSummary`] and [`summarize_log`], which released programs use.
 pub use highwater_consensus::{LogSummary as Standing, summarize_log as standing};
 pub use highwater_gateway::access::OidcConfig;

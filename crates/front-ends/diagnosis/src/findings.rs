@@ -107,8 +107,9 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
         found.push(cluster_finding(
             Kind::NoMetadataLeader,
             message,
-            "start nodes until a majority of the metadata's voters is up; if their disks are gone for good or came \
-             back from snapshots, stop the other nodes too, and run `highwater recover` on one of them",
+            "start nodes until a majority of the metadata's voters is up; if all disks came back from snapshots, \
+             stop all nodes and run `highwater recover --snapshot` on each; if most are gone for good, \
+             see `highwater recover --help`",
         ));
     }
     let describe = |first: &str| format!("`highwater partition describe {first}`");

@@ -2,7 +2,7 @@
 //! of one stopped node.
 //!
 //! The command reports how up to date the node's data is, and makes the node the only voter in each of its Raft
-//! groups.
+//! groups. With `--snapshot`, it prepares one node of a cluster whose disks have all come back from snapshots.
 
 mod report;
 mod stopped_node;
@@ -26,6 +26,7 @@ use crate::confirm::confirm_by_word;
 #[command(after_help = examples!(
     "highwater recover --inspect --data /var/lib/highwater    # on every survivor",
     "highwater recover --unsafe --data /var/lib/highwater     # on the one with the most data",
+    "highwater recover --snapshot --data /var/lib/highwater   # on every node, after restoring all volumes",
 ))]
 pub(crate) struct RecoverArgs {
     /// Data directory of the stopped node
@@ -42,6 +43,10 @@ pub(crate) struct RecoverArgs {
     /// other nodes are lost
     #[arg(long = "unsafe", group = "what")]
     is_unsafe: bool,
+    /// All nodes have come back from snapshots of their disks. Run this on each before you start any. Each partition
+    /// then continues with its most complete replica
+    #[arg(long, group = "what")]
+    snapshot: bool,
     /// Do not ask for confirmation
     #[arg(long, requires = "is_unsafe")]
     yes: bool,
@@ -49,9 +54,26 @@ pub(crate) struct RecoverArgs {
 
 pub(crate) async fn run(args: &RecoverArgs, format: OutputFormat) -> Result<(), CliError> {
     let mut node = StoppedNode::open(&args.data, args.journal_dir.as_deref())?;
-    let done = report_and_recover(args, format, &mut node).await;
+    let done = match args.snapshot {
+        true => accept_snapshot(format, &node).await,
+        false => report_and_recover(args, format, &mut node).await,
+    };
     let closed = node.close().await;
     done.and(closed)
+}
+
+async fn accept_snapshot(format: OutputFormat, node: &StoppedNode) -> Result<(), CliError> {
+    node.check()?;
+    node.accept_snapshot().await?;
+    let id = node.identity().node;
+    match format {
+        OutputFormat::Json => print_json(&json!({ "node_id": id.0 })),
+        OutputFormat::Table => print_text(&format!(
+            "done: node {id} continues from this snapshot\n\n\
+             Run this command on every other node too, and then start all of them. Each partition waits for all its \
+             replicas.\n"
+        )),
+    }
 }
 
 async fn report_and_recover(

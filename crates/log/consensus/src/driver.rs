@@ -159,7 +159,9 @@ async fn visit(
         return Some(recover_from_power_loss(group, &status, state));
     }
     if group.id() == RaftGroupId::Metadata {
-        return None;
+        // Only a return from snapshots puts its replicas in doubt.
+        let is_recovering = group.log().may_lack_acked_entries() || group.may_need_recovery(&status);
+        return is_recovering.then(|| recover_from_power_loss(group, &status, state));
     }
     if group.note_support(&status) {
         host.notify_change();

@@ -81,5 +81,5 @@ pub use segment_repair::{RepairError, RepairedSegment};
 pub use tail_repair::TailRepairError;
 pub use throttle::{Throttle, Turn};
 pub use transport::{NoPeers, Transport, TransportError};
-pub use unsafe_recovery::{LogSummary, make_sole_voter, summarize_log};
+pub use unsafe_recovery::{LogSummary, make_sole_voter, put_in_doubt, summarize_log};
 pub use vitals::{ClientPort, MachineFaults, Vitals};

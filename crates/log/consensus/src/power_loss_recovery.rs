@@ -1,6 +1,7 @@
 //! Recovers a group after a power loss if the voters with intact logs are no longer a majority (R20).
 //!
-//! This happens only with `durability=memory`. A voter that might have lost acknowledged entries is **in
+//! This happens with `durability=memory`, and when all disks come back from snapshots.
+//! A voter that might have lost acknowledged entries is **in
 //! doubt** and must not vote, so no leader can be elected.
 //!
 //! The recovery starts only once every voter responds, because a missing voter might have the most up-to-date
@@ -76,7 +77,7 @@ impl RaftGroup {
         if !away.is_empty() && self.shared.identity.is_warning_due() {
             tracing::warn!(
                 group = %self.id(), ?away,
-                "a power loss hit so many replicas with durability=memory that the others are no majority; the partition waits for the nodes that are away, because one of them may have the longest log"
+                "so many replicas came back from snapshots, or lost power with durability=memory, that the others are no majority; the partition waits for the nodes that are away, because one of them may have the longest log"
             );
         }
         if !away.is_empty() {
@@ -95,7 +96,7 @@ impl RaftGroup {
             .collect();
         tracing::warn!(
             group = %self.id(), ?in_doubt, end = %self.log().watermarks().log_end(),
-            "a power loss hit a majority of the replicas with durability=memory; the partition continues with the longest log that is left, and records acknowledged shortly before may be lost"
+            "a majority of the replicas came back from snapshots, or lost power with durability=memory; the partition continues with the longest log that is left, and records acknowledged shortly before may be lost"
         );
         let other = in_doubt.iter().copied().find(|voter| *voter != self.shared.node);
         if let Some(other) = other.filter(|_| status.is_leader)

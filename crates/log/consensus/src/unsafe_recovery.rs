@@ -7,6 +7,8 @@
 //!
 //! The resulting log is valid. It looks as if this replica had been elected in a term higher than all known
 //! ones, and had crashed after appending a membership entry with itself as the only voter.
+//!
+//! If all voters are still there, but each has lost its newest entries, [`put_in_doubt`] keeps more.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -99,9 +101,7 @@ pub async fn make_sole_voter(
         return Err(ConsensusError::Failed { reason: "the group has no log here".to_owned() });
     };
     let term = Term(summary.term.0 + 1);
-    let (voted, vote) = oneshot::channel();
-    log.save_vote(Vote { term, node: member.node, committed: true }, move |result| drop(voted.send(result)));
-    durable(vote).await?;
+    save_vote(log, Vote { term, node: member.node, committed: true }).await?;
 
     let info = MemberInfo { node_incarnation: member.incarnation, replica_incarnation: log.incarnation() };
     let nodes = BTreeMap::from([(member.node.0, info)]);
@@ -120,6 +120,25 @@ pub async fn make_sole_voter(
     log.append(entries, move |result| drop(appended.send(result)))?;
     durable(append).await?;
     Ok(end)
+}
+
+/// Puts the replica of a node that comes back from a snapshot of its disk in doubt (R20). Its group then goes on with the
+/// most up-to-date log of all voters. That log has each entry that was committed before the first snapshot, which the log
+/// of any one node need not. The doubt is durable with the next checkpoint. Safe to repeat.
+///
+/// # Errors
+/// Returns an error if the log cannot be written.
+pub async fn put_in_doubt(log: &Arc<RaftLog>, node: NodeId) -> Result<(), ConsensusError> {
+    let Some(vote) = log.vote() else { return Ok(()) };
+    log.doubt_acked_entries();
+    // Older snapshots may have forgotten this term's election, and could elect another leader in it.
+    save_vote(log, Vote { term: Term(vote.term.0 + 1), node, committed: false }).await
+}
+
+async fn save_vote(log: &Arc<RaftLog>, vote: Vote) -> Result<(), ConsensusError> {
+    let (saved, outcome) = oneshot::channel();
+    log.save_vote(vote, move |result| drop(saved.send(result)));
+    durable(outcome).await
 }
 
 async fn durable(done: oneshot::Receiver<Result<(), JournalError>>) -> Result<(), ConsensusError> {

@@ -21,9 +21,6 @@ use crate::cluster_client::Channels;
 use crate::config::NodeConfig;
 use crate::error::{NodeFailure, StartError};
 
-const WAITS_FOR_MAJORITY: &str = "the node waits until a majority without it has all its data; if there is none, as when \
-                                  all disks came back from snapshots, stop all nodes and use `highwater recover`";
-
 /// Where a node's data and journal are.
 pub(super) struct Location {
     pub(super) data: NodeData,
@@ -87,22 +84,7 @@ pub(super) async fn open(
         Ok::<_, StartError>((recovery, directory, store))
     })
     .await?;
-    let is_discarded = match find_damage(&store) {
-        Some(damage) => {
-            tracing::error!(damage, "the data of this node is damaged");
-            let check = DiscardCheck::new(config, &directory);
-            // Such a node could not even serve reads. If it exited, its service manager would restart it in a loop.
-            if store.as_deref().is_ok_and(lacks_metadata) && check.has_peers() {
-                join.show_obstacle(Some(format!("{damage}; {WAITS_FOR_MAJORITY}")));
-                check.wait_until_discardable(channels).await;
-                join.show_obstacle(None);
-                true
-            } else {
-                check.is_discardable_at_start(channels).await
-            }
-        }
-        None => false,
-    };
+    let is_discarded = must_discard(&store, DiscardCheck::new(config, &directory), channels, join).await;
     let opened = blocking(&*disk, move || {
         if !is_discarded {
             return finish_recovery(directory, store?);
@@ -113,6 +95,28 @@ pub(super) async fn open(
     .await?;
     join.set_stage(opened.stage());
     Ok(opened)
+}
+
+/// Returns whether the node's data is damaged, and the cluster can do without it.
+async fn must_discard(
+    store: &Result<Arc<Store>, OpenError>,
+    check: DiscardCheck,
+    channels: &Channels,
+    join: &ClusterJoin,
+) -> bool {
+    let Some(damage) = find_damage(store) else { return false };
+    tracing::error!(damage, "the data of this node is damaged");
+    if !store.as_deref().is_ok_and(lacks_metadata) || !check.has_peers() {
+        return check.is_discardable_at_start(channels).await;
+    }
+    // Such a node could not even serve reads. If it exited, its service manager would restart it in a loop.
+    let obstacle = format!(
+        "{damage}; the node waits until a majority without it has all its data, and logs what is missing"
+    );
+    join.show_obstacle(Some(obstacle));
+    check.wait_until_discardable(channels).await;
+    join.show_obstacle(None);
+    true
 }
 
 impl Opened {

@@ -126,7 +126,8 @@ impl Report {
              Nodes given up: {lost}. What may be lost:\n  \
              - all their records after LAST, acknowledged or not, because this node never received them\n{absent}\
              Records between COMMITTED and LAST become committed, acknowledged or not.\n\
-             Do this only if a majority of the voters is lost permanently, and on one node only.\n",
+             Do this only if a majority of the voters is lost permanently, and on one node only.\n\
+             If all nodes came back from snapshots, use --snapshot instead, which keeps the records of all of them.\n",
             node = self.node,
             lost = if lost.is_empty() { "none".to_owned() } else { lost.join(", ") },
         )

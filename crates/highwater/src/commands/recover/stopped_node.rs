@@ -13,9 +13,9 @@ use std::sync::Arc;
 
 use highwater_cli::error::CliError;
 use highwater_controller::{MetadataCommand, MetadataImage, MetadataState, Recovery};
-use highwater_server::{LogSummary, Member, make_sole_voter, summarize_log};
+use highwater_server::{LogSummary, Member, make_sole_voter, put_in_doubt, summarize_log};
 use highwater_storage::directory::{
-    DataDirectory, DirectoryError, DirectoryOptions, Identity, JournalPlace, RecoveryRecord, Shutdown,
+    DataDirectory, DirectoryError, DirectoryOptions, Identity, JournalPlace, RecoveryRecord, Shutdown, old_copy,
 };
 use highwater_storage::disk::{Disk, RealDisk};
 use highwater_storage::journal::JournalOptions;
@@ -84,17 +84,16 @@ impl StoppedNode {
     /// # Errors
     /// Returns an error if the node has no metadata, or if this version cannot read it.
     pub(super) fn metadata(&self) -> Result<MetadataImage, CliError> {
-        let unreadable = |reason: String| CliError::NotRecoverable { reason };
         let Some(log) = self.store.group(RaftGroupId::Metadata) else {
-            return Err(unreadable("it has no copy of the cluster's metadata".to_owned()));
+            return Err(not_recoverable("it has no copy of the cluster's metadata"));
         };
         let (_, state) = log.snapshot();
         let mut state = match state.is_empty() {
             true => MetadataState::default(),
-            false => MetadataState::restore(&state).map_err(|error| unreadable(error.to_string()))?,
+            false => MetadataState::restore(&state).map_err(not_recoverable)?,
         };
-        for command in summarize_log(&log).map_err(|error| unreadable(error.to_string()))?.commands {
-            state.apply_encoded(&command).map_err(|error| unreadable(error.to_string()))?;
+        for command in summarize_log(&log).map_err(not_recoverable)?.commands {
+            state.apply_encoded(&command).map_err(not_recoverable)?;
         }
         Ok(state.image().clone())
     }
@@ -132,16 +131,23 @@ impl StoppedNode {
             if stands.is_ok_and(|stands| stands.last.is_some()) {
                 let commands =
                     if log.id() == RaftGroupId::Metadata { vec![command.clone()] } else { Vec::new() };
-                make_sole_voter(&log, member, commands)
-                    .await
-                    .map_err(|error| CliError::NotRecoverable { reason: error.to_string() })?;
+                make_sole_voter(&log, member, commands).await.map_err(not_recoverable)?;
             }
         }
-        let unsynced =
-            |error: highwater_storage::StoreError| CliError::NotRecoverable { reason: error.to_string() };
-        self.store.checkpoint().await.map_err(unsynced)?;
+        self.store.checkpoint().await.map_err(not_recoverable)?;
         self.directory.finish_recovery().map_err(failed)?;
         Ok(record)
+    }
+
+    /// Prepares a snapshot of this node's disk to go on together with snapshots of all other nodes.
+    pub(super) async fn accept_snapshot(&self) -> Result<(), CliError> {
+        for (log, _) in self.groups().into_iter().filter(|(_, summary)| summary.is_ok()) {
+            put_in_doubt(&log, self.identity().node).await.map_err(not_recoverable)?;
+        }
+        self.store.checkpoint().await.map_err(not_recoverable)?;
+        let path = self.directory.root().to_path_buf();
+        old_copy::accept_all(&**self.directory.disk())
+            .map_err(|source| DirectoryError::Io { path, source }.into())
     }
 
     /// Closes the store and marks the shutdown as clean.
@@ -150,7 +156,7 @@ impl StoppedNode {
             return Ok(());
         }
         let closed = self.store.close().await;
-        closed.map_err(|error| CliError::NotRecoverable { reason: error.to_string() })?;
+        closed.map_err(not_recoverable)?;
         // Do not mark the shutdown as clean after a power loss. Otherwise, the next start would not detect the
         // power loss.
         if self.directory.shutdown() != Shutdown::PowerLost {
@@ -159,4 +165,8 @@ impl StoppedNode {
         }
         Ok(())
     }
+}
+
+fn not_recoverable(reason: impl ToString) -> CliError {
+    CliError::NotRecoverable { reason: reason.to_string() }
 }

@@ -31,8 +31,8 @@ const RECORD_BYTES: usize = CHECKED_BYTES + size_of::<u32>();
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Why a marked store is read-only.
-pub(crate) const REASON: &str =
-    "its data directory is an old copy, which lacks votes and records that the node has acknowledged";
+pub(crate) const REASON: &str = "its data directory is an old copy, which lacks votes and records that the node has acknowledged (if all \
+     disks came back from snapshots, stop all nodes and run `highwater recover --snapshot` on each)";
 
 /// How far the journal of a process reaches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,6 +133,16 @@ pub fn mark(disk: &dyn Disk) -> io::Result<()> {
 /// Returns whether [`mark`] is in effect.
 pub(crate) fn is_marked(disk: &dyn Disk) -> io::Result<bool> {
     disk.exists(Path::new(OLD_COPY))
+}
+
+/// Durably accepts this node's data and that of all others, although they are old copies. For an operator who brings all
+/// disks back from snapshots.
+pub fn accept_all(disk: &dyn Disk) -> io::Result<()> {
+    if disk.exists(Path::new(PEERS))? {
+        disk.remove_file(Path::new(PEERS))?;
+        disk.sync_dir(Path::new(""))?;
+    }
+    unmark(disk)
 }
 
 /// Durably removes the mark, if any. For an operator who recovers a cluster from this data.

@@ -41,7 +41,7 @@ impl RaftLog {
     }
 
     /// Returns whether the replica might be missing entries that it has acknowledged. This happens only after a
-    /// power loss with `durability=memory`, and affects only record batches. Such a replica must neither vote
+    /// power loss with `durability=memory`, or a return from a snapshot. Such a replica must neither vote
     /// nor count toward a majority under its current incarnation (R20).
     pub fn may_lack_acked_entries(&self) -> bool {
         self.state.lock().identity.may_lack_acked_entries
@@ -59,6 +59,11 @@ impl RaftLog {
         state.identity = ReplicaIdentity::new_member(incarnation);
         let change = Change::NewIncarnation(NewIncarnation { incarnation, is_empty: false });
         self.submit(vec![Frame::new(self.id, &change)], true, Box::new(|result| done(result.map(drop))));
+    }
+
+    /// Sets [`RaftLog::may_lack_acked_entries`]. It is durable with the next checkpoint.
+    pub fn doubt_acked_entries(&self) {
+        self.state.lock().identity.may_lack_acked_entries = true;
     }
 
     /// Clears [`RaftLog::may_lack_acked_entries`]. Call this once the replica has recovered the lost entries,
