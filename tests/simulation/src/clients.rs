@@ -10,8 +10,10 @@ mod compacted_topic;
 mod consumer;
 mod final_check;
 pub(crate) mod group_member;
+mod hardship_probe;
 mod kafka_connection;
 mod late_retry;
+mod load;
 pub(crate) mod mix;
 mod older_producer;
 pub(crate) mod operator;
@@ -32,24 +34,21 @@ use highwater_archive::SimBucket;
 use highwater_checker::{History, ReadBatch, RecordId, Violation};
 use highwater_client::v1::CreateTopicRequest;
 use highwater_client::{Client, ClientConfig, ConsumedBatch};
-use highwater_types::PartitionIndex;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::clock::MachineClock;
 use crate::console::Console;
-use crate::faults::FaultKind;
-use crate::features::Feature;
 use crate::group_checker::GroupChecker;
-use crate::impairment::Impairment;
 use crate::machine::{name_of, session_timeout};
 use crate::network::{GRPC_PORT, Identity, SimNetwork};
 use crate::partition::TopicPartition;
 use crate::queue_checker::QueueChecker;
-use crate::run::Options;
 use crate::seeded_random::SeededRandom;
 use crate::trace::Trace;
+pub(crate) use load::Load;
+use load::{ONE_REPLICA, TWO_REPLICAS, replicas_of};
 use mix::stubs::StubLoad;
 use queue_load::{DEAD_LETTERS, QUEUE};
 
@@ -76,46 +75,12 @@ pub(crate) enum Phase {
 pub(crate) struct Progress {
     /// True once the topics exist.
     pub(crate) is_prepared: bool,
+    /// True if the load may end before its time.
+    pub(crate) is_load_over: bool,
     /// True once everything has been read and checked after the last fault.
     pub(crate) is_settled: bool,
     /// The committed end of each partition by then, by its directory.
     pub(crate) ends: BTreeMap<String, i64>,
-}
-
-/// Parameters of the load, derived from the seed. The field names are part of the trace.
-#[derive(Debug, Clone)]
-pub(crate) struct Load {
-    /// Number of partitions of each topic.
-    pub(crate) topics: BTreeMap<String, u32>,
-    pub(crate) segment_bytes: u64,
-    pub(crate) producers: u32,
-    pub(crate) consumers: u32,
-    /// True if records are deleted during the load phase.
-    pub(crate) deletes: bool,
-    /// True if other topics are created and deleted during the load phase.
-    pub(crate) churns: bool,
-    /// True if there is a topic with a single replica.
-    pub(crate) has_lone: bool,
-    /// True if an administrator moves leaders and replicas, and drains and removes nodes, under load.
-    pub(crate) administers: bool,
-    /// True if an operator causes all faults.
-    pub(crate) has_operator: bool,
-    /// The only fault of the run, if a machine half works.
-    pub(crate) impairment: Option<Impairment>,
-    pub(crate) nodes: u64,
-    /// Number of consumer group members.
-    pub(crate) members: u32,
-    /// True if the members' machines also run classic group members.
-    pub(crate) has_classic_group: bool,
-    pub(crate) has_compaction: bool,
-    pub(crate) has_transactions: bool,
-    pub(crate) has_bucket: bool,
-    pub(crate) has_mix: bool,
-    pub(crate) stubs: StubLoad,
-    /// True if a full disk or the removal of a node may end the time in which a deleted topic can come back.
-    pub(crate) may_erase_early: bool,
-    /// Number of members' machines that also run workers of the queue.
-    pub(crate) workers: u32,
 }
 
 /// A consumer group whose work is checked.
@@ -141,101 +106,6 @@ impl CheckedGroup {
             Self::Classic => &shared.classic_group,
         }
     }
-}
-
-impl Load {
-    pub(crate) fn draw(seed: u64, options: &Options, faults: &[FaultKind]) -> Self {
-        // Do not combine a single-replica topic with disk corruption, because the topic might stay unavailable
-        // until an operator intervenes.
-        let has_lone = faults.contains(&FaultKind::EmptyDisk) && !faults.contains(&FaultKind::BitFlip);
-        let chance = SeededRandom::new(seed, "load");
-        let has_operator = options.has_operator;
-        let administers = chance.one_in(2) && !has_operator;
-        let most = if administers {
-            *chance.pick(&[3, 4])
-        } else if has_operator {
-            *chance.pick(&[4, 5])
-        } else {
-            3
-        };
-        let topics = (0..chance.within(1..3)).map(|topic| (format!("t{topic}"), 1 + topic_partitions(&chance)));
-        let members = *SeededRandom::new(seed, "groups").pick(&[0, 2, 3]);
-        let members = if options.has_classic_group { members.max(2) } else { members };
-        let workers = *SeededRandom::new(seed, "queue").pick(&[2, 3]);
-        let load = Self {
-            topics: topics.collect(),
-            segment_bytes: *chance.pick(&[4096, 16 << 10, 1 << 20]),
-            producers: u32::try_from(chance.within(2..5)).unwrap_or(2),
-            consumers: u32::try_from(chance.within(1..3)).unwrap_or(1),
-            deletes: chance.one_in(2),
-            churns: chance.one_in(3),
-            // The check expects the topic's only replica to stay on its node, but an administrator might move
-            // it.
-            has_lone: (has_lone && !administers) || has_operator,
-            has_operator,
-            impairment: options.impairment,
-            administers,
-            nodes: options.nodes.unwrap_or(most),
-            members,
-            has_classic_group: options.has_classic_group,
-            has_compaction: options.has_compaction,
-            has_transactions: options.has_transactions,
-            has_bucket: options.has_bucket,
-            has_mix: options.has_mix,
-            stubs: options.stubs,
-            may_erase_early: administers || faults.contains(&FaultKind::FullDisk),
-            workers: if Feature::Workers.is_in(seed) || options.has_only_queue { workers } else { 0 },
-        };
-        if !options.has_only_queue && !options.has_mix && options.impairment.is_none() {
-            return load;
-        }
-        // Some clients are needed for the final check.
-        let light = Self {
-            topics: [("t0".to_owned(), 1)].into(),
-            producers: 1,
-            consumers: 1,
-            deletes: false,
-            churns: false,
-            has_lone: false,
-            administers: false,
-            nodes: options.nodes.unwrap_or(3),
-            members: 0,
-            ..load
-        };
-        if options.has_only_queue {
-            return light;
-        }
-        if options.has_mix {
-            return Self { administers, nodes: load.nodes, ..light };
-        }
-        Self {
-            // Each node leads a partition.
-            topics: [(progress_probe::TOPIC.to_owned(), u32::try_from(light.nodes).unwrap_or(REPLICAS))].into(),
-            members: if options.has_classic_group { members } else { 0 },
-            workers: 0,
-            ..light
-        }
-    }
-
-    /// Returns the groups whose work is checked.
-    fn groups(&self) -> impl Iterator<Item = CheckedGroup> + use<> {
-        let consumer = (self.members > 0).then_some(CheckedGroup::Consumer);
-        consumer.into_iter().chain(self.has_classic_group.then_some(CheckedGroup::Classic))
-    }
-
-    /// Returns all partitions of all topics.
-    pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
-        let partitions = |(topic, count): (&String, &u32)| {
-            let topic = topic.clone();
-            (0..*count)
-                .map(move |index| TopicPartition { topic: topic.clone(), partition: PartitionIndex(index) })
-        };
-        self.topics.iter().flat_map(partitions).collect()
-    }
-}
-
-fn topic_partitions(chance: &SeededRandom) -> u32 {
-    u32::try_from(chance.below(3)).unwrap_or(0)
 }
 
 /// State shared by all clients.
@@ -374,6 +244,9 @@ impl Shared {
             self.in_flight.send_modify(|count| *count += 1);
             tasks.push(tokio::spawn(progress_probe::run(self.clone(), impairment)));
         }
+        if let Some(hardship) = self.load.hardship.filter(|_| machine == 1) {
+            tasks.push(tokio::task::spawn_local(hardship_probe::run(self.clone(), hardship)));
+        }
         self.reach(Phase::Settle).await;
         if machine == 0 {
             self.wait_for_outcomes().await;
@@ -438,7 +311,7 @@ impl Shared {
             let request = CreateTopicRequest {
                 name: topic.clone(),
                 partitions: *partitions,
-                replication_factor: REPLICAS,
+                replication_factor: replicas_of(topic),
                 configs: configs.into(),
                 ..CreateTopicRequest::default()
             };
@@ -460,6 +333,7 @@ impl Shared {
                 sleep(Duration::from_millis(200)).await;
             }
         }
+        *self.console.spared_topic_id.lock() = self.topic_ids.lock().get(ONE_REPLICA).cloned();
         if self.load.has_compaction {
             highwater_table_load::create_topic(&client).await;
         }

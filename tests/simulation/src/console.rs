@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::hardship::Hardship;
 use crate::impairment::Impairment;
 use crate::machine::Machine;
 
@@ -12,17 +13,34 @@ use crate::machine::Machine;
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Order {
     /// Kills a node, and starts it again later.
-    Stop { index: usize, for_ms: u64 },
+    Stop {
+        index: usize,
+        for_ms: u64,
+    },
     /// Cuts a node off from the other nodes, but not from its clients.
-    CutOff { index: usize, for_ms: u64 },
+    CutOff {
+        index: usize,
+        for_ms: u64,
+    },
     /// Restarts a node without its disk. If it still waits to join after this time, restarts it with its disk.
-    BootUnmounted { index: usize, for_ms: u64 },
+    BootUnmounted {
+        index: usize,
+        for_ms: u64,
+    },
     /// Starts the twin with an empty disk.
     StartTwin,
     /// Takes the snapshot for [`Impairment::OldCopy`].
-    CopyDisk { index: usize },
+    CopyDisk {
+        index: usize,
+    },
     /// Makes a machine half work until the load ends.
-    Impair { index: usize, impairment: Impairment },
+    Impair {
+        index: usize,
+        impairment: Impairment,
+    },
+    Impose(Hardship),
+    /// Ends the outage of a [`Hardship`].
+    EndOutage(Hardship),
 }
 
 /// The machines, and the orders that the simulator has not carried out yet.
@@ -31,6 +49,8 @@ pub(crate) struct Console {
     pub(crate) machines: Mutex<Vec<Arc<Machine>>>,
     /// A second machine with the configuration of one of the nodes.
     pub(crate) twin: Mutex<Option<Arc<Machine>>>,
+    /// A topic whose batches must not be damaged, because they have no other copy.
+    pub(crate) spared_topic_id: Mutex<Option<String>>,
     pub(crate) orders: Mutex<VecDeque<Order>>,
 }
 

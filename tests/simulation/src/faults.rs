@@ -46,7 +46,7 @@ pub(crate) enum FaultKind {
     /// A bit flips on a disk. At most one disk per run is corrupted or emptied.
     BitFlip,
     /// A node is killed, and a bit flips in a recent batch of each of its partitions. It can hit all nodes, but no batch
-    /// twice. Only `--faults` chooses it, because with `BitFlip` or `EmptyDisk` it could destroy the last copy.
+    /// twice. The mix draws it only if no fault may cost a disk, which could have the last copy.
     DamagedBatches,
 }
 
@@ -76,6 +76,11 @@ impl FaultKind {
 }
 
 impl FaultKind {
+    /// Returns whether a node can lose all its data. Only a topic with three replicas then keeps an intact majority.
+    pub(crate) fn may_cost_a_disk(self) -> bool {
+        matches!(self, Self::EmptyDisk | Self::BitFlip)
+    }
+
     /// Returns whether the fault terminates a node's process.
     pub(crate) fn stops_node(self) -> bool {
         matches!(

@@ -12,6 +12,7 @@ pub(crate) enum Feature {
     Workers,
     VirtualHosts,
     OrderedQueue,
+    DamagedBatches,
 }
 
 impl Feature {
@@ -22,6 +23,7 @@ impl Feature {
             Self::Workers => seed.is_multiple_of(4),
             Self::VirtualHosts => seed % 13 == 11,
             Self::OrderedQueue => seed % 6 == 1,
+            Self::DamagedBatches => SeededRandom::new(seed, "damage").one_in(2),
         }
     }
 }

@@ -94,6 +94,10 @@ fn concerns_transactions(mutant: Mutant) -> bool {
     )
 }
 
+fn needs_hardship(mutant: Mutant) -> bool {
+    matches!(mutant, Mutant::SlowVotesMissed | Mutant::PlanIgnoresSync)
+}
+
 fn concerns_bucket(mutant: Mutant) -> bool {
     matches!(
         mutant,
@@ -107,9 +111,12 @@ fn concerns_bucket(mutant: Mutant) -> bool {
 /// Returns what the stubs must do to reveal a bug, or `None` if it does not need the mix.
 fn mix_for(mutant: Mutant) -> Option<StubLoad> {
     match mutant {
-        Mutant::MarkersNotOwed | Mutant::ResetUndone | Mutant::GapUnfilled | Mutant::DelayClaimed => {
-            Some(StubLoad::Off)
-        }
+        Mutant::MarkersNotOwed
+        | Mutant::ResetUndone
+        | Mutant::GapUnfilled
+        | Mutant::DelayClaimed
+        | Mutant::QuarantineStays
+        | Mutant::BatchNotFetched => Some(StubLoad::Off),
         Mutant::WriteRepeats | Mutant::PollCommitsAhead => Some(StubLoad::Group),
         Mutant::ExpectedOffsetIgnoresInFlight => Some(StubLoad::Race),
         Mutant::LeaseLostInFailover => Some(StubLoad::Work),
@@ -205,6 +212,9 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
         Mutant::HistoryDeletedEarly => vec![FaultKind::Blackout, FaultKind::Kill],
         Mutant::HistoryNotCopied | Mutant::StaleHistoryKept => vec![FaultKind::Kill, FaultKind::Isolate],
         Mutant::TombstonesDroppedEarly | Mutant::MarkIgnored => vec![FaultKind::SlowDisk],
+        Mutant::QuarantineStays | Mutant::BatchNotFetched => vec![FaultKind::DamagedBatches],
+        // A hardship replaces the faults.
+        Mutant::SlowVotesMissed | Mutant::PlanIgnoresSync => Vec::new(),
         Mutant::InitializeTwice => vec![FaultKind::EmptyDisk, FaultKind::Kill, FaultKind::Isolate],
     }
 }
@@ -214,7 +224,11 @@ fn faults_for(mutant: Mutant) -> Vec<FaultKind> {
 pub(crate) fn survey(arguments: &Arguments) -> ExitCode {
     let names: Vec<String> = match &arguments.mutant {
         Some(name) if name != "all" => vec![name.clone()],
-        _ => Mutant::ALL.into_iter().filter(|mutant| !faults_for(*mutant).is_empty()).map(name_of).collect(),
+        _ => Mutant::ALL
+            .into_iter()
+            .filter(|mutant| needs_hardship(*mutant) || !faults_for(*mutant).is_empty())
+            .map(name_of)
+            .collect(),
     };
     let mut missed = 0;
     for name in names {
@@ -235,6 +249,7 @@ pub(crate) fn survey(arguments: &Arguments) -> ExitCode {
             seeds,
             only_queue,
             compaction,
+            hardship: arguments.hardship || needs_hardship(mutant),
             transactions: arguments.transactions || concerns_transactions(mutant),
             mix: arguments.mix || mix_for(mutant).is_some(),
             stubs: arguments.stubs.or(mix_for(mutant)),

@@ -24,6 +24,7 @@ mod faults;
 mod features;
 mod firewall;
 mod group_checker;
+mod hardship;
 mod impairment;
 mod known_bugs;
 mod links;
@@ -47,8 +48,13 @@ use highwater_harness::random_seed;
 use crate::clients::mix::stubs::StubLoad;
 use crate::faults::FaultKind;
 use crate::features::Feature;
+use crate::hardship::Hardship;
 use crate::impairment::Impairment;
 use crate::run::Options;
+
+/// A seed spends a tenth of its time in the system's allocator otherwise.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Simulates clusters, injects faults, and checks every promise.
 #[derive(Parser, Clone)]
@@ -80,6 +86,10 @@ struct Arguments {
     /// the seed selects the fault.
     #[arg(long, conflicts_with_all = ["only_queue", "faults", "operator", "compaction", "transactions", "bucket"])]
     half_working: bool,
+    /// Instead of random faults, make disks or links slow and take one node out of service. The rest must write, commit,
+    /// create topics and survive plans.
+    #[arg(long, conflicts_with_all = ["only_queue", "faults", "operator", "half_working", "mix"])]
+    hardship: bool,
     /// Let each seed draw its own mix of transactions, compaction, queues, deletions and resets on the same topics.
     #[arg(long, conflicts_with_all = ["only_queue", "operator", "half_working", "classic_group"])]
     mix: bool,
@@ -129,6 +139,7 @@ impl Arguments {
             has_only_queue: self.only_queue,
             has_operator: self.operator,
             impairment: self.half_working.then(|| Impairment::of_seed(self.seed)),
+            hardship: self.hardship.then(|| Hardship::of_seed(self.seed)),
             has_tls: self.tls || is_drawn(Feature::Tls),
             has_compaction: self.compaction,
             has_transactions: self.transactions,

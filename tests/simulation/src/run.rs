@@ -15,6 +15,8 @@ use crate::certificates::Certificates;
 use crate::clients::mix::stubs::StubLoad;
 use crate::clients::{Load, Phase, Shared, classic_member, group_member, mix, operator, queue_worker};
 use crate::faults::{FaultKind, Schedule};
+use crate::features::Feature;
+use crate::hardship::{self, Hardship};
 use crate::impairment::{Impairment, LASTS_MS, LEAD_IN};
 use crate::machine::{Machine, NodeState, START_TIMEOUT};
 use crate::network::Identity;
@@ -45,6 +47,7 @@ pub(crate) struct Options {
     pub(crate) has_operator: bool,
     /// The only fault of the run, if a machine half works.
     pub(crate) impairment: Option<Impairment>,
+    pub(crate) hardship: Option<Hardship>,
     /// True if all connections use TLS, and nodes and clients log in with certificates.
     pub(crate) has_tls: bool,
     pub(crate) has_compaction: bool,
@@ -78,25 +81,7 @@ pub(crate) fn run(options: &Options) -> Outcome {
     exit_on_panic(Arc::clone(&trace));
     let seed = options.seed;
     let (phase, phases) = watch::channel(Phase::Prepare);
-    let mut schedule = Schedule::draw(seed, &options.faults);
-    if options.has_operator {
-        (schedule.kinds, schedule.length) = (Vec::new(), operator::SHIFT);
-    }
-    if options.impairment.is_some() {
-        (schedule.kinds, schedule.length) = (Vec::new(), LEAD_IN + Duration::from_millis(LASTS_MS));
-    }
-    if options.has_mix {
-        (schedule.length, schedule.has_one_wrong_clock) = (mix::LENGTH, true);
-    }
-    if options.has_compaction && seed.is_multiple_of(2) {
-        // A replica must be able to miss the whole life of a tombstone while the others work.
-        (schedule.lasts_ms_max, schedule.gap_ms_max, schedule.length) =
-            (10_000, 12_000, Duration::from_secs(20));
-    }
-    // Leaves time for several restore points, their expiry and a sweep.
-    if options.has_bucket {
-        schedule.length = schedule.length.max(Duration::from_secs(20));
-    }
+    let schedule = schedule(options);
     let load = Load::draw(seed, options, &schedule.kinds);
     let has_right_clocks = !schedule.kinds.contains(&FaultKind::ClockJump);
     let certificates = options.has_tls.then(Certificates::new);
@@ -123,6 +108,37 @@ pub(crate) fn run(options: &Options) -> Outcome {
         violations,
         trace_tail: trace.tail(TRACE_LINES),
     }
+}
+
+fn schedule(options: &Options) -> Schedule {
+    let seed = options.seed;
+    let mut schedule = Schedule::draw(seed, &options.faults);
+    if options.has_operator {
+        (schedule.kinds, schedule.length) = (Vec::new(), operator::SHIFT);
+    }
+    if options.impairment.is_some() {
+        (schedule.kinds, schedule.length) = (Vec::new(), LEAD_IN + Duration::from_millis(LASTS_MS));
+    }
+    if options.has_mix {
+        (schedule.length, schedule.has_one_wrong_clock) = (mix::LENGTH, true);
+        let keeps_disks = !schedule.kinds.iter().any(|kind| kind.may_cost_a_disk());
+        if options.faults.is_empty() && keeps_disks && Feature::DamagedBatches.is_in(seed) {
+            schedule.kinds.push(FaultKind::DamagedBatches);
+        }
+    }
+    if options.hardship.is_some() {
+        (schedule.kinds, schedule.length) = (Vec::new(), hardship::LASTS_MAX);
+    }
+    if options.has_compaction && seed.is_multiple_of(2) {
+        // A replica must be able to miss the whole life of a tombstone while the others work.
+        (schedule.lasts_ms_max, schedule.gap_ms_max, schedule.length) =
+            (10_000, 12_000, Duration::from_secs(20));
+    }
+    // Leaves time for several restore points, their expiry and a sweep.
+    if options.has_bucket {
+        schedule.length = schedule.length.max(Duration::from_secs(20));
+    }
+    schedule
 }
 
 /// Creates the simulated machines of all nodes and clients.
@@ -245,7 +261,10 @@ fn run_phases(
     phase.send_replace(Phase::Load);
     simulator.begin_faults();
     let end = simulator.now() + length;
-    while simulator.now() < end && shared.history.lock().report().is_empty() {
+    while simulator.now() < end
+        && !shared.progress.lock().is_load_over
+        && shared.history.lock().report().is_empty()
+    {
         step(simulator)?;
     }
     simulator.heal();

@@ -202,6 +202,9 @@ fn seed_arguments(arguments: &Arguments, seed: u64) -> Vec<String> {
     if arguments.half_working {
         line.push("--half-working".to_owned());
     }
+    if arguments.hardship {
+        line.push("--hardship".to_owned());
+    }
     if arguments.mix {
         line.push("--mix".to_owned());
     }

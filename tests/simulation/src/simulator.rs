@@ -2,6 +2,7 @@
 
 mod damage_batches;
 mod impair;
+mod impose_hardship;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -307,6 +308,8 @@ impl<'a> Simulator<'a> {
             }
             Order::CopyDisk { index } => self.snapshot.copy_from(&self.machines[index].disk),
             Order::Impair { index, impairment } => self.impair(index, impairment),
+            Order::Impose(hardship) => self.impose(hardship),
+            Order::EndOutage(hardship) => self.end_outage(hardship),
             Order::StartTwin => {
                 let twin = self.clients.console.twin.lock().clone().expect("a run with an operator has a twin");
                 twin.empty_disk();

@@ -79,6 +79,15 @@ fn clients_keep_writing_while_a_machine_half_works_in_each_way() {
 }
 
 #[test]
+fn a_slow_majority_does_all_its_work_and_no_plan_stops_it() {
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
+    let output = simulate(&["--hardship", "--seed", "7", "--seeds", "3"]);
+    assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
+}
+
+#[test]
 fn a_compacted_topic_keeps_the_newest_value_of_each_key_under_faults() {
     if is_quick() {
         return skip(FULL_ONLY);

@@ -173,11 +173,19 @@ pub enum Mutant {
     LateFinishAccepted,
     /// Retention frees the key of a message that a consumer is processing.
     DeletionFreesKey,
+    /// A quarantined replica does not heal while its node runs.
+    QuarantineStays,
+    /// A damaged batch is never fetched, so its replica needs an intact majority for a rebuild.
+    BatchNotFetched,
+    /// A replica campaigns again before slow voters can have stored their votes.
+    SlowVotesMissed,
+    /// Plans and their steps count a replica that is not in sync.
+    PlanIgnoresSync,
 }
 
 impl Mutant {
     /// All deliberate bugs.
-    pub const ALL: [Self; 79] = [
+    pub const ALL: [Self; 83] = [
         Self::AckBeforeFsync,
         Self::AckBeforeMajority,
         Self::AppliedPastDurable,
@@ -257,6 +265,10 @@ impl Mutant {
         Self::OutcomeUnfenced,
         Self::LateFinishAccepted,
         Self::DeletionFreesKey,
+        Self::QuarantineStays,
+        Self::BatchNotFetched,
+        Self::SlowVotesMissed,
+        Self::PlanIgnoresSync,
     ];
 }
 

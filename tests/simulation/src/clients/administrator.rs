@@ -1,19 +1,20 @@
 //! An administrator that changes the cluster during the load phase. It transfers leadership, moves replicas,
 //! puts nodes into maintenance mode, and drains, removes and adds nodes.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::v1::plan_reassignment_request::Goal;
 use highwater_client::v1::{
     ApplyReassignmentRequest, AssignmentGoal, BalanceGoal, CancelReassignmentsRequest, NodeMode,
-    PartitionAssignment, RemoveNodeRequest, SetNodeModeRequest, TransferLeaderRequest,
+    PartitionAssignment, RemoveNodeRequest, ReplicationGoal, SetNodeModeRequest, TransferLeaderRequest,
 };
 use highwater_client::{Admin, Client, ClientError};
 use highwater_types::NodeId;
 use tokio::time::{sleep, timeout};
 
-use super::{CALL_TIMEOUT, REPLICAS, Shared};
+use super::{CALL_TIMEOUT, REPLICAS, Shared, TWO_REPLICAS, replicas_of};
 use crate::seeded_random::SeededRandom;
 
 /// Timeout for a node's new mode to take effect.
@@ -47,7 +48,7 @@ struct Administrator<'a> {
     client: Client,
 }
 
-type Failure = Box<dyn std::error::Error + Send + Sync>;
+pub(super) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 impl<'a> Administrator<'a> {
     fn new(shared: &'a Shared, name: &str) -> Self {
@@ -64,6 +65,9 @@ impl<'a> Administrator<'a> {
 
     /// Performs a random operation. Returns its description and result.
     async fn next(&self) -> (String, Result<(), Failure>) {
+        if self.shared.load.topics.contains_key(TWO_REPLICAS) && self.chance.one_in(3) {
+            return ("another replication factor".to_owned(), self.change_replication_factor().await);
+        }
         let node = self.any_node();
         // Replicas can only move if there are more nodes than replicas.
         let kinds = if self.shared.load.nodes > u64::from(REPLICAS) { 6 } else { 2 };
@@ -112,18 +116,18 @@ impl<'a> Administrator<'a> {
     async fn reassign(&self) -> Result<(), Failure> {
         let partitions = self.shared.load.partitions();
         let partition = self.chance.pick(&partitions);
-        let mut nodes: Vec<u64> = (1..=self.shared.load.nodes).collect();
-        let replica_node_ids = (0..REPLICAS).map(|_| {
-            let index = usize::try_from(self.chance.below(nodes.len() as u64)).unwrap_or(0);
-            nodes.remove(index)
-        });
-        let assignment = PartitionAssignment {
-            topic: partition.topic.clone(),
-            partition: partition.partition.0,
-            replica_node_ids: replica_node_ids.collect(),
-            ..PartitionAssignment::default()
-        };
-        self.apply(Goal::Assignment(AssignmentGoal { partitions: vec![assignment] })).await
+        let (topic, index) = (&partition.topic, partition.partition.0);
+        self.apply(any_assignment(self.shared, &self.chance, topic, index..index + 1, replicas_of(topic))).await
+    }
+
+    async fn change_replication_factor(&self) -> Result<(), Failure> {
+        let replication_factor = *self.chance.pick(&[2, REPLICAS]);
+        self.apply(Goal::Replication(ReplicationGoal {
+            topic: TWO_REPLICAS.to_owned(),
+            replication_factor,
+            ..Default::default()
+        }))
+        .await
     }
 
     async fn apply(&self, goal: Goal) -> Result<(), Failure> {
@@ -162,6 +166,28 @@ impl<'a> Administrator<'a> {
             _ => Err(format!("{moves} moves are under way").into()),
         }
     }
+}
+
+/// Assigns partitions to random nodes.
+pub(super) fn any_assignment(
+    shared: &Shared,
+    chance: &SeededRandom,
+    topic: &str,
+    partitions: Range<u32>,
+    replicas: u32,
+) -> Goal {
+    let assign = |partition| {
+        let mut nodes: Vec<u64> = (1..=shared.load.nodes).collect();
+        let replica_node_ids =
+            (0..replicas).map(|_| nodes.remove(chance.below(nodes.len() as u64) as usize)).collect();
+        PartitionAssignment {
+            topic: topic.to_owned(),
+            partition,
+            replica_node_ids,
+            ..PartitionAssignment::default()
+        }
+    };
+    Goal::Assignment(AssignmentGoal { partitions: partitions.map(assign).collect() })
 }
 
 async fn within<T>(call: impl Future<Output = Result<T, ClientError>>) -> Result<T, Failure> {

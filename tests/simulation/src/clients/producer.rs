@@ -50,7 +50,9 @@ pub(super) async fn run(shared: Arc<Shared>, number: u32) {
                 }
             }
         }
-        sleep(Duration::from_millis(chance.within(5..80))).await;
+        // A slow simulated disk stores only a few kilobytes a second.
+        let slower_by = if shared.load.hardship.is_some() { 30 } else { 1 };
+        sleep(Duration::from_millis(slower_by * chance.within(5..80))).await;
     }
     // Ignore the result, because `collect` already reports the outcome of each record.
     let _ = producer.flush().await;

@@ -14,6 +14,9 @@ impl Simulator<'_> {
         let disk = self.machines[index].disk.clone();
         let mut files = disk.files();
         files.retain(|path| path.starts_with("topics/") && path.ends_with(".log"));
+        if let Some(spared) = &*self.clients.console.spared_topic_id.lock() {
+            files.retain(|path| !path.contains(spared));
+        }
         files.sort_unstable();
         let newest: BTreeMap<&str, &str> = files.iter().filter_map(|path| path.rsplit_once('/')).collect();
         for (directory, name) in newest {
