@@ -32,8 +32,6 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for asking the metadata leader whether a node is allowed to discard its data. It is long because the
 /// leader first queries all other nodes.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(10);
-/// Ends before a client's attempt does, so that the client learns the reason.
-const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum number of redirects to follow in search of the metadata leader.
 const DISCARD_HOPS_MAX: u32 = 2;
 
@@ -207,30 +205,13 @@ impl Remote for ClusterClient {
     async fn call_coordinator(&self, address: &str, call: Bytes) -> Result<Bytes, BrokerError> {
         // The list of a shard's ids can have tens of megabytes.
         let mut client = self.client(address)?.max_decoding_message_size(usize::MAX);
-        let answered = tokio::time::timeout(
-            TRANSACTION_TIMEOUT,
-            client.call_coordinator(v1::CallCoordinatorRequest { call }),
-        )
-        .await;
-        Ok(answered
-            .map_err(|_| no_answer(address))?
-            .map_err(|status| from_status(&status))?
-            .into_inner()
-            .answer)
+        let answered = client.call_coordinator(v1::CallCoordinatorRequest { call }).await;
+        Ok(answered.map_err(|status| from_status(&status))?.into_inner().answer)
     }
 
     async fn write_markers(&self, address: &str, markers: Bytes) -> Result<Bytes, BrokerError> {
-        let mut client = self.client(address)?;
-        let written = tokio::time::timeout(
-            TRANSACTION_TIMEOUT,
-            client.write_markers(v1::WriteMarkersRequest { markers }),
-        )
-        .await;
-        Ok(written
-            .map_err(|_| no_answer(address))?
-            .map_err(|status| from_status(&status))?
-            .into_inner()
-            .unwritten)
+        let written = self.client(address)?.write_markers(v1::WriteMarkersRequest { markers }).await;
+        Ok(written.map_err(|status| from_status(&status))?.into_inner().unwritten)
     }
 
     async fn call_backups(&self, address: &str, call: Bytes) -> Result<Bytes, BrokerError> {

@@ -16,7 +16,7 @@ use crate::cluster::Cluster;
 use crate::connections::Server;
 use crate::error::ClientError;
 
-/// Timeout for a single attempt, except for calls that wait for an event.
+/// Timeout for the first attempt, except for calls that wait for an event.
 const ATTEMPT_MAX: Duration = Duration::from_secs(5);
 /// Minimum transfer rate for which a large request does not time out.
 const BYTES_PER_SECOND_MIN: usize = 256 << 10;
@@ -103,11 +103,16 @@ impl CoordinatorClient {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let attempt_max = ATTEMPT_MAX + Duration::from_secs((bytes / BYTES_PER_SECOND_MIN) as u64);
+        let mut attempt_max = ATTEMPT_MAX + Duration::from_secs((bytes / BYTES_PER_SECOND_MIN) as u64);
         let mut backoff = self.cluster.config.leader_backoff();
         loop {
             let timeout = deadline.saturating_duration_since(Instant::now()).min(attempt_max);
+            let sent_at = Instant::now();
             let outcome = self.call_once(timeout, &call).await;
+            // On slow disks, no attempt of this length would ever succeed.
+            if sent_at.elapsed() >= attempt_max {
+                attempt_max *= 2;
+            }
             let retry_at = Instant::now() + backoff.next_wait();
             match outcome {
                 Err(error) if error.is_retriable() && retry_at < deadline => {

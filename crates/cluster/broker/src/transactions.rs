@@ -7,6 +7,7 @@ mod send_markers;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_controller::FeatureLevel;
@@ -30,6 +31,8 @@ pub use list::TransactionList;
 
 /// Ids share their signals by a hash. With this many, a completion rarely wakes the call of another id.
 const COMPLETION_SIGNALS: usize = 251;
+/// For a call to another node. Ends before a client's attempt does, so that the client learns the reason.
+const CALL_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Serves transactions.
 pub struct Transactions {
@@ -159,11 +162,20 @@ impl Transactions {
         let answer = tokio::select! {
             biased;
             answer = self.remote.call_coordinator(&leader.address, call.to_bytes().into()) => answer?,
+            () = self.until_call_is_overdue() => {
+                let message = format!("the coordinator on node {} did not answer in time", leader.node);
+                return Err(BrokerError::new(ErrorCode::Unavailable, message));
+            }
             () = self.leaders.until_led_by_other(&self.replicas, shard, leader.node) => {
                 return Err(BrokerError::new(ErrorCode::Timeout, "the coordinator has changed before it answered"));
             }
         };
         <R::Answer as Answer>::from_bytes(&answer).map_err(undecodable)
+    }
+
+    async fn until_call_is_overdue(&self) {
+        tokio::time::sleep(CALL_TIMEOUT).await;
+        tokio::time::sleep(self.replicas.host().extra_time()).await;
     }
 
     fn check_timeout(&self, timeout_ms: u32) -> Result<(), BrokerError> {

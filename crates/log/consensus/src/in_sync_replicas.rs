@@ -86,13 +86,15 @@ impl RaftGroup {
     /// Samples the lag of the other members, and returns those that keep up.
     pub(crate) fn keeping_up(&self, raft: &Raft<Types, StateMachine>) -> BTreeSet<u64> {
         let (shared, term) = (&self.shared, self.shared.status.borrow().term);
+        let extra_time = self.extra_time();
         let metrics = raft.data_metrics();
         let metrics = metrics.borrow_watched();
         let end = metrics.last_log.as_ref().map_or(0, |last| last.index + 1);
         let others = metrics.replication.iter().flatten().filter(|(id, _)| **id != shared.node.0);
         let keeping_up = others.filter(|(id, matching)| {
             let (member, stored) = (NodeId(**id), matching.as_ref().map_or(0, |last| last.index + 1));
-            shared.lag.sample(member, (term, shared.liveness.support_from(member, Duration::ZERO)), stored, end)
+            let contact = (term, shared.liveness.support_from(member, Duration::ZERO));
+            shared.lag.sample(member, contact, stored, end, extra_time)
         });
         keeping_up.map(|(id, _)| *id).gather()
     }

@@ -18,7 +18,7 @@ use crate::raft_group::{RaftGroup, RaftGroupStatus};
 /// acknowledged it, and a follower grants no vote for this long after hearing from the leader.
 ///
 /// The lease must be shorter than a promise of support between nodes. If the promise made by a follower's node
-/// outlasts the lease, the leader treats a heartbeat as acknowledged without sending it (R14).
+/// outlasts the lease, less the time on the link, the leader treats a heartbeat as acknowledged without sending it (R14).
 pub(crate) const LEASE: Duration = Duration::from_millis(450);
 /// Duration of the metadata leader's lease. openraft's own timer drives that group.
 const METADATA_LEASE: Duration = Duration::from_secs(2);

@@ -117,11 +117,11 @@ impl RaftGroup {
             "group {} hands over {vote:?} while its log or its members can change",
             self.id()
         );
-        let deadline = Instant::now() + ELECTION_DEADLINE;
-        *self.shared.successor_due.lock() = Some((vote.term, deadline));
+        let deadline = Instant::now() + ELECTION_DEADLINE + self.extra_time();
+        *self.shared.successor_due.lock() = Some((vote.term, Instant::now() + ELECTION_DEADLINE));
         self.shared.acks.begin_transfer(vote);
         let request = PeerRequest::TransferLeader(TransferLeader { vote, to: to.node, last });
-        let answer = self.shared.transport.call(to, self.id(), request, ELECTION_DEADLINE).await;
+        let answer = self.shared.transport.call(to, self.id(), request, deadline - Instant::now()).await;
         let why = match answer {
             Ok(PeerReply::TransferLeader(true)) => {
                 let mut watched = self.watch();
@@ -218,12 +218,13 @@ impl RaftGroup {
             let begun = Instant::now();
             let last = self.last_entry().await?;
             while !self.shared.acks.has_stored(member, vote, last) {
-                if !self.poll_again(started + CATCH_UP_DEADLINE).await {
+                if !self.poll_again(started + CATCH_UP_DEADLINE + self.extra_time()).await {
                     return None;
                 }
             }
             let enough =
-                CLOSE.max(started.elapsed() / CLOSE_FRACTION).max(self.shared.liveness.travel_time(member));
+                CLOSE.max(started.elapsed() / CLOSE_FRACTION).max(self.shared.liveness.travel_time(member))
+                    + self.extra_time();
             if begun.elapsed() <= enough {
                 return Some(enough);
             }

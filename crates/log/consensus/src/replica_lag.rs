@@ -51,13 +51,21 @@ impl Lag {
 
 impl ReplicaLag {
     /// Notes where the logs of a member and of the leader end, both exclusive. Returns whether the member keeps up.
-    pub(crate) fn sample(&self, member: NodeId, contact: Contact, stored: u64, end: u64) -> bool {
+    /// The time for a new mark begins after `extra_time`, so that a member is not behind if the majority is as slow.
+    pub(crate) fn sample(
+        &self,
+        member: NodeId,
+        contact: Contact,
+        stored: u64,
+        end: u64,
+        extra_time: Duration,
+    ) -> bool {
         let (mut members, unknown) = (self.0.lock(), Lag { contact, kept_up: false, mark: None });
         let lag = members.entry(member).or_insert(unknown);
         if lag.contact != contact {
             *lag = unknown;
         }
-        let next_mark = Some((end, Instant::now()));
+        let next_mark = Some((end, Instant::now() + extra_time));
         (lag.kept_up, lag.mark) = match lag.mark {
             _ if stored >= end => (true, None),
             None => (lag.kept_up, next_mark),
@@ -87,7 +95,7 @@ mod tests {
         let lag = ReplicaLag::default();
         for step @ (seconds, stored, end, keeps_up) in steps {
             advance(Duration::from_secs(*seconds)).await;
-            assert_eq!(lag.sample(MEMBER, CONTACT, *stored, *end), *keeps_up, "{step:?}");
+            assert_eq!(lag.sample(MEMBER, CONTACT, *stored, *end, Duration::ZERO), *keeps_up, "{step:?}");
         }
         lag
     }
@@ -112,6 +120,6 @@ mod tests {
     async fn a_new_leader_takes_nothing_for_granted() {
         let (lag, later) = (play(&[(0, 5, 5, true)]).await, (Term(2), None));
         assert!(lag.keeps_up(MEMBER, CONTACT) && !lag.keeps_up(MEMBER, later));
-        assert!(!lag.sample(MEMBER, later, 5, 900));
+        assert!(!lag.sample(MEMBER, later, 5, 900, Duration::ZERO));
     }
 }

@@ -10,19 +10,22 @@
 use std::time::Duration;
 
 use highwater_storage::{LogId, Vote};
-use highwater_types::{RaftGroupId, Term};
+use highwater_types::{RaftGroupId, Term, mutant};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::liveness::Liveness;
 use crate::openraft_adapter::network::GroupNetwork;
 use crate::raft_group::{RaftGroup, RaftGroupStatus};
+use crate::raft_host::RaftHost;
 
 /// Each initial voter votes for itself in this term, so only a sole voter wins it.
 pub(crate) const FOUNDING_TERM: Term = Term(1);
-/// A replica sees the next step of an election after two syncs, and so long takes a commit behind another one. Each sync
-/// may have to wait for one that is in progress, and the fifth delay is a margin.
+/// A replica sees the next step of an election after two syncs. A commit that queues behind another one also needs
+/// two. Each sync may have to wait for one that is in progress, which makes four delays. The fifth is a margin.
 const DELAYS_PER_STEP: u32 = 5;
+/// The fixed deadlines of a group allow for commits that take this long.
+const USUAL_COMMIT_TIME_MAX: Duration = Duration::from_secs(1);
 /// After this many terms without a leader, the fast voters are evidently not enough. One of them may be quarantined.
 const FAILED_TERMS_MAX: u64 = 3;
 
@@ -38,7 +41,7 @@ impl GroupNetwork {
     pub(crate) fn pauses_campaign(&self, election_timeout: Duration) -> bool {
         let (Some(vote), Some(status)) = (self.log.vote(), self.status.get()) else { return false };
         let is_awaited = (!vote.committed || self.group == RaftGroupId::Metadata) && vote.term > FOUNDING_TERM;
-        if !is_awaited || self.liveness.delay_of(vote.node).is_none() {
+        if !is_awaited || self.liveness.delay_of(vote.node).is_none() || mutant!(SlowVotesMissed) {
             return false;
         }
         let (status, last) = (status.borrow().clone(), self.log.bounds().1);
@@ -59,6 +62,20 @@ impl RaftGroup {
     pub fn commit_time_max(&self) -> Duration {
         let status = self.shared.status.borrow().clone();
         majority_delay(&self.shared.liveness, &status).unwrap_or_default() * DELAYS_PER_STEP
+    }
+
+    /// Returns what to add to a fixed deadline that includes a commit. Zero while a majority is fast.
+    pub fn extra_time(&self) -> Duration {
+        self.commit_time_max().saturating_sub(USUAL_COMMIT_TIME_MAX)
+    }
+}
+
+impl RaftHost {
+    /// Like [`RaftGroup::extra_time`], for a group on other nodes, which may need the slowest of them.
+    pub fn extra_time(&self) -> Duration {
+        let delays =
+            self.peers().into_iter().chain([self.node()]).filter_map(|node| self.liveness().delay_of(node));
+        (delays.max().unwrap_or_default() * DELAYS_PER_STEP).saturating_sub(USUAL_COMMIT_TIME_MAX)
     }
 }
 

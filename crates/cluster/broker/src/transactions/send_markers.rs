@@ -158,6 +158,7 @@ impl Transactions {
         let answer = tokio::select! {
             biased;
             answer = self.remote.write_markers(&leader.address, markers.to_bytes().into()) => answer.ok(),
+            () = self.until_call_is_overdue() => None,
             () = self.leaders.until_led_by_other(&self.replicas, first, leader.node) => None,
         };
         answer.and_then(|left| Markers::from_bytes(&left).ok()).unwrap_or(markers)
@@ -181,7 +182,9 @@ impl Transactions {
             let Ok(shard) = self.replicas.shard(id) else { return false };
             return shard.write_marker(marker).await.is_ok();
         };
-        let Err(error) = partition.write_marker(marker, Instant::now() + WRITE_TIMEOUT).await else {
+        let extra_time = self.replicas.group(id).map(|group| group.extra_time()).unwrap_or_default();
+        let Err(error) = partition.write_marker(marker, Instant::now() + WRITE_TIMEOUT + extra_time).await
+        else {
             return true;
         };
         tracing::debug!(partition = %id, ?marker, %error, "a marker will be sent again");

@@ -91,8 +91,9 @@ impl PartitionSupervisor {
         }
         let desired = DesiredMembers { voters: members(image, id).gather(), learners: BTreeSet::new() };
         // A replica on a full disk is in sync until the next record comes.
-        let loses_space =
-            !self.has_space(record.replicas.iter()) && self.has_space(group.status().all_voters().iter());
+        let loses_space = !self.has_space(record.replicas.iter())
+            && self.has_space(group.status().all_voters().iter())
+            && !highwater_types::mutant!(PlanIgnoresSync);
         if loses_space || change_members(&self.cluster, group, &desired).await == Progress::Unsettled {
             return Progress::Unsettled;
         }
@@ -118,7 +119,7 @@ pub(super) async fn change_members(cluster: &Cluster, group: &RaftGroup, desired
         tracing::debug!(group = %group.id(), reachable, "the group's members stay: too few of the new voters are reachable");
         return Progress::Unsettled;
     }
-    match timeout(STEP_DEADLINE, group.reconcile(desired)).await {
+    match timeout(STEP_DEADLINE + 2 * group.extra_time(), group.reconcile(desired)).await {
         Ok(Ok(ReconcileOutcome::Done)) => Progress::Settled,
         Ok(Ok(ReconcileOutcome::Stepped)) => Progress::Unsettled,
         Ok(Ok(ReconcileOutcome::CatchingUp(lacking))) => {

@@ -119,8 +119,7 @@ impl RemoteReplica {
     /// sent. Instead, this method returns a successful response on the follower's behalf. A commit index is not
     /// new if an in-flight request already carries it.
     ///
-    /// Such a response renews the leader's lease, so the promise made by the follower's node must outlast the
-    /// new lease (R14).
+    /// Such a response renews the leader's lease, so it needs a recent promise of the follower's node (R14).
     pub(super) async fn append_entries(
         &self,
         request: AppendEntriesRequest<Types>,
@@ -146,7 +145,7 @@ impl RemoteReplica {
         }
         let _in_flight =
             (!is_heartbeat).then(|| self.network.acks.send_commit(self.target.node, request.committed));
-        let deadline = if is_heartbeat { self.prompt_deadline(&option) } else { SYNC_DEADLINE };
+        let deadline = if is_heartbeat { self.prompt_deadline(&option) } else { self.sync_deadline() };
         let called = self.call(RPCTypes::AppendEntries, PeerRequest::AppendEntries(request), deadline).await;
         self.check_still_leads(ack.vote.term)?;
         let reply = match called.inspect_err(|error| self.note_failure(is_heartbeat, error)) {
@@ -250,8 +249,8 @@ impl RemoteReplica {
     }
 
     /// Returns true if a request for `wanted` can be skipped. The member must already have acknowledged
-    /// everything in it, and the promise made by the member's node must outlast the lease that a new
-    /// acknowledgement would grant. Always `false` for the metadata group, whose followers have their own
+    /// everything in it, and the promise made by the member's node must outlast a new lease, less the time
+    /// on the link. Always `false` for the metadata group, whose followers have their own
     /// timers and need real heartbeats.
     pub(super) fn is_acknowledged(&self, wanted: Ack) -> bool {
         // Over a long link, no promise arrives that young. A lease that outlasts it only lets the core take proposals,
@@ -260,6 +259,11 @@ impl RemoteReplica {
         let lasts = self.network.group != RaftGroupId::Metadata
             && self.network.liveness.support_from(self.target.node, remaining) == wanted.run;
         lasts && self.network.acks.will_cover(self.target.node, wanted)
+    }
+
+    /// The first append of a term needs a sync for the vote and one for the entries, and each may wait for another.
+    fn sync_deadline(&self) -> Duration {
+        SYNC_DEADLINE + 2 * self.network.liveness.delay_of(self.target.node).unwrap_or_default()
     }
 
     /// Returns the timeout for a request that needs no sync.
@@ -313,7 +317,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: RaftVoteRequest<Types>,
         _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.replica.ask_for_vote(request, PeerRequest::Vote, SYNC_DEADLINE).await
+        self.replica.ask_for_vote(request, PeerRequest::Vote, self.replica.sync_deadline()).await
     }
 
     async fn pre_vote(

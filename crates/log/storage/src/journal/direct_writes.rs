@@ -29,6 +29,9 @@ use crate::segment::{SegmentError, StagedBatches};
 const FILE_SYNC_SECONDS: f64 = 0.0006;
 /// A cloud's disk reaches its rate only with several requests at a time.
 const CONCURRENT_SYNCS_MAX: usize = 8;
+/// Time that direct writes may add to a commit through the latency of their syncs. With 24 files and a second for each
+/// sync, a commit would otherwise take so long that the disk counts as hung.
+const ADDED_LATENCY_MAX: Duration = Duration::from_secs(1);
 /// Weight of the earlier commits in the disk's rate. A throttled disk passes single commits at once.
 const RATE_MEMORY: f64 = 0.95;
 
@@ -49,6 +52,8 @@ pub(super) struct DirectWriter {
     rate: Synced,
     /// The part of the current commit that its segments have taken.
     current: Synced,
+    /// Durations of the journal's last syncs. The shortest is the disk's latency.
+    recent_syncs: [Duration; 3],
 }
 
 /// Bytes, and the time that their syncs took.
@@ -78,8 +83,8 @@ struct Written<'a> {
 
 impl DirectWriter {
     pub(super) fn new(options: JournalOptions, is_simulated: bool) -> Self {
-        let (rate, current) = Default::default();
-        Self { is_allowed: Arc::default(), options, is_simulated, rate, current }
+        let (rate, current, recent_syncs) = Default::default();
+        Self { is_allowed: Arc::default(), options, is_simulated, rate, current, recent_syncs }
     }
 
     /// Makes large record batches durable in their segments, and replaces their frames. Returns the number of bytes by
@@ -118,6 +123,8 @@ impl DirectWriter {
 
     /// Learns the disk's rate from the sync that ends a commit, which had `bytes` in the journal.
     pub(super) fn note_sync(&mut self, bytes: usize, took: Duration) {
+        self.recent_syncs.rotate_right(1);
+        self.recent_syncs[0] = took;
         let direct = std::mem::take(&mut self.current);
         let (bytes, seconds) = (direct.bytes + bytes as f64, direct.seconds + took.as_secs_f64());
         if bytes >= self.options.large_commit_bytes() as f64 {
@@ -162,7 +169,14 @@ impl DirectWriter {
         if groups.values().map(|candidate| candidate.bytes).sum::<usize>() < bytes_min {
             return Vec::new();
         }
-        groups.into_iter().collect()
+        groups.into_iter().take(self.files_max()).collect()
+    }
+
+    /// Returns how many files can be synced within [`ADDED_LATENCY_MAX`].
+    fn files_max(&self) -> usize {
+        let latency = self.recent_syncs.into_iter().min().filter(|_| !self.is_simulated).unwrap_or_default();
+        let rounds = ADDED_LATENCY_MAX.as_micros().checked_div(latency.as_micros());
+        rounds.map_or(usize::MAX, |rounds| rounds as usize * CONCURRENT_SYNCS_MAX)
     }
 
     fn sync(&self, files: Vec<&StagedBatches>) -> Vec<Result<(), SegmentError>> {
@@ -220,6 +234,16 @@ impl Written<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_disk_with_a_long_latency_takes_few_direct_writes_but_one_slow_sync_changes_nothing() {
+        let files_after = |syncs_ms: [u64; 3]| {
+            let mut writer = DirectWriter::new(JournalOptions::default(), false);
+            syncs_ms.into_iter().for_each(|ms| writer.note_sync(100, Duration::from_millis(ms)));
+            writer.files_max()
+        };
+        assert_eq!([[2, 2, 3000], [400; 3], [3000; 3]].map(files_after), [4000, 16, 0]);
+    }
 
     #[test]
     fn a_slower_disk_takes_smaller_direct_writes() {
