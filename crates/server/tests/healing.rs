@@ -7,7 +7,7 @@ use highwater_proto::v1;
 use highwater_storage::disk::SimDisk;
 use tokio::time::timeout;
 
-use crate::support::simulated::{NOW, Simulated};
+use crate::support::simulated::{NOW, Simulated, seeded};
 use crate::support::simulated_cluster::SimulatedCluster;
 use crate::support::{append_at, data, describe, fetch, until_healthy_at, values};
 
@@ -111,6 +111,33 @@ async fn two_damaged_replicas_repair_each_other_once_both_run() {
     until_healthy_at(first.admin(), 3).await;
     assert!(values(&mut first.log(), "orders", 0, 0).await.into_iter().eq((0..4).map(large)));
     assert!(cluster.disks.iter().flat_map(SimDisk::files).all(|file| !file.starts_with("quarantine")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_plan_keeps_only_a_damaged_replica() {
+    let (cluster, nodes) = SimulatedCluster::start().await;
+    nodes[0].create_replicated("orders", 1, 2).await;
+    write(&nodes[0], 0).await;
+    let replicas = describe(&nodes[0], "orders").await.partitions.remove(0).replica_node_ids;
+    let (damaged, spare) = (replicas[0], 6 - replicas[0] - replicas[1]);
+    kill_all(&cluster, nodes).await;
+    damage(&cluster.disks[damaged as usize - 1], 0);
+    let (node, _spare) = tokio::join!(cluster.start_node(damaged as u8), cluster.start_node(spare as u8));
+    until_status_says(&node, "not repaired yet").await;
+
+    let admin = node.client(seeded(1)).admin();
+    let kept = v1::PartitionAssignment {
+        topic: "orders".to_owned(),
+        replica_node_ids: vec![damaged],
+        ..Default::default()
+    };
+    let goal = v1::plan_reassignment_request::Goal::Assignment(v1::AssignmentGoal { partitions: vec![kept] });
+    let plan = admin.plan_reassignment(goal).await.expect("planned").plan;
+    let refused = admin
+        .apply_reassignment(v1::ApplyReassignmentRequest { plan, validate_only: false })
+        .await
+        .expect_err("refused");
+    assert!(refused.to_string().contains("orders-0 would keep only damaged replicas"), "{refused}");
 }
 
 /// With two replicas, the batch is truncated. With three, the others go on, and the replica is rebuilt.

@@ -52,8 +52,13 @@ impl ClusterReports {
         let Some(Ok(report)) = self.nodes.get(&node) else { return false };
         let mut states = self.attention.get(&id).into_iter().flatten();
         report.takes_records()
-            && report.quarantined.iter().all(|(damaged, _)| *damaged != id)
+            && !self.is_damaged(id, node)
             && states.all(|state| state.node != node || state.is_in_sync)
+    }
+
+    pub(super) fn is_damaged(&self, id: PartitionId, node: NodeId) -> bool {
+        let Some(Ok(report)) = self.nodes.get(&node) else { return false };
+        report.quarantined.iter().any(|(damaged, _)| *damaged == id)
     }
 
     fn answers(&self, node: NodeId) -> bool {

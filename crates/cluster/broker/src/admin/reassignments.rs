@@ -119,7 +119,9 @@ impl Admin {
             }
             ReassignmentGoal::Replicate(topic, factor) => {
                 let topic = find_topic(image, &topic)?.id;
-                let moves = plan_replication(image, topic, factor, |id, node| reports.is_sound(id, node), seed)
+                let is_sound =
+                    |id, node| reports.is_sound(id, node) || highwater_types::mutant!(PlanIgnoresSync);
+                let moves = plan_replication(image, topic, factor, is_sound, seed)
                     .map_err(|error| BrokerError::new(error.code(), error.to_string()))?;
                 let (moves, factors) = self.check_moves(image, moves)?;
                 (moves, Vec::new(), factors)
@@ -172,10 +174,34 @@ impl Admin {
             Ok(PartitionMove { partition, replicas, replicas_before })
         });
         let moves = moves.collect::<Result<Vec<_>, BrokerError>>()?;
+        self.check_keeps_intact_replicas(&moves).await?;
         let replication_factors = plan.replication_factors;
         let at = self.clock.now();
         let reassign = MetadataCommand::ReassignPartitions { moves, replication_factors, at };
         self.cluster.check_or_propose(&reassign, validate_only).await
+    }
+
+    /// Refuses to drop the replicas from which those that stay have to be repaired. A replica with a damaged segment is in
+    /// sync, so the steps of the move would not wait for it.
+    async fn check_keeps_intact_replicas(&self, moves: &[PartitionMove]) -> Result<(), BrokerError> {
+        let shrinking: Vec<_> =
+            moves.iter().filter(|one| (1..one.replicas_before.len()).contains(&one.replicas.len())).collect();
+        if shrinking.is_empty() {
+            return Ok(());
+        }
+        let reports = self.collect_reports().await;
+        let harmful = shrinking
+            .iter()
+            .find(|one| one.replicas.iter().all(|node| reports.is_damaged(one.partition, *node)));
+        let Some((topic, id)) =
+            harmful.and_then(|one| Some((reports.image.topic(one.partition.topic)?, one.partition)))
+        else {
+            return Ok(());
+        };
+        Err(BrokerError::invalid_request(format!(
+            "{}-{} would keep only damaged replicas: keep an intact one, or wait until they are repaired",
+            topic.name, id.index
+        )))
     }
 
     /// Returns the reassignments in progress, and the metadata version that the list is based on.

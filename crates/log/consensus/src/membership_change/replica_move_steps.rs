@@ -148,7 +148,10 @@ fn next_step(actual: &Actual, wanted: &Wanted, lag: &BTreeMap<u64, u64>) -> Step
             wanted_voters.iter().map(|node| (NodeId(*node), lag_of(node))).filter(|(_, lag)| *lag > 0).gather();
         // A joint change whose new voters cannot commit can be neither completed nor undone.
         let (before, after) = (failures_tolerated(&voters, lag_of), failures_tolerated(wanted_voters, lag_of));
-        if !out_of_sync.is_empty() && (after.is_none() || after < before) {
+        if !out_of_sync.is_empty()
+            && (after.is_none() || after < before)
+            && !highwater_types::mutant!(PlanIgnoresSync)
+        {
             // Waiting would never bring a lost voter in sync.
             return removable.map_or(Step::Wait(out_of_sync), remove);
         }
