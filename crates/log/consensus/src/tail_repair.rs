@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use highwater_storage::disk::blocking;
 use highwater_storage::{Entry, LogError, LogId, LostBatch, Payload, RaftLog};
-use highwater_types::{NodeId, Offset, RaftIndex};
+use highwater_types::{NodeId, Offset, RaftIndex, mutant};
 
 use crate::error::ConsensusError;
 use crate::membership;
@@ -46,8 +46,12 @@ struct OtherVoters {
 }
 
 impl RaftHost {
-    /// Returns the reason for a quarantine if the log has lost batches that other replicas may have.
-    pub(crate) async fn check_tail(&self, log: &Arc<RaftLog>) -> Result<Option<String>, ConsensusError> {
+    /// Returns the reason for a quarantine if the log has lost batches that other replicas may have. A sole voter
+    /// gives them up instead.
+    pub(crate) async fn await_or_give_up_lost_batches(
+        &self,
+        log: &Arc<RaftLog>,
+    ) -> Result<Option<String>, ConsensusError> {
         let lost = log.lost_batches();
         let (Some(first), Some(last)) = (lost.first(), lost.last()) else { return Ok(None) };
         if self.other_voters(log).await?.is_some_and(|others| others.voters.is_empty()) {
@@ -64,7 +68,7 @@ impl RaftHost {
     /// Returns why the replica is not whole. The batches that it has got so far stay.
     pub async fn repair_tail(&self, group: &RaftGroup) -> Result<(), TailRepairError> {
         let (log, lost_batches) = (group.log(), group.log().lost_batches());
-        if log.quarantine().is_some() || lost_batches.is_empty() {
+        if log.quarantine().is_some() || lost_batches.is_empty() || mutant!(BatchNotFetched) {
             return Err(TailRepairError::NeedsRebuild);
         }
         let mut others = self.other_voters(log).await?.ok_or(TailRepairError::NeedsRebuild)?;

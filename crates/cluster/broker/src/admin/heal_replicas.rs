@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use highwater_consensus::RaftGroup;
-use highwater_types::PartitionId;
-use tokio::time::sleep;
+use highwater_types::{PartitionId, mutant};
+use tokio::time::{Instant, sleep};
 
 use super::discard_damaged_data::why_needed;
 use super::{Admin, ClusterReports};
@@ -22,7 +22,7 @@ const LOOK_ANYWAY: Duration = Duration::from_secs(30);
 impl Admin {
     /// Heals quarantined replicas until the future is dropped. A read-only node cannot store a repair.
     pub(crate) async fn heal_replicas(&self) {
-        while self.cluster.read_only().is_none() {
+        while self.cluster.read_only().is_none() && !mutant!(QuarantineStays) {
             let (quarantined, mut reports) = (self.replicas.quarantined_groups(), None);
             for (id, group) in &quarantined {
                 match self.heal(*id, group, &mut reports).await {
@@ -30,17 +30,18 @@ impl Admin {
                     Err(obstacle) => self.replicas.damage().note_obstacle(*id, obstacle),
                 }
             }
+            self.replicas.damage().retain_obstacles(|id| quarantined.iter().any(|(known, _)| *known == id));
             let is_starting = self.started_at.elapsed() < LOOK_ANYWAY;
             sleep(if is_starting || !quarantined.is_empty() { RETRY_AFTER } else { LOOK_ANYWAY }).await;
         }
     }
 
-    /// Returns what becomes of the replica's data, or what the replica waits for. The replicas of a round share `reports`.
+    /// Returns what becomes of the replica's data, or what the replica waits for. Replicas share recent `reports`.
     async fn heal(
         &self,
         id: PartitionId,
         group: &RaftGroup,
-        reports: &mut Option<ClusterReports>,
+        reports: &mut Option<(ClusterReports, Instant)>,
     ) -> Result<OldData, String> {
         let Err(unrepaired) = self.replicas.host().repair_tail(group).await else { return Ok(OldData::Kept) };
         if self.cluster.image().partition(id).is_some_and(|record| record.holders().count() == 1) {
@@ -52,9 +53,10 @@ impl Admin {
                  `highwater recover` on an intact one helps"
             ));
         }
-        let reports = match reports {
+        reports.take_if(|(_, collected_at)| collected_at.elapsed() > RETRY_AFTER);
+        let (reports, _) = match reports {
             Some(reports) => reports,
-            None => reports.insert(self.collect_reports().await),
+            None => reports.insert((self.collect_reports().await, Instant::now())),
         };
         let damaged_too = || {
             let mut in_sync = reports.attention.get(&id)?.iter().filter(|state| state.is_in_sync);

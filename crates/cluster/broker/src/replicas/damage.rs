@@ -85,8 +85,8 @@ impl Damage {
         }
     }
 
-    pub(super) fn forget_obstacle(&self, id: PartitionId) {
-        self.obstacles.lock().remove(&id);
+    pub(crate) fn retain_obstacles(&self, is_quarantined: impl Fn(PartitionId) -> bool) {
+        self.obstacles.lock().retain(|id, _| is_quarantined(*id));
     }
 
     /// Removes the recorded repair errors of partitions that are no longer corrupt.

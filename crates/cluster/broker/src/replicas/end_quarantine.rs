@@ -23,7 +23,6 @@ impl LocalReplicas {
     /// Does nothing if the replica has been stopped meanwhile.
     pub(crate) async fn end_quarantine(&self, id: PartitionId, topic: &TopicRecord, data: OldData) {
         let Some(group) = self.claim_quarantined(id) else { return };
-        self.damage.forget_obstacle(id);
         if data == OldData::Discarded
             && let Err(error) = self.host.reset_group(group.id(), group.log().options()).await
         {

@@ -101,7 +101,7 @@ impl RaftHost {
         log.install(applier)?;
         let quarantine = match log.quarantine() {
             Some(reason) => Some(reason.to_owned()),
-            None => self.check_tail(&log).await?,
+            None => self.await_or_give_up_lost_batches(&log).await?,
         };
         let group = match quarantine {
             Some(reason) => self.quarantined(log, reason),

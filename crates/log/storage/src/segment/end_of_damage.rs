@@ -6,19 +6,22 @@ use super::segment_view::SegmentView;
 use super::segmented_log::SegmentedLog;
 use super::sparse_index::Seek;
 
-/// After this many damaged places in a row, the rest of the segment counts as damaged. Each failed read repeats the
-/// search, so it must not go through all of a file that was cut off.
-const ATTEMPTS_MAX: usize = 64;
+/// After this many damaged places in a row, the search ends at the next one. Each failed read repeats the search, so it
+/// must not go through all of a large file.
+const ATTEMPTS_MAX: usize = 4096;
 
 impl SegmentedLog {
-    /// Returns the next offset from `from` on that can be read, or the end of its segment. Returns `None` if no segment has
-    /// this offset. Blocks on disk I/O.
+    /// Returns where the damage that begins at `from` ends, exclusive. It never skips a readable record. Returns `None` if
+    /// no segment has this offset. Blocks on disk I/O.
     pub fn end_of_damage(&self, from: Offset) -> Option<Offset> {
         let view = self.published.read().view_of(from).ok()??;
         let end = view.extent.next;
         let places =
             std::iter::successors(Some(from), |at| view.next_batch(*at).or_else(|| view.next_indexed(*at)));
-        Some(places.take(ATTEMPTS_MAX).find(|at| *at >= end || view.read(*at, end, 0).is_ok()).unwrap_or(end))
+        let ends_search = |(attempt, at): &(usize, Offset)| {
+            *attempt == ATTEMPTS_MAX || *at >= end || view.read(*at, end, 0).is_ok()
+        };
+        Some(places.enumerate().find(ends_search).map_or(end, |(_, at)| at))
     }
 }
 
