@@ -13,7 +13,9 @@ impl Simulator<'_> {
     pub(super) fn damage_batches(&mut self, index: usize) {
         let disk = self.machines[index].disk.clone();
         let mut files = disk.files();
-        files.retain(|path| path.starts_with("topics/") && path.ends_with(".log"));
+        files.retain(|path| {
+            path.starts_with("topics/") && path.ends_with(".log") && !path.contains("/history/")
+        });
         if let Some(spared) = &*self.clients.console.spared_topic_id.lock() {
             files.retain(|path| !path.contains(spared));
         }
