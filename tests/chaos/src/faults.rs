@@ -52,6 +52,7 @@ pub async fn run(
     match fault.kind {
         FaultKind::Kill => processes::kill(cluster, id, duration, random).await,
         FaultKind::Pause => processes::pause(cluster, id, duration).await,
+        FaultKind::Outages => processes::outages(cluster, random).await,
         FaultKind::Renew => processes::renew(cluster, duration).await,
         FaultKind::Rolling => processes::rolling(cluster, id).await,
         FaultKind::Clock => processes::clock(cluster, id, duration, random).await,

@@ -4,6 +4,7 @@
 //! group. At the end of the run, each acknowledged record must be stored once, at its offset, and the group
 //! must have received it. Neither the producer nor the consumers may receive an error.
 
+pub(crate) mod default_producers;
 mod events;
 mod java_program;
 
@@ -127,7 +128,7 @@ impl KafkaClients {
                 state.add(Violation::NotHealed, problem);
             }
         }
-        let stored = read_all(client, within).await?;
+        let stored = read_all(client, &TOPIC, within).await?;
         let events = self.events.lock();
         for (violation, what) in events.compare(&stored) {
             state.add(violation, format!("Kafka's clients: {what}"));
@@ -136,19 +137,23 @@ impl KafkaClients {
     }
 }
 
-/// Reads the topic from its start to its current end.
-async fn read_all(client: &Client, within: Duration) -> Result<BTreeMap<Place, String>, TestError> {
-    let partitions: Vec<_> = (0..TOPIC.partitions).map(PartitionIndex).collect();
-    let ends = client.admin().offsets(TOPIC.name, &partitions, OffsetPlace::Latest).await?;
+/// Reads a topic from its start to its current end.
+async fn read_all(
+    client: &Client,
+    topic: &Topic,
+    within: Duration,
+) -> Result<BTreeMap<Place, String>, TestError> {
+    let partitions: Vec<_> = (0..topic.partitions).map(PartitionIndex).collect();
+    let ends = client.admin().offsets(topic.name, &partitions, OffsetPlace::Latest).await?;
     let mut unread: BTreeSet<(PartitionIndex, Offset)> =
         partitions.into_iter().zip(ends).filter_map(|(partition, end)| Some((partition, end?))).collect();
     unread.retain(|(_, end)| *end > Offset::ZERO);
     let config = ConsumerConfig::starting_at(StartPosition::Earliest);
-    let mut consumer = client.consumer(TOPIC.name, &[], config).await?;
+    let mut consumer = client.consumer(topic.name, &[], config).await?;
     let mut stored = BTreeMap::new();
     while !unread.is_empty() {
         let broken =
-            || TestError::Broken(format!("{}: no more records, but the ends are {unread:?}", TOPIC.name));
+            || TestError::Broken(format!("{}: no more records, but the ends are {unread:?}", topic.name));
         let batch = timeout(within, consumer.next_batch()).await.map_err(|_| broken())??.ok_or_else(broken)?;
         for record in &batch.records {
             let value = String::from_utf8_lossy(record.value.as_deref().unwrap_or_default()).into_owned();

@@ -35,3 +35,4 @@ pub mod time_limits;
 pub mod topics;
 pub mod unavailability;
 pub mod watermark_probe;
+pub use kafka_clients::default_producers::install_producers;

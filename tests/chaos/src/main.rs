@@ -29,7 +29,7 @@ struct Arguments {
     #[arg(long)]
     minutes: Option<u64>,
     /// Inject each kind of fault once, for about two seconds, without breaks in between.
-    /// The faults of half-working machines take longer, and are left out unless `--faults` names them.
+    /// Outages and half-working machines take longer, and are left out unless `--faults` names them.
     #[arg(long, conflicts_with = "minutes")]
     short: bool,
     /// Repeat the faults of the run with this seed.
@@ -53,6 +53,9 @@ struct Arguments {
     /// Leave out the load of transactions.
     #[arg(long)]
     no_transactions: bool,
+    /// Add the producers of librdkafka, Java and franz-go with their default settings, and so without TLS.
+    #[arg(long, conflicts_with = "tls")]
+    default_producers: bool,
 }
 
 #[allow(clippy::print_stderr, reason = "a program for the terminal")]
@@ -78,6 +81,10 @@ fn run_outside() -> Result<ExitCode, Failure> {
         requirements::for_all_faults()?;
     } else {
         requirements::for_every_run()?;
+    }
+    if arguments.default_producers {
+        // The namespaces have no way to the package registries.
+        highwater_chaos::install_producers()?;
     }
     let status = namespaces::run_inside()?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -111,17 +118,21 @@ impl Arguments {
     fn kinds(&self, has_tls: bool) -> Vec<FaultKind> {
         let kinds = if self.faults.is_empty() { &FaultKind::ALL[..] } else { &self.faults };
         let is_brief = self.short && self.faults.is_empty();
-        let kinds = kinds.iter().copied().filter(|kind| !(is_brief && kind.is_half_working()));
+        let kinds = kinds
+            .iter()
+            .copied()
+            .filter(|kind| !(is_brief && (kind.is_half_working() || *kind == FaultKind::Outages)));
         kinds.filter(|kind| has_tls || *kind != FaultKind::Renew).collect()
     }
 
     fn plan(&self) -> Plan {
         let seed = self.seed.unwrap_or_else(highwater_harness::random_seed);
-        let has_tls = self.tls.unwrap_or(!seed.is_multiple_of(2));
+        let has_tls = self.tls.unwrap_or(!seed.is_multiple_of(2) && !self.default_producers);
         Plan {
             seed,
             has_tls,
             has_transactions: !self.no_transactions,
+            has_default_producers: self.default_producers,
             kinds: self.kinds(has_tls),
             bounds: if self.short { Bounds::short() } else { Bounds::long() },
             minutes: self.minutes,

@@ -20,6 +20,7 @@ use crate::compacted_topic::{self, CompactedTopic};
 use crate::consumers::{self, Consumers};
 use crate::faults;
 use crate::group::Group;
+use crate::kafka_clients::default_producers::DefaultProducer;
 use crate::kafka_clients::{KafkaClients, KafkaStats};
 use crate::producers::Producers;
 use crate::queue::{self, Publishers, QueueState};
@@ -68,6 +69,8 @@ pub struct Plan {
     pub has_tls: bool,
     /// Whether the load includes transactions.
     pub has_transactions: bool,
+    /// Whether the load includes three libraries' producers with default settings.
+    pub has_default_producers: bool,
 }
 
 impl Plan {
@@ -83,10 +86,14 @@ impl Plan {
 pub async fn run(plan: &Plan, directory: &Path, log: impl Fn(&str)) -> Result<Summary, TestError> {
     let cluster = start_cluster(plan, directory)?;
     let kafka_login = create_topics_and_users(&cluster).await?;
-    let (load, mut run) = start_load(plan, directory, cluster, &kafka_login, &log).await?;
+    let (mut load, mut run) = start_load(plan, directory, cluster, &kafka_login, &log).await?;
     run.warm_up().await?;
     log("the cluster is running under load");
     run.inject_faults(plan, &log).await?;
+    for producer in std::mem::take(&mut load.default_producers) {
+        let acknowledged = producer.finish(&run.cluster.clients.of_all()?, &run.state).await?;
+        log(&format!("a producer with default settings has written {acknowledged} records"));
+    }
     finish(plan, load, run).await
 }
 
@@ -143,6 +150,13 @@ async fn start_load(
             None
         }
     };
+    let default_producers = match plan.has_default_producers {
+        true => {
+            DefaultProducer::start_all(directory, &Cluster::kafka_servers(), &clients.of_all()?, START_TIMEOUT)
+                .await?
+        }
+        false => Vec::new(),
+    };
     let recreated = RecreatedTopic::start(clients.of_all()?, &state, group.state())?;
     let compacted = CompactedTopic::start(clients.of_all()?, &state, !plan.changes_clocks());
     let mut transactions = None;
@@ -159,7 +173,8 @@ async fn start_load(
     let effects = BTreeMap::new();
     let limits = TimeLimits::for_start_time(Duration::ZERO);
     let started = Instant::now();
-    let load = Load { transactions, compacted, kafka, publishers, probe, consumers, producers };
+    let load =
+        Load { transactions, compacted, default_producers, kafka, publishers, probe, consumers, producers };
     Ok((load, Run { cluster, group, queue, recreated, state, effects, started, limits }))
 }
 
@@ -230,6 +245,7 @@ fn check_operator_pause(unavailability: &Unavailability, limits: TimeLimits, sta
 struct Load {
     transactions: Option<TransactionLoad>,
     compacted: CompactedTopic,
+    default_producers: Vec<DefaultProducer>,
     kafka: Option<KafkaClients>,
     publishers: Publishers,
     probe: WatermarkProbe,

@@ -33,6 +33,8 @@ pub enum FaultKind {
     Loss,
     /// Pauses a node. Its connections stay open.
     Pause,
+    /// Pauses two nodes at once for two or three seconds, several times.
+    Outages,
     /// Restarts all nodes, one at a time.
     Rolling,
     /// Cuts power to all nodes.
@@ -75,7 +77,7 @@ pub enum FaultKind {
 
 impl FaultKind {
     /// All kinds of faults.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::Kill,
         Self::Isolate,
         Self::OneWay,
@@ -83,6 +85,7 @@ impl FaultKind {
         Self::Flap,
         Self::Loss,
         Self::Pause,
+        Self::Outages,
         Self::Rolling,
         Self::Power,
         Self::PowerOfOne,
@@ -141,6 +144,7 @@ impl FaultKind {
             Self::Flap => "flap",
             Self::Loss => "loss",
             Self::Pause => "pause",
+            Self::Outages => "outages",
             Self::Rolling => "rolling",
             Self::Power => "power",
             Self::PowerOfOne => "power-of-one",

@@ -32,6 +32,13 @@ fn faults_under_load_break_no_promise() {
     // These faults last longer. With a light load, the clients have little to catch up on afterwards.
     let faults = "hung-disk,no-dial-out,no-dial-in,large-packets,year-ahead,old-copy";
     run(seed, &format!("--rate 10 --messages 2 --tls false --no-transactions --faults {faults}"));
+    match highwater_chaos::install_producers() {
+        Ok(_) => run(
+            seed,
+            "--rate 5 --messages 2 --no-transactions --default-producers --faults outages,full-disk,kill",
+        ),
+        Err(error) => skip(&format!("producers with default settings: {error}")),
+    }
 }
 
 fn run(seed: u64, options: &str) {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
 from harness import ROOT, install, installed, python_with
@@ -49,3 +50,11 @@ def go(source: str) -> list[object]:
     files = [ROOT / "benches/load/go.mod", ROOT / "benches/load/go.sum", CLIENTS / source]
     folder = installed("frameworks/go", files, lambda _: [["go", "vet"], ["go", "build", "-buildvcs=false", "-o", "client"]])
     return [folder / "client"]
+
+
+# The tools that each producer needs, and its command. Its topic has the same name.
+PRODUCERS: dict[str, tuple[list[str], Callable[[], list[object]]]] = {
+    "librdkafka": ([], lambda: python(CLIENTS / "librdkafka_producer.py")),
+    "java": (["java", "javac", "mvn"], lambda: kafka_java("JavaProducer")),
+    "franz-go": (["go"], lambda: go("franz_producer.go")),
+}

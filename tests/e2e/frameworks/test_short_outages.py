@@ -12,15 +12,9 @@ import pytest
 from harness import Cluster, seed, skipped, wait_for_none
 
 from frameworks.flow import Flow
-from frameworks.installation import CLIENTS, go, kafka_java, python
+from frameworks.installation import PRODUCERS
 from frameworks.slow_link import SlowLink
 
-# The tools that each producer needs, and its command. Its topic has the same name.
-PRODUCERS = {
-    "librdkafka": ([], lambda: python(CLIENTS / "librdkafka_producer.py")),
-    "java": (["java", "javac", "mvn"], lambda: kafka_java("JavaProducer")),
-    "franz-go": (["go"], lambda: go("franz_producer.go")),
-}
 PARTITIONS = 24
 OUTAGES = 12
 RECOVERY_SECONDS = 4

@@ -39,6 +39,21 @@ pub(super) async fn pause(cluster: &mut Cluster, id: u8, duration: Duration) -> 
     Ok(format!("node {id} was paused for {duration:.1?}"))
 }
 
+/// Takes the majority away for just long enough that leaders refuse some of a producer's requests in flight.
+pub(super) async fn outages(cluster: &mut Cluster, random: &mut SmallRng) -> Result<String, TestError> {
+    const OUTAGES: usize = 6;
+    for _ in 0..OUTAGES {
+        let spared = NODES[random.random_range(0..NODES.len())];
+        for signal in ["STOP", "CONT"] {
+            for id in NODES.into_iter().filter(|id| *id != spared) {
+                cluster.machine(id).node.signal(signal)?;
+            }
+            cluster.wait(Duration::from_millis(random.random_range(2000..3000))).await?;
+        }
+    }
+    Ok(format!("two nodes were paused {OUTAGES} times"))
+}
+
 /// Restarts the nodes one at a time, starting with `first`. Waits for the cluster to be ready before stopping
 /// the next node.
 pub(super) async fn rolling(cluster: &mut Cluster, first: u8) -> Result<String, TestError> {
