@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use highwater_types::Gather as _;
 use parking_lot::Mutex;
@@ -28,6 +28,12 @@ const AMPLE_JOURNALS: u64 = 8;
 
 /// Keeps a gentle pace below 64 MiB/s. Virtual disks answer a burst by holding up all writes.
 const GENTLE_PAUSE: Duration = Duration::from_millis(4);
+
+/// A sync of a few megabytes that takes this long waits for the disk's latency, and not for its rate. Small steps then
+/// spare commits nothing, and producers would wait for dozens of syncs.
+const SLOW_SYNC: Duration = Duration::from_millis(800);
+/// Fills a file of 64 MiB with three slow syncs.
+const SLOW_SYNC_GROWTH: u64 = 8;
 
 /// How fast a file is filled with zeros. A concurrent commit waits for one of its syncs, which would take about 400 ms for a
 /// whole file.
@@ -226,13 +232,17 @@ fn fill_with_zeros(disk: &dyn Disk, path: &Path, capacity: u64, pace: Pace) -> i
     let file: Arc<dyn DiskFile> = disk.create(path)?;
     file.allocate(capacity)?;
     let zeros = vec![0; ZEROS_LEN];
-    let mut position = 0;
+    let (mut position, mut bytes_per_sync) = (0, pace.bytes_per_sync());
     while position < capacity {
         let chunk = usize::try_from(capacity - position).map_or(ZEROS_LEN, |rest| rest.min(ZEROS_LEN));
         file.write_all_at(&mut [IoSlice::new(&zeros[..chunk])], position)?;
         position += chunk as u64;
-        if position.is_multiple_of(pace.bytes_per_sync()) || position == capacity {
+        if position.is_multiple_of(bytes_per_sync) || position == capacity {
+            let began = Instant::now();
             file.sync_data()?;
+            if began.elapsed() >= SLOW_SYNC && !disk.is_simulated() {
+                bytes_per_sync *= SLOW_SYNC_GROWTH;
+            }
             if pace == Pace::Gentle && !disk.is_simulated() {
                 std::thread::sleep(GENTLE_PAUSE);
             }
