@@ -238,10 +238,11 @@ fn recover_restores_the_cluster_from_one_survivor_and_excludes_the_lost_nodes() 
     assert_eq!(cluster.cluster_id(2), cluster.cluster_id(1));
 }
 
-/// Each node lags by one acknowledged record when its snapshot is taken.
+/// Each node lags by one acknowledged record when its snapshot is taken. Node 4 has no vote, and its snapshot alone
+/// knows of a later topic.
 #[test]
 fn snapshots_of_all_nodes_come_back_with_the_records_that_any_of_them_has() {
-    let cluster = Cluster::new(3);
+    let cluster = Cluster::new(4);
     let mut nodes = three_waiting(&cluster);
     let ok = |node, line: &str| {
         let output = cluster.run(node, &line.split(' ').collect::<Vec<_>>());
@@ -254,6 +255,10 @@ fn snapshots_of_all_nodes_come_back_with_the_records_that_any_of_them_has() {
     std::fs::write(&input, "one\n").expect("written");
     ok(1, "cluster init");
     ok(1, "topic create orders");
+    ok(1, "cluster set balance.enable=false");
+    until_healthy(1);
+    nodes.push(cluster.start(4, &[1]));
+    cluster.wait_until_ready(4);
     for node in 1..=3 {
         let other = node % 3 + 1;
         until_healthy(other);
@@ -263,6 +268,8 @@ fn snapshots_of_all_nodes_come_back_with_the_records_that_any_of_them_has() {
         assert!(copied.expect("cp runs").success());
         nodes[node - 1] = cluster.start(node, &[]);
     }
+    until_healthy(1);
+    ok(4, "topic create late");
     drop(nodes);
     for node in 1..=3 {
         std::fs::remove_dir_all(cluster.machines.data(node)).expect("removed");
@@ -275,15 +282,16 @@ fn snapshots_of_all_nodes_come_back_with_the_records_that_any_of_them_has() {
         text(&cluster.run(3, &["cluster", "status"])).contains("recover --snapshot")
     });
     drop(newest);
-    for node in 1..=3 {
+    for node in 1..=4 {
         let accepted = recover(&cluster.machines.data(node), &["--snapshot"]);
         assert!(accepted.status.success(), "{}", text(&accepted));
     }
     // These two are a majority, but lack the second record.
     let older = [1, 2].map(|node| cluster.start(node, &[]));
     wait_for("they wait for the third", || older[1].stderr().contains("waits for the nodes that are away"));
-    let _newest = cluster.start(3, &[]);
+    let _newer = [cluster.start(3, &[]), cluster.start(4, &[1])];
     until_healthy(1);
     ok(1, &format!("produce orders {}", input.display()));
     assert_eq!(ok(1, "consume orders --from earliest --until-end"), "one\n".repeat(3));
+    assert_eq!(ok(4, "topic list"), ok(1, "topic list"));
 }

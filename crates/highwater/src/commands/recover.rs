@@ -63,7 +63,6 @@ pub(crate) async fn run(args: &RecoverArgs, format: OutputFormat) -> Result<(), 
 }
 
 async fn accept_snapshot(format: OutputFormat, node: &StoppedNode) -> Result<(), CliError> {
-    node.check()?;
     node.accept_snapshot().await?;
     let id = node.identity().node;
     match format {

@@ -32,6 +32,9 @@ pub(super) async fn start(
         BrokerError::new(ErrorCode::Unavailable, message)
     };
     let options = RaftLogOptions { durability: Durability::Fsync, segments: None };
+    // A replica that was emptied joins the existing group, even on the node that founded it.
+    let is_founder =
+        is_founder && host.store().group(RaftGroupId::Metadata).is_none_or(|log| log.incarnation().is_none());
     let origin = if is_founder { InitialState::New([host.member()].into()) } else { InitialState::Existing };
     let group = host
         .start_group(RaftGroupId::Metadata, options, origin, metadata.applier())

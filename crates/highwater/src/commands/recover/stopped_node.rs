@@ -141,10 +141,12 @@ impl StoppedNode {
 
     /// Prepares a snapshot of this node's disk to go on together with snapshots of all other nodes.
     pub(super) async fn accept_snapshot(&self) -> Result<(), CliError> {
-        for (log, _) in self.groups().into_iter().filter(|(_, summary)| summary.is_ok()) {
-            put_in_doubt(&log, self.identity().node).await.map_err(not_recoverable)?;
+        if let Some(reason) = self.store.quarantine() {
+            return Err(not_recoverable(reason));
         }
-        self.store.checkpoint().await.map_err(not_recoverable)?;
+        put_in_doubt(&self.store, self.identity().node, self.directory.epoch())
+            .await
+            .map_err(not_recoverable)?;
         let path = self.directory.root().to_path_buf();
         old_copy::accept_all(&**self.directory.disk())
             .map_err(|source| DirectoryError::Io { path, source }.into())
