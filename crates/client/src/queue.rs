@@ -282,5 +282,12 @@ where
     F: Future<Output = Result<Response<T>, Status>>,
 {
     let deadline = Instant::now() + cluster.config.request_timeout;
-    CoordinatorClient::new(Arc::clone(cluster)).call_until(deadline, call).await
+    let previous = parking_lot::Mutex::new(None);
+    let calls = CoordinatorClient::new(Arc::clone(cluster));
+    let outcome = calls.send_until(deadline, 0, call, |error| *previous.lock() = Some(error)).await;
+    outcome.map_err(|last| match (last, previous.into_inner()) {
+        // The deadline has cut the last attempt short, but the one before it has learnt what the cluster waits for.
+        (ClientError::Connection { .. }, Some(refusal @ ClientError::Api(_))) => refusal,
+        (last, _) => last,
+    })
 }

@@ -246,12 +246,54 @@ impl Admin {
             }
         }
         let mut version = image.version().0;
+        for of_topic in cancelled.chunk_by(|(one, _), (other, _)| one.topic == other.topic) {
+            self.restore_replication_factor(&image, of_topic[0].0, of_topic.len()).await?;
+        }
         for part in cancelled.chunks(MOVES_PER_COMMAND_MAX) {
             let partitions = part.iter().map(|(id, _)| *id).collect();
             version =
                 self.cluster.propose(&MetadataCommand::CancelReassignments { partitions }).await?.version.0;
         }
         Ok((version, cancelled.into_iter().map(|(_, named)| named).collect()))
+    }
+
+    /// All partitions of a topic have the same number of replicas. If all `cancelled` moves that remain of a change of
+    /// that number go back, the partitions that have completed it must therefore go back too.
+    async fn restore_replication_factor(
+        &self,
+        image: &MetadataImage,
+        moving: PartitionId,
+        cancelled: usize,
+    ) -> Result<(), BrokerError> {
+        let before = |id| Some(image.partition(id)?.reassignment.as_ref()?.before.to_vec());
+        let (Some(topic), Some(replicas)) = (image.topic(moving.topic), before(moving)) else { return Ok(()) };
+        let completed = topic.partitions.iter().filter(|partition| partition.reassignment.is_none()).count();
+        let factor = replicas.len() as u32;
+        if factor == topic.replication_factor()
+            || completed == 0
+            || completed + cancelled < topic.partitions.len()
+        {
+            return Ok(());
+        }
+        let reports = self.collect_reports().await;
+        let mut moves = plan_replication(
+            image,
+            topic.id,
+            factor,
+            |id, node| reports.is_sound(id, node),
+            self.random.next_u64(),
+        )
+        .map_err(|error| BrokerError::new(error.code(), error.to_string()))?;
+        for one in &mut moves {
+            if let Some(replicas) = before(one.partition) {
+                one.replicas = replicas;
+            }
+        }
+        let (replication_factors, at) = ([(topic.id, factor)].into(), self.clock.now());
+        self.cluster
+            .propose(&MetadataCommand::ReassignPartitions { moves, replication_factors, at })
+            .await
+            .map(drop)
     }
 
     /// Returns the reassignments in progress for partitions that match `is_included`.
