@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use highwater_harness::eventually;
 use highwater_proto::v1;
+use highwater_storage::directory::old_copy;
 use highwater_storage::disk::SimDisk;
 use tokio::time::timeout;
 
@@ -120,19 +121,21 @@ async fn no_plan_keeps_only_a_damaged_replica() {
     write(&nodes[0], 0).await;
     let replicas = describe(&nodes[0], "orders").await.partitions.remove(0).replica_node_ids;
     let (damaged, spare) = (replicas[0], 6 - replicas[0] - replicas[1]);
-    kill_all(&cluster, nodes).await;
-    damage(&cluster.disks[damaged as usize - 1], 0);
-    let (node, _spare) = tokio::join!(cluster.start_node(damaged as u8), cluster.start_node(spare as u8));
-    until_status_says(&node, "not repaired yet").await;
-
-    let admin = node.client(seeded(1)).admin();
     let kept = v1::PartitionAssignment {
         topic: "orders".to_owned(),
         replica_node_ids: vec![damaged],
         ..Default::default()
     };
     let goal = v1::plan_reassignment_request::Goal::Assignment(v1::AssignmentGoal { partitions: vec![kept] });
+    let admin = nodes[0].client(seeded(1)).admin();
+    eventually("the topic is created", async || admin.plan_reassignment(goal.clone()).await.is_ok()).await;
     let plan = admin.plan_reassignment(goal).await.expect("planned").plan;
+    kill_all(&cluster, nodes).await;
+    damage(&cluster.disks[damaged as usize - 1], 0);
+    let (node, _spare) = tokio::join!(cluster.start_node(damaged as u8), cluster.start_node(spare as u8));
+    until_status_says(&node, "not repaired yet").await;
+
+    let admin = node.client(seeded(1)).admin();
     let refused = admin
         .apply_reassignment(v1::ApplyReassignmentRequest { plan, validate_only: false })
         .await
@@ -171,5 +174,39 @@ async fn a_replica_heals_although_nobody_else_has_got_its_damaged_batch() {
             [0, 2].iter().all(|number| find(disk(leader), *number).is_some())
         })
         .await;
+    }
+}
+
+/// A topic with one replica keeps node 3 from giving up its data.
+async fn with_unusable_journal(has_checkpoint: bool) -> (SimulatedCluster, Vec<Simulated>) {
+    let (cluster, mut nodes) = SimulatedCluster::start().await;
+    nodes[0].create_replicated("scratch", 3, 1).await;
+    let (third, disk) = (nodes.remove(2), &cluster.disks[2]);
+    if has_checkpoint {
+        third.stop().await
+    } else {
+        third.kill(disk).await
+    }
+    old_copy::mark(&disk.for_process()).expect("marked");
+    (cluster, nodes)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_only_node_sends_its_clients_to_the_others() {
+    let (cluster, _nodes) = with_unusable_journal(true).await;
+    let third = cluster.start_node(3).await;
+    assert!(third.node.broker().cluster().is_out_of_touch());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_status_says_why_a_node_waits_at_its_start() {
+    let (cluster, nodes) = with_unusable_journal(false).await;
+    let is_named = async || {
+        let error = status(&nodes[0]).await.nodes.remove(2).error;
+        error.is_some_and(|error| error.message.starts_with(highwater_diagnosis::DAMAGED_AT_START))
+    };
+    tokio::select! {
+        _ = cluster.start_node(3) => panic!("it has no metadata to start with"),
+        () = eventually("the status has the cause", is_named) => {}
     }
 }

@@ -298,8 +298,19 @@ fn partition_finding(
     Some(Finding { kind, node_id: None, message, next: next(first) })
 }
 
+/// Begins each error of a node that waits to give up its data. Its code is `UNAVAILABLE`, so that clients try another node.
+pub const DAMAGED_AT_START: &str = "this node cannot use its data: ";
+
 fn unreachable(node: &NodeView) -> Finding {
     let id = node.node_id;
+    if let Some(damage) = node.error.as_deref().and_then(|error| error.strip_prefix(DAMAGED_AT_START)) {
+        let next = match node.only_replicas {
+            0 => "it rejoins by itself once a majority without it has all its data: start the other nodes",
+            _ => "it rejoins once you delete the topics that have no other replica, which its log names",
+        };
+        let message = format!("node {id} cannot start: {damage}");
+        return node_finding(FindingKind::NodeUnreachable, node, message, next.to_owned());
+    }
     let ago = node.last_seen_ms.map(|ms| format!(", last heard of {} ago", span(Duration::from_millis(ms))));
     let message = format!("node {id} does not answer{}", ago.unwrap_or_default());
     let next = match node.mode {

@@ -11,5 +11,5 @@ mod node;
 
 pub use backup::Backup;
 pub use cluster_status::{Balancing, ClusterStatus, PartitionProblem, PartitionSet};
-pub use findings::{Finding, FindingKind};
+pub use findings::{DAMAGED_AT_START, Finding, FindingKind};
 pub use node::{MetadataRole, NodeMode, NodeView};

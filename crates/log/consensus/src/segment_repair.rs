@@ -41,8 +41,8 @@ pub struct RepairedSegment {
 pub enum RepairError {
     /// The group has no other members.
     #[error(
-        "the partition has no other replica to fetch it from: restore the topic from a backup, or delete the \
-         records before offset {next}"
+        "the partition has no other replica to fetch it from: its intact records stay readable. This report ends when \
+         the records before offset {next} expire or are deleted, which includes intact ones; or restore the topic from a backup"
     )]
     Alone {
         /// First offset after the corrupt segment.

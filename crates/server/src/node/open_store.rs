@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use highwater_diagnosis::DAMAGED_AT_START;
 use highwater_storage::checkpoint::CheckpointError;
 use highwater_storage::directory::{
     DataDirectory, DirectoryOptions, Identity, JournalPlace, Shutdown, reserve,
@@ -110,9 +111,7 @@ async fn must_discard(
         return check.is_discardable_at_start(channels).await;
     }
     // Such a node could not even serve reads. If it exited, its service manager would restart it in a loop.
-    let obstacle = format!(
-        "{damage}; the node waits until a majority without it has all its data, and logs what is missing"
-    );
+    let obstacle = format!("{DAMAGED_AT_START}{damage}; it waits until the cluster can do without that data");
     join.show_obstacle(Some(obstacle));
     check.wait_until_discardable(channels).await;
     join.show_obstacle(None);

@@ -50,7 +50,7 @@ impl Admin {
         if self.leaders.leader(id).is_none() {
             return Err(format!(
                 "{unrepaired}, and they have no leader: start their nodes; if all of them run and this stays, only \
-                 `highwater recover` on an intact one helps"
+                 `highwater recover --unsafe` helps, on an intact one if there is any"
             ));
         }
         reports.take_if(|(_, collected_at)| collected_at.elapsed() > RETRY_AFTER);

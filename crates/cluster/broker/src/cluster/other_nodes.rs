@@ -127,9 +127,10 @@ impl Cluster {
         self.host.fitness(node)
     }
 
-    /// Returns whether clients should ask another node for the leaders: this one reaches no majority, or has given way.
+    /// Returns whether clients should ask another node for the leaders: this one reaches no majority, has given way, or is
+    /// read-only and so follows no other node.
     pub fn is_out_of_touch(&self) -> bool {
-        self.host.is_out_of_touch()
+        self.host.is_out_of_touch() || (self.metadata_group.is_quarantined() && self.image().nodes().len() > 1)
     }
 
     /// Refreshes the metadata if other nodes may have changed it without waiting for this node: because it has just

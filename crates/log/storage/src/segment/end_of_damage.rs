@@ -14,6 +14,14 @@ impl SegmentedLog {
     /// Returns where the damage that begins at `from` ends, exclusive. It never skips a readable record. Returns `None` if
     /// no segment has this offset. Blocks on disk I/O.
     pub fn end_of_damage(&self, from: Offset) -> Option<Offset> {
+        let in_next_segment = |(at, end): &(Offset, Offset)| {
+            (at == end).then(|| self.end_in_segment(*end))?.filter(|(next, _)| next > end)
+        };
+        std::iter::successors(self.end_in_segment(from), in_next_segment).last().map(|(at, _)| at)
+    }
+
+    /// Returns the end of the damage within one segment, and the end of that segment.
+    fn end_in_segment(&self, from: Offset) -> Option<(Offset, Offset)> {
         let view = self.published.read().view_of(from).ok()??;
         let end = view.extent.next;
         let places =
@@ -21,7 +29,7 @@ impl SegmentedLog {
         let ends_search = |(attempt, at): &(usize, Offset)| {
             *attempt == ATTEMPTS_MAX || *at >= end || view.read(*at, end, 0).is_ok()
         };
-        Some(places.enumerate().find(ends_search).map_or(end, |(_, at)| at))
+        Some((places.enumerate().find(ends_search).map_or(end, |(_, at)| at), end))
     }
 }
 
