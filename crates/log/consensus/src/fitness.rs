@@ -80,7 +80,9 @@ pub enum DiskFault {
 
 impl DiskFault {
     pub(crate) fn of(delay: DiskDelay) -> Option<Self> {
-        let hung = (delay.stalled >= HUNG_AFTER).then_some(Self::Hung(delay.stalled));
+        // A commit that begins a journal file has two more syncs, which a slow disk must be given the time for.
+        let further_syncs = if delay.is_slow { 2 * delay.commit.min(HUNG_AFTER) } else { Duration::ZERO };
+        let hung = (delay.stalled >= HUNG_AFTER + further_syncs).then_some(Self::Hung(delay.stalled));
         hung.or(delay.is_slow.then_some(Self::Slow(delay.commit)))
     }
 }
@@ -486,5 +488,12 @@ mod tests {
         let judges = &mut NODES.map(FitnessJudge::new);
         run(judges, 3, &[], [HUNG; 3]).await;
         assert!(judges.iter().all(|judge| judge.resigned_at.is_none() && !judge.is_out_of_touch()));
+    }
+
+    #[test]
+    fn three_syncs_in_a_row_do_not_make_a_slow_disk_a_hung_one() {
+        let commit = Duration::from_secs(3);
+        let after = |syncs: u32| DiskFault::of(DiskDelay { stalled: syncs * commit, commit, is_slow: true });
+        assert_eq!([after(3), after(4)], [Some(DiskFault::Slow(commit)), Some(DiskFault::Hung(4 * commit))]);
     }
 }

@@ -26,6 +26,8 @@ pub(crate) const FOUNDING_TERM: Term = Term(1);
 const DELAYS_PER_STEP: u32 = 5;
 /// The fixed deadlines of a group allow for commits that take this long.
 const USUAL_COMMIT_TIME_MAX: Duration = Duration::from_secs(1);
+/// Reached with a second for each sync. An election then stops the writes for ten seconds.
+const COSTLY_COMMIT_TIME: Duration = Duration::from_secs(5);
 /// After this many terms without a leader, the fast voters are evidently not enough. One of them may be quarantined.
 const FAILED_TERMS_MAX: u64 = 3;
 
@@ -62,6 +64,11 @@ impl RaftGroup {
     pub fn commit_time_max(&self) -> Duration {
         let status = self.shared.status.borrow().clone();
         majority_delay(&self.shared.liveness, &status).unwrap_or_default() * DELAYS_PER_STEP
+    }
+
+    /// Returns whether every majority is so slow that a leader should hand over only if it has to.
+    pub fn is_election_costly(&self) -> bool {
+        self.commit_time_max() >= COSTLY_COMMIT_TIME
     }
 
     /// Returns what to add to a fixed deadline that includes a commit. Zero while a majority is fast.

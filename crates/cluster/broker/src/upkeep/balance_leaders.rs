@@ -113,7 +113,7 @@ impl LeaderBalancer {
         self.retry_at.retain(|_, until| *until > now);
         let mut waiting = VecDeque::new();
         self.replicas.for_each_group(|partition, group| {
-            if group.status().is_serving && !self.successors(&image, partition).is_empty() {
+            if group.status().is_serving && !self.successors(&image, partition, group).is_empty() {
                 waiting.push_back(partition);
             }
         });
@@ -131,7 +131,7 @@ impl LeaderBalancer {
         partition: PartitionId,
     ) -> Option<impl Future<Output = (PartitionId, bool)> + Send + use<>> {
         let group = self.replicas.group(partition)?;
-        let successors = self.successors(&self.cluster.image(), partition);
+        let successors = self.successors(&self.cluster.image(), partition, &group);
         let standing = group.member_statuses()?;
         let is_in_sync = |node: &NodeId| standing.get(node).is_some_and(MemberStatus::is_in_sync);
         let successors: Vec<NodeId> = successors.into_iter().filter(is_in_sync).collect();
@@ -153,7 +153,7 @@ impl LeaderBalancer {
 
     /// Returns the reachable nodes that can take over a partition's leadership from this node, in order of
     /// preference.
-    fn successors(&self, image: &MetadataImage, partition: PartitionId) -> Vec<NodeId> {
+    fn successors(&self, image: &MetadataImage, partition: PartitionId, group: &RaftGroup) -> Vec<NodeId> {
         let own = self.cluster.node();
         let serves = |node: NodeId| {
             image.node(node).is_some_and(|record| record.mode == NodeMode::Serving)
@@ -171,6 +171,7 @@ impl LeaderBalancer {
             .filter(|node| {
                 serves(*node) && self.cluster.is_reachable(*node) && host.fitness(*node).may_succeed(fitness)
             })
+            .filter(|_| !may_stay || !group.is_election_costly())
             .collect()
     }
 }

@@ -91,10 +91,10 @@ impl MetadataSupervisor {
         let may_stay =
             image.node(own).is_some_and(|node| may_lead(node.mode)) && !self.leaders.has_full_disk(own);
         let fitness = if may_stay { self.cluster.fitness(own) } else { Fitness::Unfit };
-        if fitness == Fitness::Fit {
+        let group = self.cluster.metadata_group();
+        if fitness == Fitness::Fit || (may_stay && group.is_election_costly()) {
             return false;
         }
-        let group = self.cluster.metadata_group();
         let Some(standing) = group.member_statuses() else { return false };
         let mut successors = self.cluster.metadata_successors(image, own);
         successors.retain(|node| {
