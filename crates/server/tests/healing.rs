@@ -115,6 +115,36 @@ async fn two_damaged_replicas_repair_each_other_once_both_run() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_batch_that_is_damaged_on_all_replicas_costs_only_its_own_records() {
+    let (cluster, nodes) = SimulatedCluster::start().await;
+    nodes[0].create("orders", 1).await;
+    for number in 0..3 {
+        write(&nodes[0], number).await;
+    }
+    eventually("all have the records", async || cluster.disks.iter().all(|disk| find(disk, 2).is_some())).await;
+    kill_all(&cluster, nodes).await;
+    cluster.disks.iter().for_each(|disk| damage(disk, 1));
+
+    let (first, _second) = tokio::join!(cluster.start_node(1), cluster.start_node(2));
+    until_status_says(&first, "no other replica that answers has offset 1").await;
+    let _third = cluster.start_node(3).await;
+    until_status_says(&first, "does not have it undamaged").await;
+    eventually("the preferred leader serves", async || {
+        let partition = describe(&first, "orders").await.partitions.remove(0);
+        let status = status(&first).await;
+        partition.leader_node_id == Some(partition.replica_node_ids[0])
+            && status.unavailable.unwrap_or_default().count == 0
+    })
+    .await;
+    assert_eq!(write(&first, 3).await, 3);
+    eventually("all store new records", async || cluster.disks.iter().all(|disk| find(disk, 3).is_some()))
+        .await;
+    assert!(values(&mut first.log(), "orders", 0, 2).await.into_iter().eq([2, 3].map(large)));
+    let lost = format!("{:?}", first.log().fetch(fetch("orders", 0, 1)).await);
+    assert!(lost.contains("the next readable offset is 2"), "{lost}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_plan_keeps_only_a_damaged_replica() {
     let (cluster, nodes) = SimulatedCluster::start().await;
     nodes[0].create_replicated("orders", 1, 2).await;

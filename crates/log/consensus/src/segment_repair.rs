@@ -215,10 +215,11 @@ fn indexed(entries: Vec<Entry>) -> Vec<IndexedBatch> {
 }
 
 /// Reads batches for another member and verifies their checksums. Returns an empty list if this replica does not have
-/// the batches. One from the tail may be uncommitted, so the receiver must compare its term.
+/// the batches. One from the tail may be uncommitted, so the receiver must compare its term. If the first batch is
+/// damaged here too, returns only a blank entry with its id.
 ///
 /// # Errors
-/// Returns an error if the batches are corrupt on this replica too, or if the disk fails.
+/// Returns an error if the disk fails.
 pub(crate) async fn read_batches(
     log: &Arc<RaftLog>,
     wanted: FetchBatches,
@@ -228,11 +229,21 @@ pub(crate) async fn read_batches(
     let FetchBatches { from, below, bytes_max } = wanted;
     if Some(from) > log.applied_id().map(|applied| applied.index) {
         let mut entries = log.load_entries(from, from.next(), 0).await.unwrap_or_default();
-        entries.retain(|entry| matches!(&entry.payload, Payload::Batch(batch) if batch.verify().is_ok()));
+        entries.retain(|entry| matches!(entry.payload, Payload::Batch(_)));
+        for entry in &mut entries {
+            if matches!(&entry.payload, Payload::Batch(batch) if batch.verify().is_err()) {
+                entry.payload = Payload::Blank;
+            }
+        }
         return Ok(entries);
     }
     let bytes_max = bytes_max.min(TURN_BYTES) as usize;
     let read = blocking(&*disk, move || segments.batches_at_indexes(from, below, bytes_max)).await;
+    if read.as_ref().is_err_and(SegmentError::is_damage)
+        && let Some(id) = log.entry_id(from)
+    {
+        return Ok(vec![Entry { id, payload: Payload::Blank }]);
+    }
     let found = read.map_err(|error| ConsensusError::Log(error.into()))?;
     let entry = |batch: IndexedBatch| Entry {
         id: LogId { term: batch.term, index: batch.index },

@@ -8,6 +8,7 @@
 //! | --- | --- |
 //! | another replica | it is copied |
 //! | nobody, because this is the only voter | the group runs, and only these offsets cannot be read |
+//! | nobody: all voters answer, and a majority has it damaged | the same |
 //! | nobody, because the log of each other voter ends before it | it was never committed, and is truncated |
 //! | no replica that answers | the replica stays quarantined |
 
@@ -45,6 +46,15 @@ struct OtherVoters {
     since: LogId,
 }
 
+/// The outcome of asking the other voters for a batch.
+enum Fetched {
+    /// The voter at this place has supplied it.
+    From(usize),
+    /// No intact copy exists. A majority has the entry, so the group can go on without copying it.
+    LostEverywhere,
+    NotNow,
+}
+
 impl RaftHost {
     /// Returns the reason for a quarantine if the log has lost batches that other replicas may have. A sole voter
     /// gives them up instead.
@@ -73,10 +83,14 @@ impl RaftHost {
         }
         let mut others = self.other_voters(log).await?.ok_or(TailRepairError::NeedsRebuild)?;
         for lost in lost_batches {
-            if let Some(source) = self.fetch(log, &lost, &others.voters).await {
-                // A source whose disk hangs must not delay each further batch.
-                others.voters.swap(0, source);
-                continue;
+            match self.fetch(log, &lost, &others.voters).await {
+                Fetched::From(source) => {
+                    // A source whose disk hangs must not delay each further batch.
+                    others.voters.swap(0, source);
+                    continue;
+                }
+                Fetched::LostEverywhere => continue,
+                Fetched::NotNow => {}
             }
             if !is_uncommitted(group, lost.id, &others).await {
                 return Err(TailRepairError::NoSource(lost.offsets.start));
@@ -86,22 +100,28 @@ impl RaftHost {
             log.sync().await.map_err(|error| ConsensusError::Log(LogError::Journal(error)))?;
             break;
         }
+        log.give_up_lost_batches();
         Ok(())
     }
 
-    /// Returns which of the sources has supplied the batch.
-    async fn fetch(&self, log: &RaftLog, lost: &LostBatch, sources: &[Member]) -> Option<usize> {
+    async fn fetch(&self, log: &RaftLog, lost: &LostBatch, sources: &[Member]) -> Fetched {
+        let (mut answers, mut damaged_copies) = (0, 1);
         let wanted = FetchBatches { from: lost.id.index, below: lost.id.index.next(), bytes_max: u32::MAX };
         for (place, source) in sources.iter().enumerate().filter(|(_, source)| self.is_reachable(source.node)) {
             let request = PeerRequest::FetchBatches(wanted);
-            if let Ok(PeerReply::Batches(entries)) =
-                self.transport().call(*source, log.id(), request, ANSWER_DEADLINE).await
-                && entries.into_iter().any(|entry| entry.id == lost.id && log.supply_lost_batch(entry))
-            {
-                return Some(place);
+            let reply = self.transport().call(*source, log.id(), request, ANSWER_DEADLINE).await;
+            let Ok(PeerReply::Batches(entries)) = reply else { continue };
+            match entries.into_iter().find(|entry| entry.id == lost.id) {
+                None => {}
+                Some(Entry { payload: Payload::Blank, .. }) => damaged_copies += 1,
+                Some(entry) if log.supply_lost_batch(entry.clone()) => return Fetched::From(place),
+                // It was damaged on its way.
+                Some(_) => continue,
             }
+            answers += 1;
         }
-        None
+        let is_lost = answers == sources.len() && 2 * damaged_copies > sources.len() + 1;
+        if is_lost { Fetched::LostEverywhere } else { Fetched::NotNow }
     }
 
     async fn other_voters(&self, log: &Arc<RaftLog>) -> Result<Option<OtherVoters>, ConsensusError> {

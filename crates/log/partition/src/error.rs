@@ -185,7 +185,7 @@ pub enum PartitionError {
     /// The read hit a corrupt segment.
     #[error("offset {offset} cannot be read, its segment is damaged: {reason}; {}", match .is_alone {
         true => "there is no other replica to fetch it from: restore the topic from a backup",
-        false => "it is being fetched from another replica, try again",
+        false => "try again: it is fetched from another replica, unless `highwater cluster status` says that none has it",
     })]
     Damaged {
         /// Offset at which the read started.

@@ -88,16 +88,17 @@ impl Replica for RaftGroup {
             Ok(read) => return Ok(read),
             Err(error) => read_failed(self, from, &error),
         };
-        if let PartitionError::Damaged { reason, is_alone: true, .. } = &error
-            && self.is_sole_voter()
-        {
-            let segments = Arc::clone(segments);
-            let end = Box::pin(self.log().reading(move || segments.end_of_damage(from))).await;
-            if let Some(next) = end.filter(|next| *next > from) {
-                return Err(PartitionError::Lost { offset: from, next, reason: reason.clone() });
+        let PartitionError::Damaged { offset, reason, is_alone } = error else { return Err(error) };
+        let segments = Arc::clone(segments);
+        let end = Box::pin(self.log().reading(move || segments.end_of_damage(from))).await;
+        Err(match end.filter(|next| *next > from) {
+            Some(next) if is_alone && self.is_sole_voter() => PartitionError::Lost { offset, next, reason },
+            Some(next) => {
+                let reason = format!("{reason}; the next readable offset is {next}");
+                PartitionError::Damaged { offset, reason, is_alone }
             }
-        }
-        Err(error)
+            None => PartitionError::Damaged { offset, reason, is_alone },
+        })
     }
 
     fn offset_for_time(

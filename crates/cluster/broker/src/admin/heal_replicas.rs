@@ -73,7 +73,9 @@ impl Admin {
         let Some(topic) = self.cluster.image().topic_on(self.cluster.node(), id.topic) else { return };
         let (name, partition) = (&topic.name, id.index);
         match data {
-            OldData::Kept => tracing::warn!(topic = %name, %partition, "a damaged replica was repaired"),
+            OldData::Kept => {
+                tracing::warn!(topic = %name, %partition, "a damaged replica is back, with all batches that any replica has")
+            }
             OldData::Discarded => {
                 tracing::warn!(topic = %name, %partition, "a damaged replica is copied anew from the others");
             }
