@@ -20,17 +20,20 @@ from http_api.browser import Console, chromium
 SMALL_AND_QUICK = {
     "HIGHWATER_MAINTENANCE_INTERVAL": "300ms", "HIGHWATER_GROUPS_SHARDS": "2", "HIGHWATER_GROUPS_INITIAL_REBALANCE_DELAY": "0s",
 }
-# Each of their tests needs a browser, or clusters of its own.
-LONG_MODULES = ["backup/test_*.py", "http_api/test_console_*.py"]
+# Each of their tests needs a browser, or clusters of its own. A quick run has one test for each pattern.
+LONG_KINDS = ["backup/test_*.py", "http_api/test_console_*.py"]
+# A quick run has one test for each of these modules.
+LONG_MODULES = ["rabbitmq/test_*.py", "schemas/test_*.py"]
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
-    """Marks all but the first test of each long module as `full`."""
-    first: dict[Path, str] = {}
+    """Marks all but the first test of each long kind or module as `full`."""
+    first: dict[str, str] = {}
     for item in items:
-        is_first = first.setdefault(item.path, item.originalname) == item.originalname
-        if any(map(item.path.match, LONG_MODULES)) and not is_first and not item.get_closest_marker("quick"):
+        kind = next(filter(item.path.match, LONG_KINDS), str(item.path))
+        is_first = first.setdefault(kind, item.originalname) == item.originalname
+        if any(map(item.path.match, LONG_KINDS + LONG_MODULES)) and not is_first and not item.get_closest_marker("quick"):
             item.add_marker("full")
 
 
@@ -64,7 +67,7 @@ def list_slowest_modules(terminalreporter: pytest.TerminalReporter) -> None:
 def list_skipped(terminalreporter: pytest.TerminalReporter) -> None:
     """Lists the skipped tests, and the parts that other tests have skipped with `record_property("skipped", line)`."""
     if IS_QUICK:
-        terminalreporter.line(skipped("further frameworks, examples, backup and console cases, and generated requests", ".ci/run --full runs them"))
+        terminalreporter.line(skipped("further cases in all folders", ".ci/run --full runs them"))
     for report in terminalreporter.stats.get("skipped", []):
         terminalreporter.line(skipped(report.nodeid, report.longrepr[2].removeprefix("Skipped: ")))
     for report in terminalreporter.stats.get("passed", []):

@@ -68,13 +68,19 @@ fn members_of_a_classic_group_process_every_record_under_faults() {
 
 #[test]
 fn an_operator_who_believes_every_word_loses_nothing_and_causes_no_outage() {
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
     let output = simulate(&["--operator", "--seed", "1"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
 }
 
 #[test]
 fn clients_keep_writing_while_a_machine_half_works_in_each_way() {
-    let output = simulate(&["--half-working", "--seed", "0", "--seeds", count("10"), "--keep-going"]);
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
+    let output = simulate(&["--half-working", "--seed", "0", "--seeds", "10", "--keep-going"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
 }
 
@@ -113,7 +119,10 @@ fn features_that_meet_on_the_same_topics_agree_with_the_model() {
 
 #[test]
 fn a_failing_bucket_loses_no_record_and_no_restore_point() {
-    let output = simulate(&["--bucket", "--compaction", "--seed", "1", "--seeds", count("3")]);
+    if is_quick() {
+        return skip(FULL_ONLY);
+    }
+    let output = simulate(&["--bucket", "--compaction", "--seed", "1", "--seeds", "3"]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
 }
 
