@@ -306,7 +306,11 @@ fn unreachable(node: &NodeView) -> Finding {
     if let Some(damage) = node.error.as_deref().and_then(|error| error.strip_prefix(DAMAGED_AT_START)) {
         let next = match node.only_replicas {
             0 => "it rejoins by itself once a majority without it has all its data: start the other nodes",
-            _ => "it rejoins once you delete the topics that have no other replica, which its log names",
+            _ => {
+                "keep a copy of its data, which has the only replica of some topics; if all disks came back from \
+                 snapshots, use `highwater recover --snapshot`; otherwise, it rejoins once you delete those topics, \
+                 which loses their records"
+            }
         };
         let message = format!("node {id} cannot start: {damage}");
         return node_finding(FindingKind::NodeUnreachable, node, message, next.to_owned());
