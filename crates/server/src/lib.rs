@@ -47,7 +47,7 @@ pub use self::node::{
     Node, NodeData, NodeEnvironment, check_definitions, load_certificates, open_bucket, open_restore_bucket,
 };
 pub use highwater_bucket::StorageUrl;
-/// Functions and types for making a stopped node the sole voter of its Raft groups.
+/// Functions and types for recovering the Raft groups of a stopped node.
 pub use highwater_consensus::{
     ConsensusError, LogSummary, Member, make_sole_voter, put_in_doubt, summarize_log,
 };

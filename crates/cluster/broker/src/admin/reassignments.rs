@@ -257,8 +257,8 @@ impl Admin {
         Ok((version, cancelled.into_iter().map(|(_, named)| named).collect()))
     }
 
-    /// All partitions of a topic have the same number of replicas. If all `cancelled` moves that remain of a change of
-    /// that number go back, the partitions that have completed it must therefore go back too.
+    /// Reverts a change of the replication factor if all its remaining moves are `cancelled`. The partitions that have
+    /// completed it go back too, because all partitions of a topic have the same factor.
     async fn restore_replication_factor(
         &self,
         image: &MetadataImage,

@@ -39,7 +39,7 @@ const UNREACHABLE_PROBE: Duration = Duration::from_secs(5);
 const PIPELINED_MAX: u32 = 12;
 /// Larger requests take longer to store than to travel.
 const PIPELINED_BYTES_MAX: usize = 1 << 20;
-/// A purge waits for the stream, so the stream must not wait for a follower whose disk hangs without end.
+/// A purge waits for the stream, so a follower with a hung disk may hold the stream up only this long.
 const MEMORY_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The resolution of timers.
 const INTERVAL_MIN: Duration = Duration::from_millis(1);
