@@ -8,20 +8,19 @@
 //! The resulting log is valid. It looks as if this replica had been elected in a term higher than all known
 //! ones, and had crashed after appending a membership entry with itself as the only voter.
 //!
-//! If all voters are still there, but each has lost its newest entries, [`put_in_doubt`] keeps more.
+//! If all voters are still there, but each has lost its newest entries, [`crate::put_in_doubt`] keeps more.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_storage::journal::JournalError;
-use highwater_storage::{LogId, NewEntry, NewPayload, Payload, RaftLog, Store, Vote};
-use highwater_types::{Gather as _, NodeId, ProcessEpoch, RaftGroupId, RaftIndex, Term};
+use highwater_storage::{LogId, NewEntry, NewPayload, Payload, RaftLog, Vote};
+use highwater_types::{Gather as _, NodeId, RaftIndex, Term};
 use openraft::Membership;
 use tokio::sync::oneshot;
 
 use crate::error::ConsensusError;
-use crate::incarnation_generator::IncarnationGenerator;
 use crate::membership::{self, MemberInfo};
 use crate::message::Member;
 use crate::openraft_adapter::append_request_size::READ_BYTES_MAX;
@@ -123,33 +122,7 @@ pub async fn make_sole_voter(
     Ok(end)
 }
 
-/// Puts the replicas of a node that comes back from a snapshot of its disk in doubt (R20). Each group then goes on with the
-/// most up-to-date log of all voters. That log has each entry that was committed before the first snapshot, which the log
-/// of any one node need not. The changes are durable on return. Safe to repeat.
-///
-/// # Errors
-/// Returns an error if a log cannot be read or written.
-pub async fn put_in_doubt(store: &Arc<Store>, node: NodeId, epoch: ProcessEpoch) -> Result<(), ConsensusError> {
-    for log in store.groups().into_iter().filter_map(|id| store.group(id)) {
-        let Some(vote) = log.vote().filter(|_| log.quarantine().is_none()) else { continue };
-        if log.id() == RaftGroupId::Metadata
-            && summarize_log(&log)?.voters.iter().all(|voter| voter.node != node)
-        {
-            // A learner's snapshot may be later than those of all voters. It could never take back what it has applied.
-            store
-                .reset_group(log.id(), log.options(), IncarnationGenerator::new(epoch).next(log.incarnation()))
-                .await?;
-            continue;
-        }
-        log.doubt_acked_entries();
-        // Older snapshots may have forgotten this term's election, and could elect another leader in it.
-        save_vote(&log, Vote { term: Term(vote.term.0 + 1), node, committed: false }).await?;
-    }
-    store.checkpoint().await?;
-    Ok(())
-}
-
-async fn save_vote(log: &Arc<RaftLog>, vote: Vote) -> Result<(), ConsensusError> {
+pub(crate) async fn save_vote(log: &Arc<RaftLog>, vote: Vote) -> Result<(), ConsensusError> {
     let (saved, outcome) = oneshot::channel();
     log.save_vote(vote, move |result| drop(saved.send(result)));
     durable(outcome).await
