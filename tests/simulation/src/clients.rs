@@ -186,73 +186,76 @@ impl Shared {
             self.prepare().await;
         }
         self.reach(Phase::Load).await;
-        let mut tasks = Vec::new();
-        for number in (0..self.load.producers).filter(|number| number % 2 == machine) {
-            tasks.push(tokio::spawn(producer::run(self.clone(), number)));
-        }
-        for number in (0..self.load.consumers).filter(|number| number % 2 == machine) {
-            tasks.push(tokio::spawn(consumer::run(self.clone(), number)));
-        }
-        tasks.push(tokio::spawn(watermark_probe::run(self.clone(), machine)));
-        for group in self.load.groups().filter(|_| machine == 0) {
-            tasks.push(tokio::spawn(committed_offsets::probe(self.clone(), group)));
-        }
-        // A clock that jumps ahead lets producers expire.
-        if self.has_right_clocks && machine == 1 {
-            tasks.push(tokio::spawn(late_retry::run(self.clone())));
-        }
-        if self.load.deletes && machine == 0 {
-            tasks.push(tokio::spawn(topic_admin::delete_records(self.clone())));
-        }
-        if self.load.churns && machine == 1 {
-            tasks.push(tokio::spawn(topic_admin::recreate_topics(self.clone())));
-        }
-        if self.load.workers > 0 && machine == 0 {
-            tasks.push(tokio::spawn(queue_load::move_coordinator(self.clone())));
-        }
-        if self.load.workers > 0 && machine == 1 {
-            self.in_flight.send_modify(|count| *count += 1);
-            tasks.push(tokio::spawn(queue_load::publish(self.clone())));
-        }
-        if self.load.has_compaction && machine == 1 {
-            self.in_flight.send_modify(|count| *count += 1);
-            tasks.push(tokio::spawn(compacted_topic::run(self.clone())));
-        }
-        if self.load.has_transactions && machine == 1 {
-            self.in_flight.send_modify(|count| *count += 1);
-            tasks.push(tokio::spawn(transactions::run(self.clone())));
-        }
-        if self.load.has_mix && machine == 1 {
-            self.in_flight.send_modify(|count| *count += 1);
-            tasks.push(tokio::spawn(mix::run(self.clone())));
-        }
-        if self.load.stubs != StubLoad::Off && machine == 0 {
-            self.in_flight.send_modify(|count| *count += 1);
-            tasks.push(tokio::task::spawn_local(mix::stubs::run(self.clone())));
-        }
-        if let Some(bucket) = self.bucket.clone().filter(|_| machine == 1) {
-            self.in_flight.send_modify(|count| *count += 1);
-            tasks.push(tokio::spawn(backups::run(self.clone(), bucket)));
-        }
-        if self.load.administers && machine == 1 {
-            tasks.push(tokio::spawn(administrator::run(self.clone())));
-        }
-        if self.load.has_operator && machine == 1 {
-            tasks.push(tokio::spawn(operator::run(self.clone())));
-        }
-        if let Some(impairment) = self.load.impairment.filter(|_| machine == 1) {
-            self.in_flight.send_modify(|count| *count += 1);
-            tasks.push(tokio::spawn(progress_probe::run(self.clone(), impairment)));
-        }
-        if let Some(hardship) = self.load.hardship.filter(|_| machine == 1) {
-            tasks.push(tokio::task::spawn_local(hardship_probe::run(self.clone(), hardship)));
-        }
+        self.start_load(machine);
         self.reach(Phase::Settle).await;
         if machine == 0 {
             self.wait_for_outcomes().await;
             final_check::run(&self).await;
         }
         std::future::pending().await
+    }
+
+    fn start_load(self: &Arc<Self>, machine: u32) {
+        for number in (0..self.load.producers).filter(|number| number % 2 == machine) {
+            tokio::spawn(producer::run(self.clone(), number));
+        }
+        for number in (0..self.load.consumers).filter(|number| number % 2 == machine) {
+            tokio::spawn(consumer::run(self.clone(), number));
+        }
+        tokio::spawn(watermark_probe::run(self.clone(), machine));
+        for group in self.load.groups().filter(|_| machine == 0) {
+            tokio::spawn(committed_offsets::probe(self.clone(), group));
+        }
+        // A clock that jumps ahead lets producers expire.
+        if self.has_right_clocks && machine == 1 {
+            tokio::spawn(late_retry::run(self.clone()));
+        }
+        if self.load.deletes && machine == 0 {
+            tokio::spawn(topic_admin::delete_records(self.clone()));
+        }
+        if self.load.churns && machine == 1 {
+            tokio::spawn(topic_admin::recreate_topics(self.clone()));
+        }
+        if self.load.workers > 0 && machine == 0 {
+            tokio::spawn(queue_load::move_coordinator(self.clone()));
+        }
+        if self.load.workers > 0 && machine == 1 {
+            self.in_flight.send_modify(|count| *count += 1);
+            tokio::spawn(queue_load::publish(self.clone()));
+        }
+        if self.load.has_compaction && machine == 1 {
+            self.in_flight.send_modify(|count| *count += 1);
+            tokio::spawn(compacted_topic::run(self.clone()));
+        }
+        if self.load.has_transactions && machine == 1 {
+            self.in_flight.send_modify(|count| *count += 1);
+            tokio::spawn(transactions::run(self.clone()));
+        }
+        if self.load.has_mix && machine == 1 {
+            self.in_flight.send_modify(|count| *count += 1);
+            tokio::spawn(mix::run(self.clone()));
+        }
+        if self.load.stubs != StubLoad::Off && machine == 0 {
+            self.in_flight.send_modify(|count| *count += 1);
+            tokio::task::spawn_local(mix::stubs::run(self.clone()));
+        }
+        if let Some(bucket) = self.bucket.clone().filter(|_| machine == 1) {
+            self.in_flight.send_modify(|count| *count += 1);
+            tokio::spawn(backups::run(self.clone(), bucket));
+        }
+        if self.load.administers && machine == 1 {
+            tokio::spawn(administrator::run(self.clone()));
+        }
+        if self.load.has_operator && machine == 1 {
+            tokio::spawn(operator::run(self.clone()));
+        }
+        if let Some(impairment) = self.load.impairment.filter(|_| machine == 1) {
+            self.in_flight.send_modify(|count| *count += 1);
+            tokio::spawn(progress_probe::run(self.clone(), impairment));
+        }
+        if let Some(hardship) = self.load.hardship.filter(|_| machine == 1) {
+            tokio::task::spawn_local(hardship_probe::run(self.clone(), hardship));
+        }
     }
 
     /// Waits until the run reaches this phase or a later one.

@@ -114,6 +114,12 @@ impl Load {
         {
             return load;
         }
+        load.lightened(options)
+    }
+
+    /// Makes room for a mode that brings its own clients.
+    fn lightened(self, options: &Options) -> Self {
+        let Self { administers, nodes, members, .. } = self;
         // Some clients are needed for the final check.
         let light = Self {
             topics: [("t0".to_owned(), 1)].into(),
@@ -125,13 +131,13 @@ impl Load {
             administers: false,
             nodes: options.nodes.unwrap_or(3),
             members: 0,
-            ..load
+            ..self
         };
         if options.has_only_queue {
             return light;
         }
         if options.has_mix {
-            return Self { administers, nodes: load.nodes, ..light };
+            return Self { administers, nodes, ..light };
         }
         Self {
             // Each node leads a partition.
