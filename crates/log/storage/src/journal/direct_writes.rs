@@ -32,6 +32,9 @@ const CONCURRENT_SYNCS_MAX: usize = 8;
 /// Time that direct writes may add to a commit through the latency of their syncs. With 24 files and a second for each
 /// sync, a commit would otherwise take so long that the disk counts as hung.
 const ADDED_LATENCY_MAX: Duration = Duration::from_secs(1);
+/// What a small, saturated disk leaves to the journal. The time for a sync's bytes at this rate is no latency. If it were,
+/// such a disk would stop direct writes, which would keep its syncs long.
+const SATURATED_BYTES_PER_SECOND: f64 = 10e6;
 /// Weight of the earlier commits in the disk's rate. A throttled disk passes single commits at once.
 const RATE_MEMORY: f64 = 0.95;
 
@@ -52,7 +55,7 @@ pub(super) struct DirectWriter {
     rate: Synced,
     /// The part of the current commit that its segments have taken.
     current: Synced,
-    /// Durations of the journal's last syncs. The shortest is the disk's latency.
+    /// Durations of the journal's last syncs, less the time for their bytes. The shortest is the disk's latency.
     recent_syncs: [Duration; 3],
 }
 
@@ -124,7 +127,8 @@ impl DirectWriter {
     /// Learns the disk's rate from the sync that ends a commit, which had `bytes` in the journal.
     pub(super) fn note_sync(&mut self, bytes: usize, took: Duration) {
         self.recent_syncs.rotate_right(1);
-        self.recent_syncs[0] = took;
+        self.recent_syncs[0] =
+            took.saturating_sub(Duration::from_secs_f64(bytes as f64 / SATURATED_BYTES_PER_SECOND));
         let direct = std::mem::take(&mut self.current);
         let (bytes, seconds) = (direct.bytes + bytes as f64, direct.seconds + took.as_secs_f64());
         if bytes >= self.options.large_commit_bytes() as f64 {
@@ -239,10 +243,20 @@ mod tests {
     fn a_disk_with_a_long_latency_takes_few_direct_writes_but_one_slow_sync_changes_nothing() {
         let files_after = |syncs_ms: [u64; 3]| {
             let mut writer = DirectWriter::new(JournalOptions::default(), false);
-            syncs_ms.into_iter().for_each(|ms| writer.note_sync(100, Duration::from_millis(ms)));
+            syncs_ms.into_iter().for_each(|ms| writer.note_sync(0, Duration::from_millis(ms)));
             writer.files_max()
         };
         assert_eq!([[2, 2, 3000], [400; 3], [3000; 3]].map(files_after), [4000, 16, 0]);
+    }
+
+    #[test]
+    fn a_saturated_disk_keeps_its_direct_writes() {
+        let files_after = |sync_ms: u64| {
+            let mut writer = DirectWriter::new(JournalOptions::default(), false);
+            (0..3).for_each(|_| writer.note_sync(16 << 20, Duration::from_millis(sync_ms)));
+            writer.files_max()
+        };
+        assert_eq!([1400, 3000].map(files_after), [usize::MAX, 0]);
     }
 
     #[test]
