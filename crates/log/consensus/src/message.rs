@@ -86,7 +86,9 @@ pub enum PeerReply {
     /// Response to [`PeerRequest::SetVoteFloor`]: true if the receiver accepts the vote floor.
     SetVoteFloor(bool),
     /// Response to [`PeerRequest::FetchBatches`]: consecutive batches, starting with the first requested one.
-    /// Empty if the receiver does not have the first one.
+    /// One may be uncommitted, so compare its term. A receiver without an intact first batch sends a blank entry instead,
+    /// with the term that its log has at this index, or else term 0. An empty list proves nothing: versions before 0.5.0
+    /// also send it for a batch that they have not applied yet.
     Batches(Vec<Entry>),
     /// Response to [`PeerRequest::FetchHistory`].
     History(HistoryChunk),

@@ -12,7 +12,7 @@ use highwater_storage::segment::{
     DamagedSegment, IndexedBatch, RepairOutcome, RepairStep, SegmentError, SegmentRepair, SegmentedLog,
 };
 use highwater_storage::{Entry, LogId, Payload, RaftLog, StoreError};
-use highwater_types::{NodeId, Offset, RaftIndex};
+use highwater_types::{NodeId, Offset, RaftIndex, Term};
 use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::error::{ConsensusError, RefusedRequest};
@@ -49,8 +49,13 @@ pub enum RepairError {
         next: Offset,
     },
     /// No other member could supply the batches.
-    #[error("no other replica can supply the batch of entry {index} now: {reason}")]
+    #[error(
+        "no other replica can supply the batch of entry {index} now: {reason}. If all replicas run and this stays, no copy is \
+         intact: read what you need, then delete the records before offset {next}; or restore the topic from a backup"
+    )]
     NoSource {
+        /// First offset after the corrupt segment.
+        next: Offset,
         /// Raft index of the first missing batch.
         index: RaftIndex,
         /// Why the last queried member could not supply the batch.
@@ -178,7 +183,7 @@ impl RaftHost {
             }
             reason = format!("node {} does not have it undamaged", source.node);
         }
-        Err(RepairError::NoSource { index: wanted.from, reason })
+        Err(RepairError::NoSource { next: repair.next_offset(), index: wanted.from, reason })
     }
 
     /// Returns the other members of a group, reachable ones first.
@@ -214,9 +219,7 @@ fn indexed(entries: Vec<Entry>) -> Vec<IndexedBatch> {
     batches.collect()
 }
 
-/// Reads batches for another member and verifies their checksums. Returns an empty list if this replica does not have
-/// the batches. One from the tail may be uncommitted, so the receiver must compare its term. If the first batch is
-/// damaged here too, returns only a blank entry with its id.
+/// Reads batches for another member and verifies their checksums, as [`PeerReply::Batches`] describes.
 ///
 /// # Errors
 /// Returns an error if the disk fails.
@@ -227,22 +230,19 @@ pub(crate) async fn read_batches(
     let Some(segments) = log.segments().cloned() else { return Ok(Vec::new()) };
     let disk = Arc::clone(segments.disk());
     let FetchBatches { from, below, bytes_max } = wanted;
-    if Some(from) > log.applied_id().map(|applied| applied.index) {
-        let mut entries = log.load_entries(from, from.next(), 0).await.unwrap_or_default();
-        entries.retain(|entry| matches!(entry.payload, Payload::Batch(_)));
-        for entry in &mut entries {
-            if matches!(&entry.payload, Payload::Batch(batch) if batch.verify().is_err()) {
-                entry.payload = Payload::Blank;
-            }
-        }
-        return Ok(entries);
+    let id = log.entry_id(from);
+    let no_copy = || {
+        Ok(vec![Entry { id: id.unwrap_or(LogId { term: Term::ZERO, index: from }), payload: Payload::Blank }])
+    };
+    if id > log.applied_id() {
+        let mut entries = log.load_entries(from, from.next(), 0).await.map_err(ConsensusError::Log)?;
+        entries.retain(|entry| matches!(&entry.payload, Payload::Batch(batch) if batch.verify().is_ok()));
+        return if entries.is_empty() { no_copy() } else { Ok(entries) };
     }
     let bytes_max = bytes_max.min(TURN_BYTES) as usize;
     let read = blocking(&*disk, move || segments.batches_at_indexes(from, below, bytes_max)).await;
-    if read.as_ref().is_err_and(SegmentError::is_damage)
-        && let Some(id) = log.entry_id(from)
-    {
-        return Ok(vec![Entry { id, payload: Payload::Blank }]);
+    if read.as_ref().map_or_else(SegmentError::is_damage, Vec::is_empty) {
+        return no_copy();
     }
     let found = read.map_err(|error| ConsensusError::Log(error.into()))?;
     let entry = |batch: IndexedBatch| Entry {

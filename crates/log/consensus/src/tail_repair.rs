@@ -111,12 +111,12 @@ impl RaftHost {
             let request = PeerRequest::FetchBatches(wanted);
             let reply = self.transport().call(*source, log.id(), request, ANSWER_DEADLINE).await;
             let Ok(PeerReply::Batches(entries)) = reply else { continue };
-            match entries.into_iter().find(|entry| entry.id == lost.id) {
-                None => {}
+            match entries.into_iter().next() {
+                Some(entry) if entry.id != lost.id => {}
                 Some(Entry { payload: Payload::Blank, .. }) => damaged_copies += 1,
                 Some(entry) if log.supply_lost_batch(entry.clone()) => return Fetched::From(place),
-                // It was damaged on its way.
-                Some(_) => continue,
+                // It was damaged on its way, or the source does not say whether it has a copy.
+                Some(_) | None => continue,
             }
             answers += 1;
         }

@@ -258,6 +258,11 @@ impl SegmentRepair {
         self.view.extent.base
     }
 
+    /// Returns the offset after the segment's last record.
+    pub fn next_offset(&self) -> Offset {
+        self.view.extent.next
+    }
+
     /// Returns whether the corrupt file contains an intact copy of the next batch.
     fn is_whole_here(&self) -> bool {
         let Some(file) = self.damaged.clone() else { return false };
