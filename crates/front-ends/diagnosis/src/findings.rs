@@ -133,7 +133,7 @@ pub(crate) fn problems(status: &ClusterStatus) -> Vec<Finding> {
         &status.under_replicated,
         Kind::PartitionsUnderReplicated,
         ["has out-of-sync replicas", "have out-of-sync replicas"],
-        |first| format!("they catch up by themselves when their nodes are up: {}", describe(first)),
+        |first| format!("they catch up {}: {}", when_in_sync(status), describe(first)),
     ));
     found.extend(status.backup.iter().flat_map(Backup::losses));
     if found.is_empty() && !status.is_healthy {
@@ -208,6 +208,16 @@ fn unavailable(status: &ClusterStatus) -> impl Iterator<Item = Finding> {
         partition_finding(&waiting, kind, no_leader, advice_if_waiting),
     ];
     findings.into_iter().flatten()
+}
+
+/// Says what the out-of-sync replicas wait for.
+fn when_in_sync(status: &ClusterStatus) -> &'static str {
+    let damaged: BTreeSet<String> =
+        status.quarantined.partitions.iter().map(|partition| partition.name()).collect();
+    match status.under_replicated.partitions.iter().any(|partition| damaged.contains(&partition.name())) {
+        true => "when their nodes are up and the damage is repaired",
+        false => "by themselves when their nodes are up",
+    }
 }
 
 /// Says what the partitions without a leader wait for.

@@ -30,7 +30,7 @@ impl Admin {
                     Err(obstacle) => self.replicas.damage().note_obstacle(*id, obstacle),
                 }
             }
-            self.replicas.damage().retain_obstacles(|id| quarantined.iter().any(|(known, _)| *known == id));
+            self.replicas.damage().retain_obstacles(&quarantined.iter().map(|(id, _)| *id).collect());
             let is_starting = self.started_at.elapsed() < LOOK_ANYWAY;
             sleep(if is_starting || !quarantined.is_empty() { RETRY_AFTER } else { LOOK_ANYWAY }).await;
         }

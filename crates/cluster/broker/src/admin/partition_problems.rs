@@ -151,6 +151,7 @@ impl ClusterReports {
             if !is_under_replicated(self.attention.get(&id)?, topic.partition(id.index)?.replicas.len()) {
                 return None;
             }
+            let damaged_leader = self.leader(id).filter(|leader| self.is_damaged(id, *leader));
             let reasons: Vec<String> = behind
                 .iter()
                 .map(|state| {
@@ -158,6 +159,10 @@ impl ClusterReports {
                     let failed = failed.find(|(node, _)| *node == state.node);
                     failed.map_or_else(|| state.problem(), |failed| not_started(&[*failed]))
                 })
+                .chain(
+                    damaged_leader
+                        .map(|node| format!("the leader, node {node}, cannot send its damaged records")),
+                )
                 .collect();
             let nodes = behind.iter().map(|state| state.node).collect();
             Some(self.problem(topic, id, nodes, reasons.join("; ")))

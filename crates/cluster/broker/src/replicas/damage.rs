@@ -85,8 +85,8 @@ impl Damage {
         }
     }
 
-    pub(crate) fn retain_obstacles(&self, is_quarantined: impl Fn(PartitionId) -> bool) {
-        self.obstacles.lock().retain(|id, _| is_quarantined(*id));
+    pub(crate) fn retain_obstacles(&self, quarantined: &BTreeSet<PartitionId>) {
+        self.obstacles.lock().retain(|id, _| quarantined.contains(id));
     }
 
     /// Removes the recorded repair errors of partitions that are no longer corrupt.
