@@ -289,6 +289,7 @@ impl Admin {
                 one.replicas = replicas;
             }
         }
+        self.check_keeps_intact_replicas(&moves).await?;
         let (replication_factors, at) = ([(topic.id, factor)].into(), self.clock.now());
         self.cluster
             .propose(&MetadataCommand::ReassignPartitions { moves, replication_factors, at })
