@@ -107,7 +107,10 @@ impl Metadata {
     /// the command. If the future is dropped, the command may or may not be committed.
     pub(crate) async fn propose(&self, group: &RaftGroup, command: Bytes) -> Result<Bytes, BrokerError> {
         self.check_proposal(group, &command)?;
-        let proposed = group.propose(Proposal::Control(command)).await.map_err(|error| translate(&error))?;
+        let proposed = group
+            .propose(Proposal::Control(command))
+            .await
+            .map_err(|error| translate(&error, &self.image()))?;
         Ok(proposed.response)
     }
 
@@ -155,10 +158,12 @@ impl Cluster {
 }
 
 /// Converts an error from the metadata group to an error for the client.
-fn translate(error: &ConsensusError) -> BrokerError {
+fn translate(error: &ConsensusError, image: &MetadataImage) -> BrokerError {
     let code = match error {
         ConsensusError::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
         ConsensusError::NotLeader { leader: None } => ErrorCode::LeaderNotAvailable,
+        // Clients then try another node.
+        ConsensusError::Quarantined { .. } if image.nodes().len() > 1 => ErrorCode::Unavailable,
         ConsensusError::Quarantined { .. } => ErrorCode::Quarantined,
         ConsensusError::Stopped => ErrorCode::Unavailable,
         ConsensusError::Store(error) if error.is_no_space() => ErrorCode::NoSpace,

@@ -84,13 +84,13 @@ impl Cluster {
     }
 
     /// Returns true if the command should be proposed again. This is the case if it may not have reached a
-    /// leader, or if its outcome is unknown.
+    /// leader, or if its outcome is unknown. A read-only node never reaches one.
     fn is_retried(&self, error: &BrokerError) -> bool {
         let may_be_undecided = matches!(
             error.code,
             ErrorCode::NotLeader | ErrorCode::LeaderNotAvailable | ErrorCode::Unavailable | ErrorCode::Timeout
         );
-        may_be_undecided && !self.stopping.is_cancelled()
+        may_be_undecided && !self.stopping.is_cancelled() && !self.metadata_group.is_quarantined()
     }
 
     async fn propose_once(

@@ -218,6 +218,11 @@ impl Partitions {
             explained.leader = leader_hint(&image, *leader);
         } else if let PartitionError::MissingKeys { records } = error {
             explained.invalid_records = records.as_slice().into();
+        } else if let PartitionError::Quarantined { .. } = error
+            && topic.partition(route.index).is_some_and(|record| record.holders().count() > 1)
+        {
+            // This node is read-only, but the partition goes on elsewhere, so the client must not give up.
+            explained.code = ErrorCode::LeaderNotAvailable;
         }
         explained
     }
