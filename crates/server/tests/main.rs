@@ -87,6 +87,7 @@ mod simulated_node;
 mod slow_majority;
 mod small_pages;
 mod small_requests;
+mod stale_metadata;
 mod stalled_disk;
 mod strangers;
 mod streams;
