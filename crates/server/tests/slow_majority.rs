@@ -6,6 +6,7 @@ use highwater_harness::eventually;
 use highwater_proto::v1;
 use highwater_types::PartitionIndex;
 
+use crate::support::describe;
 use crate::support::simulated::seeded;
 use crate::support::simulated_cluster::SimulatedCluster;
 
@@ -26,6 +27,11 @@ async fn goes_on_with(sync_ms: [u64; 2]) {
             && status.unavailable.unwrap_or_default().count == 0
     })
     .await;
+    let leaders = async || -> Vec<_> {
+        let partitions = describe(&nodes[0], "orders").await.partitions;
+        partitions.iter().map(|partition| (partition.leader_node_id, partition.leader_epoch)).collect()
+    };
+    let elected = leaders().await;
     // Each producer needs an id from the metadata, which one of the nodes has to ask the other for.
     let writes = nodes.iter().flat_map(|node| {
         (0..PARTITIONS).map(move |partition| async move {
@@ -41,6 +47,9 @@ async fn goes_on_with(sync_ms: [u64; 2]) {
         })
     });
     join_all(writes).await;
+    if sync_ms[0] == sync_ms[1] {
+        assert_eq!(leaders().await, elected, "neither node would lead better");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -318,3 +318,22 @@ fn batches_are_listed_one_by_one_up_to_the_damage() {
     let finding = frames[1].as_ref().expect_err("a finding");
     assert_eq!(finding.position.0, second);
 }
+
+#[test]
+fn damage_across_the_end_of_a_segment_ends_at_the_next_intact_batch() {
+    let mut bed = Bed::sim(1);
+    bed.options.segment_bytes = 600;
+    let (log, mut model) = (bed.create(Offset(0)), Model::new(Offset(0)));
+    fill(&log, &mut model, &mut Rng::new(12), 14);
+    let sim = bed.sim.clone().expect("a simulated disk");
+    let files: Vec<String> = sim.files().into_iter().filter(|name| name.ends_with(".log")).collect();
+    let batches = |file: &String| -> Vec<Batch> {
+        split_batches(sim.read_cached(file).unwrap().into()).map_while(Result::ok).collect()
+    };
+    let (first, second) = (batches(&files[0]), batches(&files[1]));
+    for (file, up_to) in [(&files[0], &first[..]), (&files[1], &second[..1])] {
+        let end: usize = up_to.iter().map(Batch::size_in_bytes).sum();
+        sim.flip_bit(file, end as u64 - 1, 0).unwrap();
+    }
+    assert_eq!(log.end_of_damage(first.last().unwrap().base_offset()), Some(second[0].next_offset()));
+}
