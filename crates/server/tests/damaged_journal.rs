@@ -55,7 +55,7 @@ async fn damage(nodes: &[TestNode], node: TestNode, first: i64) -> (TempDir, Pla
     node.stop().await;
     let (file, position) = find(&wreck.path().join("data/journal"), &marked).expect("in the journal");
     let mut bytes = fs::read(&file).expect("readable");
-    bytes[position] ^= 0x40;
+    crate::support::damage_commit_header(&mut bytes[..position]);
     fs::write(&file, bytes).expect("written");
     (wreck, place)
 }

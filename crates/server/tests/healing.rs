@@ -1,4 +1,4 @@
-//! Tests that damage to a direct write costs only that batch, and heals without an operator or a restart.
+//! Tests that damage to a recent batch costs only that batch, and heals without an operator or a restart.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::support::simulated::{NOW, Simulated, seeded};
 use crate::support::simulated_cluster::SimulatedCluster;
-use crate::support::{append_at, data, describe, fetch, until_healthy_at, values};
+use crate::support::{append_at, batch, data, describe, fetch, produce, until_healthy_at, values};
 
 /// Large enough to bypass the journal.
 fn large(number: u8) -> Vec<u8> {
@@ -23,11 +23,14 @@ async fn write(node: &Simulated, number: u8) -> i64 {
 
 /// Finds an intact copy of a record in the segments.
 fn find(disk: &SimDisk, number: u8) -> Option<(String, usize)> {
-    let record = large(number);
-    disk.files().into_iter().filter(|file| file.ends_with(".log")).find_map(|file| {
+    find_in(disk, ".log", &large(number))
+}
+
+fn find_in(disk: &SimDisk, extension: &str, record: &[u8]) -> Option<(String, usize)> {
+    disk.files().into_iter().filter(|file| file.ends_with(extension)).find_map(|file| {
         let bytes = disk.read_cached(&file).ok()?;
         let position = bytes.windows(16).position(|window| *window == record[..16])?;
-        bytes[position..].starts_with(&record).then_some((file, position))
+        bytes[position..].starts_with(record).then_some((file, position))
     })
 }
 
@@ -112,6 +115,70 @@ async fn two_damaged_replicas_repair_each_other_once_both_run() {
     until_healthy_at(first.admin(), 3).await;
     assert!(values(&mut first.log(), "orders", 0, 0).await.into_iter().eq((0..4).map(large)));
     assert!(cluster.disks.iter().flat_map(SimDisk::files).all(|file| !file.starts_with("quarantine")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn damaged_records_in_all_journals_cost_only_those_without_another_copy() {
+    let (cluster, nodes) = SimulatedCluster::start().await;
+    nodes[0].create("orders", 1).await;
+    nodes[0].create_replicated("scratch", 1, 1).await;
+    let small = |topic: &str, number: usize| format!("record {number} of {topic}").into_bytes();
+    for (number, topic) in (0..4).flat_map(|number| [(number, "scratch"), (number, "orders")]) {
+        append_at(&mut nodes[0].log(), topic, 0, &small(topic, number), NOW).await;
+    }
+    let has_all = |disk| find_in(disk, ".journal", &small("orders", 3)).is_some();
+    eventually("all have the records", async || cluster.disks.iter().all(has_all)).await;
+    kill_all(&cluster, nodes).await;
+    for (number, disk) in cluster.disks.iter().enumerate() {
+        let replicated = find_in(disk, ".journal", &small("orders", number)).expect("in the journal");
+        for (file, position) in find_in(disk, ".journal", &small("scratch", 1)).into_iter().chain([replicated])
+        {
+            disk.flip_bit(file, position as u64, 0).expect("flipped");
+        }
+    }
+
+    let (first, _second, _third) =
+        tokio::join!(cluster.start_node(1), cluster.start_node(2), cluster.start_node(3));
+    until_status_says(&first, "offsets 1 to 1 are lost").await;
+    eventually("no other problem is left", async || {
+        let status = status(&first).await;
+        [status.unavailable, status.under_replicated, status.quarantined]
+            .map(|set| set.unwrap_or_default().count)
+            == [0, 0, 1]
+    })
+    .await;
+    for (topic, from) in [("orders", 0), ("scratch", 2)] {
+        assert_eq!(append_at(&mut first.log(), topic, 0, &small(topic, 4), NOW).await, 4);
+        let expected: Vec<_> = (from..5).map(|number| small(topic, number)).collect();
+        assert_eq!(values(&mut first.log(), topic, 0, from as i64).await, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_cannot_catch_up_past_damage_is_named_and_the_advice_helps() {
+    let (cluster, mut nodes) = SimulatedCluster::start().await;
+    nodes[0].create("orders", 1).await;
+    until_healthy_at(nodes[0].admin(), 3).await;
+    nodes.remove(2).stop().await;
+    for number in 0..3 {
+        write(&nodes[0], number).await;
+    }
+    kill_all(&cluster, nodes).await;
+    cluster.disks[..2].iter().for_each(|disk| damage(disk, 1));
+
+    let (first, _second, _third) =
+        tokio::join!(cluster.start_node(1), cluster.start_node(2), cluster.start_node(3));
+    until_status_says(&first, "delete the records before offset 3").await;
+    eventually("the status says what node 3 waits for", async || {
+        format!("{:?}", status(&first).await.under_replicated).contains("cannot send its damaged records")
+    })
+    .await;
+    assert_eq!(write(&first, 3).await, 3);
+    let partitions = vec![v1::DeleteRecordsPartition { partition: 0, before_offset: 3 }];
+    let request = v1::DeleteRecordsRequest { topic: "orders".to_owned(), partitions, ..Default::default() };
+    first.client(seeded(1)).admin().delete_records(request).await.expect("deleted");
+    until_healthy_at(first.admin(), 3).await;
+    eventually("node 3 has caught up", async || find(&cluster.disks[2], 3).is_some()).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -210,6 +277,7 @@ async fn a_replica_heals_although_nobody_else_has_got_its_damaged_batch() {
 /// A topic with one replica keeps node 3 from giving up its data.
 async fn with_unusable_journal(has_checkpoint: bool) -> (SimulatedCluster, Vec<Simulated>) {
     let (cluster, mut nodes) = SimulatedCluster::start().await;
+    nodes[0].create("orders", 1).await;
     nodes[0].create_replicated("scratch", 3, 1).await;
     let (third, disk) = (nodes.remove(2), &cluster.disks[2]);
     if has_checkpoint {
@@ -226,6 +294,11 @@ async fn a_read_only_node_sends_its_clients_to_the_others() {
     let (cluster, _nodes) = with_unusable_journal(true).await;
     let third = cluster.start_node(3).await;
     assert!(third.node.broker().cluster().is_out_of_touch());
+    let written = third.log().produce(produce("orders", 0, batch(1, 1).into_bytes())).await.map(drop);
+    let initialized = third.log().init_producer(v1::InitProducerRequest {}).await.map(drop);
+    for refusal in [written, initialized].map(|outcome| outcome.expect_err("it knows no leader")) {
+        assert_eq!(refusal.code(), tonic::Code::Unavailable, "{refusal}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

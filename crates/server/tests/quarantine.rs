@@ -149,7 +149,7 @@ async fn directory_with_a_damaged_journal() -> TempDir {
     let wreck = node.wreck();
     let (file, position) = find(&wreck.path().join("data/journal"), b"only in the journal 3");
     let mut bytes = fs::read(&file).expect("readable");
-    bytes[position] ^= 0x40;
+    crate::support::damage_commit_header(&mut bytes[..position]);
     fs::write(&file, bytes).expect("written");
     wreck
 }

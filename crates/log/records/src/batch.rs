@@ -43,6 +43,11 @@ impl<B: BatchBytes> Batch<B> {
         verify::batch(&self.header, &self.bytes.slice_from(field::ATTRIBUTES))
     }
 
+    /// Returns how many bytes at the end of the batch its checksum covers.
+    pub fn checksummed_bytes(&self) -> usize {
+        self.size_in_bytes() - field::ATTRIBUTES
+    }
+
     /// Decodes and checks every record without keeping any of them. Compressed records are streamed through a
     /// fixed-size buffer. Does not repeat the checks of [`Batch::verify`].
     ///

@@ -15,10 +15,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_records::BatchHeader;
 use highwater_storage::disk::{Disk, SimDisk};
 use highwater_storage::journal::JournalOptions;
+use highwater_storage::journal::frame::RECORD_BATCH_HEAD_LEN;
 use highwater_storage::{Durability, NewPayload, Payload, RaftLogOptions, RaftLogSnapshot, Store};
-use highwater_types::{Offset, RaftGroupId};
+use highwater_types::{Offset, RaftGroupId, RaftIndex};
 
 use crate::support;
 use crate::support::*;
@@ -123,7 +125,10 @@ fn places(files: &Files) -> Vec<(&String, Vec<usize>)> {
 
 /// Opens the store and reads the state of every group. Returns `None` if corruption is reported.
 fn find(disk: &SimDisk) -> Option<Found> {
-    let store = open_tiny(disk).ok()?;
+    contents(&open_tiny(disk).ok()?)
+}
+
+fn contents(store: &Arc<Store>) -> Option<Found> {
     if store.quarantine().is_some() {
         return None;
     }
@@ -206,6 +211,32 @@ fn cut_to_every_length(end: End) {
 }
 
 #[test]
+fn a_damaged_record_costs_one_batch_and_its_copy_makes_the_store_whole() {
+    in_runtime(async {
+        let files = build(End::Killed, 6).await;
+        let whole = find(&restore(&files)).unwrap();
+        let intact = open_tiny(&restore(&files)).unwrap();
+        let copy = intact.group(partition(1)).unwrap().entry(RaftIndex(9)).unwrap();
+        let Payload::Batch(batch) = &copy.payload else { panic!("{copy:?}") };
+        let (_, body) = batch.parts();
+        let place = |bytes: &Vec<u8>| bytes.windows(body.len()).position(|window| window == body);
+        let mut journals = files.iter().filter(|(name, _)| name.ends_with(".journal"));
+        let (journal, start) = journals.find_map(|(name, bytes)| Some((name, place(bytes)?))).unwrap();
+        for position in start..start + body.len() {
+            let disk = restore(&files);
+            disk.flip_bit(journal, position as u64, (position % 8) as u8).unwrap();
+            let store = open_tiny(&disk).unwrap();
+            let is_in_header = position - start + RECORD_BATCH_HEAD_LEN < BatchHeader::LEN;
+            if is_in_header && store.quarantine().is_some() {
+                continue;
+            }
+            assert!(store.group(partition(1)).unwrap().supply_lost_batch(copy.clone()), "byte {position}");
+            assert_eq!(contents(&store).as_ref(), Some(&whole), "byte {position}");
+        }
+    });
+}
+
+#[test]
 fn a_flipped_bit_in_a_closed_store_is_harmless_or_reported() {
     flip_every_byte(End::Closed);
 }
@@ -276,7 +307,7 @@ fn a_quarantined_store_changes_no_file() {
         let journal = files.keys().find(|name| name.ends_with(".journal")).unwrap();
         let mut damaged = files.clone();
         // Corrupt an early commit batch, which later headers mark as durable.
-        let at = files[journal].iter().rposition(|byte| *byte != 0).unwrap() - 600;
+        let at = files[journal].windows(9).rposition(|window| window == b"a command").unwrap();
         damaged.get_mut(journal).unwrap()[at] ^= 1;
         let disk = restore(&damaged);
         for _ in 0..2 {

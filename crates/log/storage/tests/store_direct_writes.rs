@@ -298,7 +298,8 @@ async fn a_read_error_fails_the_start_and_quarantines_nothing() {
     node.append(1, LARGE).await.unwrap();
     node.disk.kill();
     node.disk.fail_read(first_segment(), 0..1);
-    assert!(open(node.disk.for_process(), &node.random).is_err());
+    let error = open(node.disk.for_process(), &node.random).err().unwrap().to_string();
+    assert!(error.contains("ddrescue"), "{error}");
     node.disk.clear_faults();
     node.assert_survives_power_cuts("");
 }

@@ -496,3 +496,9 @@ pub(crate) async fn until_healthy_at(mut admin: AdminServiceClient<Channel>, met
 pub(crate) async fn until_ready(node: &TestNode) {
     eventually("the node is ready", async || node.http("/readyz").await.0 == 200).await;
 }
+
+/// Damages the header of the last commit batch in this part of a journal. That damage belongs to no single replica.
+pub(crate) fn damage_commit_header(journal: &mut [u8]) {
+    let header = journal.windows(4).rposition(|window| window == b"HWGR").expect("a commit batch");
+    journal[header] ^= 0x40;
+}

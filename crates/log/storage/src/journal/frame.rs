@@ -461,6 +461,11 @@ impl FrameHeader {
         .then_some(self.id)
     }
 
+    /// Returns whether the payload is a record batch as it is, and neither a pointer nor compressed by the journal.
+    pub(super) fn has_verbatim_batch(&self) -> bool {
+        self.kind == KIND_BATCH
+    }
+
     /// Decodes the frame's change. Returns `None` if the kind is unknown or the payload is invalid.
     pub fn change(&self, payload: Bytes) -> Option<Change> {
         let entry = |payload| Change::Append(Entry { id: self.id, payload });

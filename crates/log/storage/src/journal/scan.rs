@@ -1,5 +1,6 @@
 //! Reads the journal from a given position to its end. The scan relies only on checksums and LSN order.
 
+mod damaged_records;
 mod torn_or_corrupt;
 
 use std::collections::BTreeMap;
@@ -28,7 +29,8 @@ pub struct FrameAt {
     pub payload_at: FilePosition,
     /// Header of the frame.
     pub header: FrameHeader,
-    /// Payload of the frame. It keeps the whole file in memory, so drop it as early as possible.
+    /// Payload of the frame. It keeps the whole file in memory, so drop it as early as possible. A record
+    /// batch in it may be damaged, and then fails its own checksum.
     pub payload: Bytes,
 }
 
@@ -166,6 +168,9 @@ impl Scanner<'_> {
         visit: &mut dyn FnMut(FrameAt) -> Result<(), ScanError>,
     ) -> Result<(), ScanError> {
         while let Some((header, body)) = commit_batch_at(bytes, self.at, self.journal_id) {
+            if !self.is_usable(&header, &body, bytes)? {
+                break;
+            }
             self.note_durable(header.durable_lsn, || format!("the commit batch header of LSN {}", header.lsn));
             visit_frames(&body, self.at, visit).map_err(|()| ScanError::Malformed {
                 path: self.path(self.at.generation),
@@ -182,6 +187,22 @@ impl Scanner<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether the commit batch at the current position is intact, or has lost only records. A torn one can look
+    /// the same, but has lost nothing that was acknowledged, and is cut off.
+    fn is_usable(&mut self, header: &CommitBatchHeader, body: &Bytes, file: &Bytes) -> Result<bool, ScanError> {
+        if crc32c::crc32c(body) == header.body_crc {
+            return Ok(true);
+        }
+        if !damaged_records::explain_mismatch(body, header.body_crc) {
+            return Ok(false);
+        }
+        if self.durable_lsn < header.lsn {
+            // This reads the durable LSNs of all later headers.
+            self.judge(file)?;
+        }
+        Ok(header.lsn <= self.durable_lsn)
     }
 
     /// Moves on to the next file if it continues the journal. Returns `false` if it does not.
@@ -232,7 +253,8 @@ impl Scanner<'_> {
     }
 }
 
-/// Returns the commit batch at `at`. Returns `None` if it is corrupt or not the expected one.
+/// Returns the commit batch at `at`. Returns `None` if its header is corrupt or not the expected one. Does not
+/// check the body.
 fn commit_batch_at(bytes: &Bytes, at: Position, journal_id: u64) -> Option<(CommitBatchHeader, Bytes)> {
     let start = usize::try_from(at.file_position.0).ok()?;
     let header = CommitBatchHeader::decode(bytes.get(start..)?, journal_id)?;
@@ -241,10 +263,7 @@ fn commit_batch_at(bytes: &Bytes, at: Position, journal_id: u64) -> Option<(Comm
     }
     let body_start = start + COMMIT_BATCH_HEADER_LEN;
     let body_end = body_start.checked_add(usize::try_from(header.body_len).ok()?)?;
-    if body_end > bytes.len() || crc32c::crc32c(&bytes[body_start..body_end]) != header.body_crc {
-        return None;
-    }
-    Some((header, bytes.slice(body_start..body_end)))
+    (body_end <= bytes.len()).then(|| (header, bytes.slice(body_start..body_end)))
 }
 
 /// Passes each frame of a commit batch to `visit`. The inner result comes from `visit`. The outer result is an

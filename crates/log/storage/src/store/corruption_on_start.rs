@@ -2,7 +2,7 @@
 //!
 //! - If a segment's file is missing, too short or unreadable, the group still runs, and the segment is
 //!   repaired from other replicas.
-//! - A lost batch to which the journal points gets a stand-in (see [`rewrite_tail`](mod@super::rewrite_tail)).
+//! - A damaged batch that the journal has or points to gets a stand-in (see [`rewrite_tail`](mod@super::rewrite_tail)).
 //! - If the list of segments, the group's journal entries or its installed snapshot is corrupt, the group is
 //!   quarantined. Its files are kept as they are.
 //! - If the journal as a whole is corrupt, all groups are read-only and have the state of the last checkpoint
@@ -41,22 +41,20 @@ impl RaftLogReplay {
         read_only: bool,
         unreadable: &[&PathBuf],
     ) -> Result<InitialState, OpenError> {
-        let mut quarantine = None;
         let directory = layout::group_directory(id);
         let installed = self.read_installed(&**disk, &directory);
         let start = self.segments.as_ref().map_or(Offset::ZERO, |manifest| Offset(manifest.next_offset));
         self.check_markers(&**disk).map_err(OpenError::io("reading the newest records"))?;
         let tail = self.take_tail(start);
-        let kept = &self.kept_files;
-        if let Some(reason) = &self.broken {
+        let mut quarantine = self.broken.clone().inspect(|reason| {
             tracing::error!(group = %id, reason, "the group's log is damaged; the group is quarantined");
-            quarantine = Some(reason.clone());
-        }
+        });
         let snapshots = self.retained_snapshots(installed.as_ref());
         let must_not_write = read_only || quarantine.is_some();
         if !must_not_write {
             self.remove_unlisted_snapshots(&**disk, &directory, installed.as_ref())?;
         }
+        let kept = &self.kept_files;
         let opener =
             self.options.segments.map(|options| SegmentOpener { disk, directory, options, maps, kept });
         let segments = match self.open_segments(opener, installed.as_ref(), must_not_write) {

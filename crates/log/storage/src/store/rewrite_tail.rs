@@ -3,8 +3,10 @@
 //! only in the page cache (R2).
 //!
 //! A batch to which the journal points was durable before its pointer, so one that is not intact has been damaged (R26).
-//! The new file gets a stand-in for it, which later starts find there.
+//! So has one in the journal that fails its own checksum. The new file gets a stand-in for it,
+//! which later starts find there.
 
+use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use highwater_records::Batch;
 use highwater_types::{FilePosition, Offset, mutant};
 
 use super::OpenError;
-use crate::disk::Disk;
+use crate::disk::{Disk, is_device_failure};
 use crate::entry::{Entry, Payload};
 use crate::journal::frame::{COMMIT_BATCH_HEADER_LEN, Change, FRAME_HEADER_LEN, Frame};
 use crate::journal::{BatchPointer, RecoveryFile};
@@ -63,17 +65,35 @@ fn read_or_stand_in(
 ) -> Result<Entry, OpenError> {
     let (id, group) = (entry.id(), entry.header.group);
     let invalid = |reason: String| OpenError::Section(format!("entry {} of group {group}: {reason}", id.index));
-    let Some(pointer) = entry.pointer else { return entry.read(disk, journal_directory).map_err(invalid) };
-    let batch = match pointer.read(&**disk, group) {
-        Err(error) if BatchPointer::is_loss(&error) => {
-            tracing::error!(%group, from = %offsets.start, below = %offsets.end, %error, "a batch is damaged");
-            let count = i32::try_from(offsets.end.0 - offsets.start.0).unwrap_or(i32::MAX);
-            let stand_in = Batch::stand_in(pointer.remains(&**disk, group), count);
-            stand_in.map_err(|error| invalid(error.to_string()))?.stamp(offsets.start, id.term.into())
+    let (remains, damage) = match entry.pointer {
+        None => {
+            let read = entry.read(disk, journal_directory).map_err(invalid)?;
+            let Payload::Batch(batch) = &read.payload else { return Ok(read) };
+            let Err(error) = batch.verify() else { return Ok(read) };
+            let (head, body) = batch.parts();
+            ([&head[..], &body[..]].concat(), format!("in the journal: {error}"))
         }
-        read => read.map_err(OpenError::io("reading the newest records"))?,
+        Some(pointer) => match pointer.read(&**disk, group) {
+            Ok(batch) => return Ok(Entry { id, payload: Payload::Batch(batch) }),
+            Err(error) if BatchPointer::is_loss(&error) => (pointer.remains(&**disk, group), error.to_string()),
+            Err(error) => return Err(OpenError::io("reading the newest records")(with_advice(error))),
+        },
     };
-    Ok(Entry { id, payload: Payload::Batch(batch) })
+    tracing::error!(%group, from = %offsets.start, below = %offsets.end, damage, "a batch is damaged");
+    let count = i32::try_from(offsets.end.0 - offsets.start.0).unwrap_or(i32::MAX);
+    let stand_in = Batch::stand_in(remains, count).map_err(|error| invalid(error.to_string()))?;
+    Ok(Entry { id, payload: Payload::Batch(stand_in.stamp(offsets.start, id.term.into())) })
+}
+
+/// A device may work again later, and this may be the only copy. Only an operator can give it up.
+fn with_advice(error: io::Error) -> io::Error {
+    if !is_device_failure(&error) {
+        return error;
+    }
+    io::Error::other(format!(
+        "{error}; if a sector stays unreadable, replace this file with a copy made by `ddrescue`: only the batches \
+         in that sector then count as damaged"
+    ))
 }
 
 fn write_chunk(
