@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_harness::eventually;
+use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
 use highwater_storage::directory::old_copy;
 use highwater_storage::disk::SimDisk;
@@ -312,4 +312,24 @@ async fn the_status_says_why_a_node_waits_at_its_start() {
         _ = cluster.start_node(3) => panic!("it has no metadata to start with"),
         () = eventually("the status has the cause", is_named) => {}
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_directory_that_is_damaged_before_it_has_joined_is_given_up() {
+    let (mut cluster, mut nodes) = SimulatedCluster::start().await;
+    nodes[0].create_replicated("scratch", 3, 1).await;
+    nodes.remove(2).stop().await;
+    cluster.disks[2] = SimDisk::new(4);
+    let disk = &cluster.disks[2];
+    let has_journal = async || disk.files().iter().any(|file| file.ends_with(".journal"));
+    tokio::select! {
+        _ = cluster.start_node(3) => panic!("it needs consent, because the old disk has an only replica"),
+        () = eventually("it has a journal", has_journal) => disk.kill(),
+    }
+    old_copy::mark(&disk.for_process()).expect("marked");
+    let consent = v1::ReplaceNodeRequest { node_id: 3, incarnation: String::new() };
+    nodes[0].admin().replace_node(consent).await.expect("recorded");
+
+    let third = soon("it joins", cluster.start_node(3)).await;
+    assert_eq!(third.node.broker().cluster().read_only(), None);
 }

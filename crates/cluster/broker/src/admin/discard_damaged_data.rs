@@ -37,6 +37,12 @@ impl Admin {
         // A successful refresh proves that the metadata group has a majority without the requesting node. It
         // also updates the local image.
         self.cluster.refresh().await?;
+        let image = self.cluster.image();
+        let is_registered = image.node(node).is_some_and(|record| record.incarnation == incarnation);
+        if !is_registered && image.retired().find(node, incarnation).is_none() {
+            // This directory has never joined, so no vote or record in it counts. Its successor is checked like any newcomer.
+            return Ok(());
+        }
         let reports = self.collect_reports().await;
         let record = find_node(&reports.image, node)?;
         if record.incarnation != incarnation {
