@@ -9,15 +9,15 @@ use crate::support::simulated_cluster::SimulatedCluster;
 
 #[tokio::test(start_paused = true)]
 async fn a_new_queue_gets_its_dead_letter_queue_although_its_node_has_missed_a_deletion() {
-    let (cluster, mut nodes) = SimulatedCluster::start().await;
+    let (cluster, nodes) = SimulatedCluster::start().await;
     let admin = nodes[0].client(seeded(1)).admin();
     admin.create_queue(NewQueue::new("failed")).await.expect("created");
-    nodes.remove(2).stop().await;
+    cluster.disks[2].set_sync_delay(3000..3001);
     admin.delete_queue("failed").await.expect("deleted");
 
-    let third = cluster.start_node(3).await;
-    let version = |node: &Simulated| node.node.broker().cluster().version();
-    assert!(version(&third) < version(&nodes[0]), "it has not caught up yet");
+    let (third, version) = (&nodes[2], |node: &Simulated| node.node.broker().cluster().version());
+    assert!(version(third) < version(&nodes[0]), "it has not caught up yet");
+    cluster.disks[2].set_sync_delay(0..0);
     let request = v1::CreateQueueRequest::from(NewQueue::new("jobs").dead_letter_queue("failed"));
     QueueServiceClient::new(third.channel()).create_queue(request).await.expect("created");
     assert!(!admin.create_queue(NewQueue::new("failed")).await.expect("declared"), "it exists already");
