@@ -50,8 +50,9 @@ pub enum RepairError {
     },
     /// No other member could supply the batches.
     #[error(
-        "no other replica can supply the batch of entry {index} now: {reason}. If all replicas run and this stays, no copy is \
-         intact: read what you need, then delete the records before offset {next}; or restore the topic from a backup"
+        "no other replica can supply the batch of entry {index} now: {reason}. Check that their nodes run and are \
+         reachable. Only if each replica has this damage or lacks the batch: restore the topic from a backup, or delete \
+         the records before offset {next}, which includes intact ones"
     )]
     NoSource {
         /// First offset after the corrupt segment.
