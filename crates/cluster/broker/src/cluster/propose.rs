@@ -84,7 +84,7 @@ impl Cluster {
     }
 
     /// Returns true if the command should be proposed again. This is the case if it may not have reached a
-    /// leader, or if its outcome is unknown. A read-only node never reaches one.
+    /// leader, or if its outcome is unknown. A read-only node never reaches a leader.
     fn is_retried(&self, error: &BrokerError) -> bool {
         let may_be_undecided = matches!(
             error.code,
