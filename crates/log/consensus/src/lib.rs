@@ -42,6 +42,7 @@ mod openraft_adapter;
 mod power_loss_recovery;
 mod proposal_order;
 mod propose;
+mod purge_log;
 mod raft_group;
 mod raft_host;
 mod rejoin_as_new_member;

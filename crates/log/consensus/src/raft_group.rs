@@ -5,8 +5,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use highwater_storage::RaftLog;
 use highwater_storage::history::HistoryCopy;
+use highwater_storage::{LogId, RaftLog};
 use highwater_types::{Gather as _, NodeId, ProcessEpoch, RaftGroupId, Term};
 use openraft::Raft;
 use parking_lot::Mutex;
@@ -21,7 +21,6 @@ use crate::follower_fast_path::FastPath;
 use crate::follower_reservations::FollowerReservations;
 use crate::liveness::Liveness;
 use crate::message::{Member, PeerReply, PeerRequest};
-use crate::openraft_adapter::convert::fatal_error;
 use crate::openraft_adapter::state_machine::StateMachine;
 use crate::openraft_adapter::type_config::Types;
 use crate::proposal_order::ProposalOrder;
@@ -30,9 +29,6 @@ use crate::replica_identity::ReplicaIdentity;
 use crate::replica_lag::ReplicaLag;
 use crate::transport::{Transport, TransportError};
 
-/// Timeout for building the snapshot that a purge needs. After a timeout, the next checkpoint retries the
-/// purge.
-const PURGE_DEADLINE: Duration = Duration::from_secs(10);
 /// Timeout for a query to a nearby replica. The caller repeats it.
 const QUERY_DEADLINE: Duration = Duration::from_millis(400);
 
@@ -109,9 +105,9 @@ pub(crate) struct Shared {
     /// remove this node from the voters.
     pub(crate) membership_lock: Arc<tokio::sync::Mutex<()>>,
     pub(crate) transport: Arc<dyn Transport>,
-    /// Incremented when a log purge is requested. This ends the replication streams to unreachable nodes,
+    /// The entry up to which a purge was last requested. Each request ends the replication streams to unreachable nodes,
     /// because openraft does not purge entries that a stream might still send.
-    pub(crate) purges: watch::Sender<u64>,
+    pub(crate) purges: watch::Sender<Option<LogId>>,
     pub(crate) identity: ReplicaIdentity,
     pub(crate) rejoin_requests: Arc<RejoinRequests>,
     /// The voter that campaigns first if the group has never had a leader.
@@ -243,31 +239,6 @@ impl RaftGroup {
             Ok(Err(_)) => Err(ConsensusError::Stopped),
             Err(_) => Err(ConsensusError::NoLeader { group: self.id(), waited_ms: deadline.as_millis() }),
         }
-    }
-
-    /// Purges the log up to [`RaftLog::purge_point`], if there is one.
-    ///
-    /// # Errors
-    /// Returns an error if the group has stopped, or if the snapshot required by the purge takes too long.
-    pub(crate) async fn purge(&self) -> Result<(), ConsensusError> {
-        let (Some(raft), Some(upto)) = (&self.shared.raft, self.shared.log.purge_point()) else {
-            return Ok(());
-        };
-        // Skip the purge, because its snapshot cannot be built before the blocked entry has been applied.
-        if self.shared.apply_retry.is_waiting() {
-            return Ok(());
-        }
-        let trigger = raft.trigger();
-        trigger.snapshot().await.map_err(|fatal| fatal_error(&fatal))?;
-        let wait = raft.wait(Some(PURGE_DEADLINE));
-        let reached = wait.metrics(
-            |metrics| metrics.snapshot.is_some_and(|snapshot| snapshot.index() >= upto.index.0),
-            "the snapshot that lets the log be purged",
-        );
-        reached.await.map_err(|error| ConsensusError::Failed { reason: error.to_string() })?;
-        trigger.purge_log(upto.index.0).await.map_err(|fatal| fatal_error(&fatal))?;
-        self.shared.purges.send_modify(|count| *count += 1);
-        Ok(())
     }
 
     /// Waits until a committed entry cannot be applied because the disk is full or no file descriptors are

@@ -187,6 +187,26 @@ async fn a_former_leader_purges_its_log_although_a_read_has_waited_for_a_repair(
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_former_leader_finishes_the_purge_that_it_had_postponed_for_a_follower() {
+    let (cluster, former, late) = waiting_for_repair(59).await;
+    let log_start = Bytes::copy_from_slice(&(BATCHES - 50).to_le_bytes());
+    cluster.group(former).propose(Proposal::Control(log_start)).await.unwrap();
+    cluster.host(former).checkpoint().await.unwrap();
+    let successor = NODES.into_iter().find(|node| ![former, late].contains(node)).unwrap();
+    cluster.group(former).transfer_leader(successor).await.unwrap();
+    let leader = cluster.leader_among(|node| node != former).await;
+    let log = cluster.group(former).log().clone();
+    assert_eq!(log.bounds().0, None, "the purge was postponed");
+
+    cluster.host(former).checkpoint().await.unwrap();
+    until("the log is purged", || log.bounds().0.is_some()).await;
+
+    cluster.group(leader).transfer_leader(former).await.unwrap();
+    cluster.leader_among(|node| node == former).await;
+    cluster.produce(former, BATCHES).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_only_replica_with_a_damaged_segment_goes_on_and_says_what_to_do() {
     let cluster = Cluster::new(56);
     let only = NODES[0];

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, stream};
-use highwater_storage::RaftLog;
+use highwater_storage::{LogId, RaftLog};
 use highwater_types::{NodeId, RaftGroupId, Term, mutant};
 use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::base::{BoxFuture, BoxStream};
@@ -56,7 +56,7 @@ pub(crate) struct GroupNetwork {
     pub(crate) status: LateStatus,
     pub(crate) liveness: Arc<Liveness>,
     /// Notified when the start of the log is purged.
-    pub(crate) purges: watch::Receiver<u64>,
+    pub(crate) purges: watch::Receiver<Option<LogId>>,
     pub(crate) log: Arc<RaftLog>,
     /// Limits the bandwidth used for replication to lagging followers.
     pub(crate) catch_up: Arc<Throttle>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use highwater_storage::{Applier, RaftLog, RaftLogOptions};
+use highwater_storage::{Applier, LogId, RaftLog, RaftLogOptions};
 use highwater_types::{Gather as _, RaftGroupId, Term};
 use openraft::Raft;
 use parking_lot::Mutex;
@@ -61,7 +61,7 @@ struct GroupParts {
     status: LateStatus,
     proposal_order: Arc<ProposalOrder>,
     rejoin_requests: Arc<RejoinRequests>,
-    purges: watch::Sender<u64>,
+    purges: watch::Sender<Option<LogId>>,
 }
 
 /// A group's core and the channels that publish its state.
@@ -206,7 +206,7 @@ impl RaftHost {
             status: Arc::default(),
             proposal_order: Arc::default(),
             rejoin_requests: Arc::new(RejoinRequests::new(id, self.driver.clone(), self.changes.clone())),
-            purges: watch::Sender::new(0),
+            purges: watch::Sender::new(None),
         }
     }
 
