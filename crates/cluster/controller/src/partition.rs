@@ -86,6 +86,11 @@ impl PartitionRecord {
         self.replicas.iter().chain(self.leaving()).copied()
     }
 
+    /// Returns whether more than one node might hold data for the partition.
+    pub fn is_replicated(&self) -> bool {
+        self.holders().count() > 1
+    }
+
     /// Returns true if the node might hold data for the partition. Otherwise, the node may delete the
     /// partition's data, but only after confirming that its metadata image is up to date. After a restart, a
     /// node first sees older images, which might not contain its latest assignments.

@@ -44,7 +44,7 @@ impl Admin {
         reports: &mut Option<(ClusterReports, Instant)>,
     ) -> Result<OldData, String> {
         let Err(unrepaired) = self.replicas.host().repair_tail(group).await else { return Ok(OldData::Kept) };
-        if self.cluster.image().partition(id).is_some_and(|record| record.holders().count() == 1) {
+        if self.cluster.image().partition(id).is_some_and(|record| !record.is_replicated()) {
             return Err("there is no other replica: restore the topic from a backup, or delete it".to_owned());
         }
         if self.leaders.leader(id).is_none() {

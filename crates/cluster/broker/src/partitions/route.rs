@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use highwater_controller::{MetadataImage, TopicRecord};
+use highwater_controller::{MetadataImage, PartitionRecord, TopicRecord};
 use highwater_partition::{Partition, PartitionError};
 use highwater_types::{ErrorCode, NodeId, PartitionId, PartitionIndex, ProducerId, Term, TopicName};
 
@@ -108,7 +108,7 @@ impl Partitions {
             return Err(error);
         }
         let id = PartitionId { topic: topic.id, index };
-        let can_heal = || record.holders().count() > 1 && self.cluster.read_only().is_none();
+        let can_heal = || record.is_replicated() && self.cluster.read_only().is_none();
         let partition = self.replicas.partition_unless_healing(id, can_heal).map_err(about)?;
         Ok(Route { topic: Arc::clone(topic), index, partition })
     }
@@ -219,7 +219,7 @@ impl Partitions {
         } else if let PartitionError::MissingKeys { records } = error {
             explained.invalid_records = records.as_slice().into();
         } else if let PartitionError::Quarantined { .. } = error
-            && topic.partition(route.index).is_some_and(|record| record.holders().count() > 1)
+            && topic.partition(route.index).is_some_and(PartitionRecord::is_replicated)
         {
             // This node is read-only, but the partition goes on elsewhere, so the client must not give up.
             explained.code = ErrorCode::LeaderNotAvailable;
