@@ -195,7 +195,7 @@ impl Scanner<'_> {
         if crc32c::crc32c(body) == header.body_crc {
             return Ok(true);
         }
-        if !damaged_records::explain_mismatch(body, header.body_crc) {
+        if !damaged_records::are_only_damage(body, header.body_crc) {
             return Ok(false);
         }
         if self.durable_lsn < header.lsn {

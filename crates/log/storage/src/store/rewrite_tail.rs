@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use highwater_records::Batch;
+use highwater_records::{Batch, RecordsError};
 use highwater_types::{FilePosition, Offset, mutant};
 
 use super::OpenError;
@@ -69,7 +69,7 @@ fn read_or_stand_in(
         None => {
             let read = entry.read(disk, journal_directory).map_err(invalid)?;
             let Payload::Batch(batch) = &read.payload else { return Ok(read) };
-            let Err(error) = batch.verify() else { return Ok(read) };
+            let Err(error @ RecordsError::ChecksumMismatch { .. }) = batch.verify() else { return Ok(read) };
             let (head, body) = batch.parts();
             ([&head[..], &body[..]].concat(), format!("in the journal: {error}"))
         }

@@ -11,7 +11,7 @@ use highwater_records::Batch;
 use crate::journal::frame::{FRAME_HEADER_LEN, FrameHeader};
 
 /// Returns whether `body` differs from the one with `body_crc` only in batches that a stand-in can replace.
-pub(super) fn explain_mismatch(body: &Bytes, body_crc: u32) -> bool {
+pub(super) fn are_only_damage(body: &Bytes, body_crc: u32) -> bool {
     crc_with_intact_records(body) == Some(body_crc)
 }
 
