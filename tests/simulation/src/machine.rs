@@ -191,7 +191,7 @@ impl Machine {
         self.disk.sync_dir(Path::new("")).expect("the disk has no faults");
     }
 
-    /// Flips a random bit in a random file. Returns the path and the byte position, or `None` if there is no
+    /// Flips one or two bits in a random file. Returns the path and the byte position, or `None` if there is no
     /// suitable file.
     pub(crate) fn flip_bit(&self, chance: &SeededRandom) -> Option<(String, u64)> {
         let files = self.disk.files();
@@ -205,6 +205,10 @@ impl Machine {
         let position = chance.below(written);
         let bit = u8::try_from(chance.below(8)).unwrap_or(0);
         self.disk.flip_bit(&path, position, bit).ok()?;
+        // The journal corrects a single bit.
+        if path.starts_with("journal/") && !position.is_multiple_of(3) {
+            self.disk.flip_bit(&path, position, bit ^ 1).ok()?;
+        }
         Some((path, position))
     }
 

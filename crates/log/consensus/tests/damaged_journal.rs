@@ -20,7 +20,7 @@ fn contents(disk: &SimDisk) -> BTreeMap<String, Vec<u8>> {
     disk.files().into_iter().map(|name| (name.clone(), disk.read_cached(&name).unwrap())).collect()
 }
 
-/// Flips one bit in the header of the commit batch that has this record.
+/// Overwrites a byte in the header of the commit batch that has this record.
 fn damage_in_journal(disk: &SimDisk, record: &str) {
     let journals = disk.files().into_iter().filter(|name| name.ends_with(".journal"));
     let place = |name: &String| {
@@ -31,7 +31,7 @@ fn damage_in_journal(disk: &SimDisk, record: &str) {
     let [(journal, at)] = &found[..] else { panic!("{record} is in {found:?}") };
     let before = &disk.read_cached(journal).unwrap()[..*at];
     let header = before.windows(4).rposition(|window| window == b"HWGR").unwrap();
-    disk.flip_bit(journal, header as u64, 3).unwrap();
+    disk.overwrite(journal, header as u64, &[0]).unwrap();
 }
 
 #[tokio::test(start_paused = true)]

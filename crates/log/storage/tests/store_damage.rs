@@ -182,7 +182,19 @@ fn flip_every_byte(end: End) {
                 let bit = (position % 8) as u8;
                 disk.flip_bit(name, position as u64, bit).unwrap();
                 let what = format!("{end:?}, bit {bit} of byte {position} of {name}");
-                judge(&mut tally, end, find(&disk), &whole, &what);
+                let store = open_tiny(&disk).unwrap_or_else(|error| panic!("{what}: {error}"));
+                assert_eq!(store.quarantine(), None, "{what}: one bit never costs the whole store");
+                judge(&mut tally, end, contents(&store), &whole, &what);
+
+                let disk = restore(&files);
+                disk.overwrite(name, position as u64, &[files[name][position] ^ 0b111]).unwrap();
+                judge(
+                    &mut tally,
+                    end,
+                    find(&disk),
+                    &whole,
+                    &format!("{end:?}, three bits of byte {position} of {name}"),
+                );
             }
             println!("{end:?} {name} flipped: {tally:?}");
             assert!(
@@ -227,7 +239,7 @@ fn a_damaged_record_costs_one_batch_and_its_copy_makes_the_store_whole() {
             disk.flip_bit(journal, position as u64, (position % 8) as u8).unwrap();
             let store = open_tiny(&disk).unwrap();
             let is_in_header = position - start + RECORD_BATCH_HEAD_LEN < BatchHeader::LEN;
-            if is_in_header && store.quarantine().is_some() {
+            if is_in_header && contents(&store).as_ref() == Some(&whole) {
                 continue;
             }
             assert!(store.group(partition(1)).unwrap().supply_lost_batch(copy.clone()), "byte {position}");
@@ -308,7 +320,7 @@ fn a_quarantined_store_changes_no_file() {
         let mut damaged = files.clone();
         // Corrupt an early commit batch, which later headers mark as durable.
         let at = files[journal].windows(9).rposition(|window| window == b"a command").unwrap();
-        damaged.get_mut(journal).unwrap()[at] ^= 1;
+        damaged.get_mut(journal).unwrap()[at] ^= 0b11;
         let disk = restore(&damaged);
         for _ in 0..2 {
             let store = open_tiny(&disk).unwrap();

@@ -500,5 +500,5 @@ pub(crate) async fn until_ready(node: &TestNode) {
 /// Damages the header of the last commit batch in this part of a journal. That damage belongs to no single replica.
 pub(crate) fn damage_commit_header(journal: &mut [u8]) {
     let header = journal.windows(4).rposition(|window| window == b"HWGR").expect("a commit batch");
-    journal[header] ^= 0x40;
+    journal[header] = 0;
 }

@@ -1,6 +1,7 @@
 //! Reads the journal from a given position to its end. The scan relies only on checksums and LSN order.
 
 mod damaged_records;
+mod flipped_bit;
 mod torn_or_corrupt;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use super::frame::{
 use super::position::Position;
 use crate::disk::Disk;
 
+pub(crate) use flipped_bit::FlippedBit;
 pub use torn_or_corrupt::{Corruption, Ending};
 
 /// A frame read by the scan.
@@ -32,6 +34,8 @@ pub struct FrameAt {
     /// Payload of the frame. It keeps the whole file in memory, so drop it as early as possible. A record
     /// batch in it may be damaged, and then fails its own checksum.
     pub payload: Bytes,
+    /// The bit in which the payload on the disk differs from `payload`.
+    pub(crate) flipped_bit: Option<FlippedBit>,
 }
 
 /// Result of a scan.
@@ -168,11 +172,9 @@ impl Scanner<'_> {
         visit: &mut dyn FnMut(FrameAt) -> Result<(), ScanError>,
     ) -> Result<(), ScanError> {
         while let Some((header, body)) = commit_batch_at(bytes, self.at, self.journal_id) {
-            if !self.is_usable(&header, &body, bytes)? {
-                break;
-            }
+            let Some((body, flipped_bit)) = self.usable_body(&header, body, bytes)? else { break };
             self.note_durable(header.durable_lsn, || format!("the commit batch header of LSN {}", header.lsn));
-            visit_frames(&body, self.at, visit).map_err(|()| ScanError::Malformed {
+            visit_frames(&body, flipped_bit, self.at, visit).map_err(|()| ScanError::Malformed {
                 path: self.path(self.at.generation),
                 lsn: self.at.lsn,
             })??;
@@ -189,20 +191,29 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    /// Returns whether the commit batch at the current position is intact, or has lost only records. A torn one can look
-    /// the same, but has lost nothing that was acknowledged, and is cut off.
-    fn is_usable(&mut self, header: &CommitBatchHeader, body: &Bytes, file: &Bytes) -> Result<bool, ScanError> {
-        if crc32c::crc32c(body) == header.body_crc {
-            return Ok(true);
-        }
-        if !damaged_records::are_only_damage(body, header.body_crc) {
-            return Ok(false);
+    /// Returns the frames of the commit batch at the current position, if they are intact, have lost only records, or can be
+    /// corrected. A torn one can look the same, but has lost nothing that was acknowledged, and is cut off.
+    fn usable_body(
+        &mut self,
+        header: &CommitBatchHeader,
+        body: Bytes,
+        file: &Bytes,
+    ) -> Result<Option<(Bytes, Option<FlippedBit>)>, ScanError> {
+        if crc32c::crc32c(&body) == header.body_crc {
+            return Ok(Some((body, None)));
         }
         if self.durable_lsn < header.lsn {
             // This reads the durable LSNs of all later headers.
             self.judge(file)?;
         }
-        Ok(header.lsn <= self.durable_lsn)
+        if self.durable_lsn < header.lsn {
+            return Ok(None);
+        }
+        if damaged_records::are_only_damage(&body, header.body_crc) {
+            return Ok(Some((body, None)));
+        }
+        let corrected = flipped_bit::correct_body(&body, header.body_crc);
+        Ok(corrected.inspect(|_| warn_of_flipped_bit(self.at)).map(|(body, bit)| (body, Some(bit))))
     }
 
     /// Moves on to the next file if it continues the journal. Returns `false` if it does not.
@@ -257,19 +268,29 @@ impl Scanner<'_> {
 /// check the body.
 fn commit_batch_at(bytes: &Bytes, at: Position, journal_id: u64) -> Option<(CommitBatchHeader, Bytes)> {
     let start = usize::try_from(at.file_position.0).ok()?;
-    let header = CommitBatchHeader::decode(bytes.get(start..)?, journal_id)?;
+    let rest = bytes.get(start..)?;
+    let intact = CommitBatchHeader::decode(rest, journal_id);
+    let header = intact.or_else(|| flipped_bit::correct_header(rest, journal_id))?;
     if header.generation != at.generation || header.lsn != at.lsn {
         return None;
+    }
+    if intact.is_none() {
+        warn_of_flipped_bit(at);
     }
     let body_start = start + COMMIT_BATCH_HEADER_LEN;
     let body_end = body_start.checked_add(usize::try_from(header.body_len).ok()?)?;
     (body_end <= bytes.len()).then(|| (header, bytes.slice(body_start..body_end)))
 }
 
+fn warn_of_flipped_bit(at: Position) {
+    tracing::warn!(%at, "a flipped bit in the journal was corrected; check this machine's disk and memory");
+}
+
 /// Passes each frame of a commit batch to `visit`. The inner result comes from `visit`. The outer result is an
 /// error if a frame extends past the end of the commit batch.
 fn visit_frames(
     body: &Bytes,
+    flipped_bit: Option<FlippedBit>,
     commit_batch: Position,
     visit: &mut dyn FnMut(FrameAt) -> Result<(), ScanError>,
 ) -> Result<Result<(), ScanError>, ()> {
@@ -283,8 +304,13 @@ fn visit_frames(
         }
         let payload_at =
             FilePosition(commit_batch.file_position.0 + (COMMIT_BATCH_HEADER_LEN + payload_start) as u64);
-        let frame =
-            FrameAt { commit_batch, payload_at, header, payload: body.slice(payload_start..payload_end) };
+        let frame = FrameAt {
+            commit_batch,
+            payload_at,
+            header,
+            payload: body.slice(payload_start..payload_end),
+            flipped_bit: flipped_bit.and_then(|bit| bit.within(payload_start, header.payload_len)),
+        };
         if let Err(error) = visit(frame) {
             return Ok(Err(error));
         }

@@ -13,6 +13,7 @@ use crate::disk::Disk;
 use crate::entry::{Entry, LogId, Payload};
 use crate::journal::file_name::live_path;
 use crate::journal::frame::{Change, FrameHeader};
+use crate::journal::scan::FlippedBit;
 use crate::journal::{BatchPointer, Position};
 
 /// Location of an entry that recovery found in the journal but did not load.
@@ -24,6 +25,8 @@ pub(crate) struct JournaledEntry {
     /// CRC32C of the payload. It is verified when the entry is read, because the file may have been corrupted
     /// or recycled after recovery scanned it.
     pub(crate) payload_crc: u32,
+    /// A bit of the payload that recovery has found to be wrong in the file.
+    pub(crate) flipped_bit: Option<FlippedBit>,
     /// The payload, if the journal only points to the entry's batch.
     pub(crate) pointer: Option<BatchPointer>,
 }
@@ -47,6 +50,9 @@ impl JournaledEntry {
         disk.open(&path)
             .and_then(|file| file.read_exact_at(&mut payload, self.payload_at.0))
             .map_err(|error| error.to_string())?;
+        if let Some(bit) = self.flipped_bit {
+            bit.correct(&mut payload);
+        }
         if crc32c::crc32c(&payload) != self.payload_crc {
             return Err(format!("{} no longer has the entry at {}", path.display(), self.payload_at));
         }

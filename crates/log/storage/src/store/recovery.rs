@@ -138,6 +138,7 @@ impl Replay {
             generation: frame.commit_batch.generation,
             payload_at: frame.payload_at,
             payload_crc: crc32c::crc32c(&frame.payload),
+            flipped_bit: frame.flipped_bit,
             pointer: None,
         };
         let Some(change) = frame.header.change(frame.payload) else {

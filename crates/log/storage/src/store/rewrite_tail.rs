@@ -115,6 +115,7 @@ fn write_chunk(
             generation: written.generation,
             payload_at,
             payload_crc: frame.payload_crc(),
+            flipped_bit: None,
             pointer: None,
         };
         rewritten.push(TailEntry::InJournal(entry), next_offset, Some(written));
