@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use highwater_harness::{eventually, soon};
 use highwater_proto::v1;
+use highwater_proto::v1::work_service_client::WorkServiceClient;
 use highwater_storage::directory::old_copy;
 use highwater_storage::disk::SimDisk;
 use tokio::time::timeout;
 
 use crate::support::simulated::{NOW, Simulated, seeded};
 use crate::support::simulated_cluster::SimulatedCluster;
+use crate::support::work_queues::Queues;
 use crate::support::{append_at, batch, data, describe, fetch, produce, until_healthy_at, values};
 
 /// Large enough to bypass the journal.
@@ -86,6 +88,58 @@ async fn a_single_node_serves_all_other_records_and_names_the_lost_ones() {
         let lost = format!("{:?}", read(1).await);
         assert!(lost.contains("offsets 1 to 2 are lost") && lost.contains("at offset 3"), "{lost}");
         assert!(values(&mut node.log(), "orders", 0, 3).await.into_iter().eq((3..=next).map(large)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_kind_of_queue_on_a_single_node_goes_on_behind_lost_messages() {
+    let plain = v1::CreateQueueRequest { name: "jobs".to_owned(), ..Default::default() };
+    let with_priorities = v1::CreateQueueRequest { max_priority: Some(3), ..plain.clone() };
+    let ordered = v1::CreateQueueRequest { order_by: "routing-key".to_owned(), ..plain.clone() };
+    let limited =
+        v1::CreateQueueRequest { max_bytes: Some(1 << 20), message_ttl_ms: Some(1 << 30), ..plain.clone() };
+    let body = |number: u8| format!("job {number} of this queue");
+    for (queue, delay_ms) in
+        [(&plain, 0), (&plain, 20_000), (&with_priorities, 0), (&ordered, 0), (&limited, 0)]
+    {
+        let put = async |node: &Simulated, number| {
+            let messages = vec![v1::NewQueueMessage { body: body(number).into(), ..Default::default() }];
+            let request =
+                v1::PutMessagesRequest { queue: queue.name.clone(), messages, delay_ms, ..Default::default() };
+            let queues = Queues::new(node.channel());
+            eventually("it is put", async || queues.clone().put_messages(request.clone()).await.is_ok()).await;
+        };
+        let disk = SimDisk::new(1);
+        let node = Simulated::with_running_clock_on(&disk, |config| config).await;
+        Queues::new(node.channel()).create_queue(queue.clone()).await.expect("created");
+        for number in 0..4 {
+            put(&node, number).await;
+        }
+        node.stop().await;
+        for number in [1, 3] {
+            let (file, position) = find_in(&disk, ".log", body(number).as_bytes()).expect("in a segment");
+            disk.flip_bit(file, position as u64, 0).expect("flipped");
+        }
+
+        let node = Simulated::with_running_clock_on(&disk, |config| config).await;
+        let mut worker = WorkServiceClient::new(node.channel());
+        let take = v1::TakeRequest { queue: queue.name.clone(), wait_ms: Some(60_000), ..Default::default() };
+        for expected in [Some(0), Some(2), None, Some(4)] {
+            let taken = worker.take(take.clone()).await.expect("taken").into_inner().messages.pop();
+            let found = taken.as_ref().map(|message| message.body.clone());
+            assert_eq!(
+                found,
+                expected.map(|number| body(number).into()),
+                "{queue:?}, delayed by {delay_ms} ms"
+            );
+            let Some(message) = taken else {
+                put(&node, 4).await;
+                continue;
+            };
+            let (queue, receipts) = (queue.name.clone(), vec![message.receipt]);
+            worker.settle(v1::SettleRequest { queue, receipts, ..Default::default() }).await.expect("finished");
+        }
+        node.stop().await;
     }
 }
 

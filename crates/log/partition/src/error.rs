@@ -198,7 +198,8 @@ pub enum PartitionError {
     /// The read hit corrupt batches of the only replica.
     #[error(
         "offsets {offset} to {} are lost: {reason}; there is no other replica to fetch them from: go on reading at \
-         offset {next} (a group with `highwater group reset`), or restore the topic from a backup",
+         offset {next} (a group with `highwater group reset`, a queue with `highwater topic delete-records`), \
+         or restore the topic from a backup",
         .next.0 - 1
     )]
     Lost {

@@ -24,7 +24,7 @@ use highwater_types::{ErrorCode, Offset, PartitionIndex, TimestampMs, TopicId, T
 use prost::Message as _;
 
 use crate::engine::READ_BYTES;
-use crate::leader_calls::{append_records, fetch_records};
+use crate::leader_calls::{append_records, read_past_gaps};
 use crate::{QueueEngine, QueueTopic};
 
 /// In level n, a message waits for this time multiplied by 2^n. In level 0, it waits for the rest of its delay instead. When
@@ -174,8 +174,7 @@ impl QueueEngine {
     ) -> Result<Vec<v1::Record>, BrokerError> {
         let (broker, forwarding) = (&self.0.broker, &self.0.forwarding);
         // Do not ask another leader: two nodes would then deliver the messages.
-        let data = fetch_records(None, broker, forwarding, level, offset, FETCH_WAIT, READ_BYTES).await?;
-        Ok(data.records)
+        read_past_gaps(None, broker, forwarding, level, offset, FETCH_WAIT, READ_BYTES).await
     }
 
     /// Deletes the messages in a level before an offset, because they have left it.

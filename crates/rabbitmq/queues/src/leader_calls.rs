@@ -82,10 +82,22 @@ pub(crate) async fn read_records(
     bytes_max: u32,
 ) -> Result<Vec<v1::Record>, BrokerError> {
     let leader = Forwarding::target(broker, Origin::Client, queue.name.as_str(), queue.partition.0);
+    read_past_gaps(leader.as_ref(), broker, forwarding, queue, offset, Duration::ZERO, bytes_max).await
+}
+
+/// Like [`fetch_records`], but returns no records only at the end of the log.
+pub(crate) async fn read_past_gaps(
+    leader: Option<&LeaderHint>,
+    broker: &Broker,
+    forwarding: &Forwarding,
+    queue: &QueueTopic,
+    offset: Offset,
+    wait: Duration,
+    bytes_max: u32,
+) -> Result<Vec<v1::Record>, BrokerError> {
     let mut next = offset;
     loop {
-        let data =
-            fetch_records(leader.as_ref(), broker, forwarding, queue, next, Duration::ZERO, bytes_max).await?;
+        let data = fetch_records(leader, broker, forwarding, queue, next, wait, bytes_max).await?;
         // An aborted transaction can fill many responses.
         if !data.records.is_empty() || data.next_offset <= next.0 {
             return Ok(data.records);

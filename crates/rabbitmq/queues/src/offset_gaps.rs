@@ -1,4 +1,4 @@
-//! Handles the offsets without a message: markers, aborted records, and what compaction has removed. A coordinator knows only
+//! Handles the offsets without a message: markers, aborted and lost records, and what compaction has removed. A coordinator knows only
 //! the ends of a log, so it delivers such offsets unless `gap_check` was faster. The node that then finds a gap finishes
 //! all of it at once.
 

@@ -144,7 +144,7 @@ impl QueueLog {
     /// leader. Cancel-safe.
     ///
     /// # Errors
-    /// Returns an error if the queue was deleted.
+    /// Returns an error if the queue was deleted, or if the record is damaged and only an operator can help.
     pub(crate) async fn read(&self, delivery: ShareDelivery) -> Result<Option<Record>, BrokerError> {
         loop {
             if let Some(found) = self.find(&delivery) {
@@ -162,7 +162,7 @@ impl QueueLog {
                     return Ok(None);
                 }
                 Err(error) if error.code == ErrorCode::OffsetOutOfRange => return Ok(None),
-                Err(error) if is_deleted(&error) => return Err(error),
+                Err(error) if is_deleted(&error) || error.code == ErrorCode::Quarantined => return Err(error),
                 Err(_) => sleep(RETRY_INTERVAL).await,
             }
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use highwater_partition::{DataWaiter, Fetched, Isolation, PartitionError, ReadFrom};
 use highwater_records::split_compacted_batches;
+use highwater_types::topic_name::DELAYED_TOPIC;
 use highwater_types::{ErrorCode, NodeId, Offset, limits};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
@@ -203,7 +204,15 @@ impl Partitions {
         let began = Instant::now();
         let limit = (is_first || max_bytes > 0).then_some(max_bytes);
         let kept = |version| self.batch_cache.find_stored(version, wanted.offset);
-        let read = route.partition.fetch_or_reuse(source, isolation, wanted.offset, limit, kept).await;
+        let mut read = route.partition.fetch_or_reuse(source, isolation, wanted.offset, limit, kept).await;
+        if let Err(PartitionError::Lost { next, .. }) = read
+            && isolation == Isolation::Filtered
+            && self.has_messages_of_queues(route)
+        {
+            // Their consumers cannot choose an offset, so an error would hold up all later messages. They do pass gaps.
+            self.replicas.damage().note_skipped(route.partition.id(), &route.topic.name, wanted.offset..next);
+            read = Box::pin(route.partition.fetch_from(source, isolation, next, None)).await;
+        }
         let mut fetched = read.map_err(|error| {
             if matches!(error, PartitionError::Damaged { .. }) {
                 self.replicas.damage().notify_found();
@@ -219,6 +228,16 @@ impl Partitions {
             fetched.next_offset = wanted.offset;
         }
         Ok(fetched)
+    }
+
+    /// Returns whether the topic exists only to pass messages to the consumers of queues, other than streams.
+    fn has_messages_of_queues(&self, route: &Route) -> bool {
+        let image = self.cluster.image();
+        route.topic.name.as_str() == DELAYED_TOPIC
+            || image
+                .hosts()
+                .queue_of_topic(route.topic.id)
+                .is_some_and(|queue| queue.owns_topic && !queue.is_stream())
     }
 }
 

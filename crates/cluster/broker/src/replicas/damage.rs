@@ -5,12 +5,13 @@
 //! [`crate::upkeep`] finds and repairs corrupt segments.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use highwater_consensus::RaftGroup;
 use highwater_controller::MetadataImage;
 use highwater_storage::segment::DamagedSegment;
-use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex};
+use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TopicName};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -35,6 +36,8 @@ pub(crate) struct Damage {
     failures: Mutex<BTreeMap<(PartitionId, Offset), String>>,
     /// What each quarantined replica waits for.
     obstacles: Mutex<BTreeMap<PartitionId, String>>,
+    /// The end of each range of lost messages that has been logged.
+    skipped: Mutex<BTreeSet<(PartitionId, Offset)>>,
 }
 
 impl Damage {
@@ -85,13 +88,25 @@ impl Damage {
         }
     }
 
+    /// Logs once that a queue goes on without these messages.
+    pub(crate) fn note_skipped(&self, id: PartitionId, topic: &TopicName, offsets: Range<Offset>) {
+        if self.skipped.lock().insert((id, offsets.end)) {
+            tracing::error!(
+                %topic, partition = %id.index, from = %offsets.start, below = %offsets.end,
+                "messages are damaged and have no other replica; consumers get the ones behind them: publish the lost ones \
+                 again, or restore them from a backup"
+            );
+        }
+    }
+
     pub(crate) fn retain_obstacles(&self, quarantined: &BTreeSet<PartitionId>) {
         self.obstacles.lock().retain(|id, _| quarantined.contains(id));
     }
 
-    /// Removes the recorded repair errors of partitions that are no longer corrupt.
+    /// Forgets the repair errors and the lost messages of partitions that are no longer corrupt.
     pub(crate) fn retain_failures(&self, damaged: &BTreeSet<PartitionId>) {
         self.failures.lock().retain(|(id, _), _| damaged.contains(id));
+        self.skipped.lock().retain(|(id, _)| damaged.contains(id));
     }
 }
 
