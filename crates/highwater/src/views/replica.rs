@@ -127,7 +127,7 @@ impl ReplicaView {
         let ranges: Vec<String> = self.quarantined_ranges.iter().map(range).collect();
         let what = match ranges.as_slice() {
             [] => "is out of service".to_owned(),
-            ranges => format!("does not serve offsets {}", ranges.join(", ")),
+            ranges => format!("has damage within offsets {}", ranges.join(", ")),
         };
         Some(format!("the replica on node {} {what}: {reason}", self.node_id))
     }
