@@ -1,4 +1,4 @@
-//! Tests the warnings of settings that are allowed, but can lose records or do less than they seem to.
+//! Tests the warnings of settings and commands that are allowed, but can lose records or do less than they seem to.
 
 use std::io::Write as _;
 use std::process::Stdio;
@@ -51,4 +51,29 @@ fn an_unoptimized_build_says_so_where_speed_matters() {
     assert_eq!(stderr(&measured).matches(WARNING).count(), times, "{measured:?}");
     serde_json::from_slice::<serde_json::Value>(&measured.stdout).expect("the report is still JSON");
     assert!(!stderr(&node.run(&["topic", "list"])).contains(WARNING));
+}
+
+#[test]
+fn reading_to_the_end_warns_that_a_read_only_node_lacks_its_newest_records() {
+    let (folder, mut node) = started();
+    let data = folder.path().join("data");
+    node.stdout(&["topic", "create", "t"]);
+    assert!(node.feed(&["produce", "t"], b"checkpointed\n").status.success());
+    node.process.stop("TERM").expect("it stops");
+    let node = Node::start(&data, "0");
+    for record in [b"damaged\n", b"durable\n"] {
+        assert!(node.feed(&["produce", "t"], record).status.success());
+    }
+    drop(node);
+    for file in std::fs::read_dir(data.join("journal")).expect("listed").flatten() {
+        let mut bytes = std::fs::read(file.path()).unwrap_or_default();
+        if let Some(record) = bytes.windows(7).position(|window| window == b"damaged") {
+            bytes[record - 100..record].fill(0);
+            std::fs::write(file.path(), bytes).expect("written");
+        }
+    }
+
+    let output = Node::start(&data, "0").run(&["consume", "t", "--until-end"]);
+    assert_eq!(output.stdout, b"checkpointed\n", "{output:?}");
+    assert!(stderr(&output).contains("t-0 is damaged, so its newest records may be missing"), "{output:?}");
 }

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal as _};
 
 use highwater_client::{Client, ConsumedBatch, Record, StartPosition};
-use highwater_types::{Offset, PartitionIndex};
+use highwater_types::{ErrorCode, Offset, PartitionIndex};
 
 use super::ConsumeArgs;
 use crate::args::{check_offset_within_log, position};
@@ -70,6 +70,7 @@ pub(super) async fn end_offsets(
     }
     let admin = client.admin();
     let ends = admin.log_ends(&args.topic, partitions).await?;
+    warn_of_quarantine(&args.topic, partitions, client).await?;
     for offset in typed_offsets.into_iter().flatten() {
         let high_watermarks = ends.iter().map(|ends| ends.high_watermark.offset());
         check_offset_within_log(&args.topic, offset, partitions.iter().copied().zip(high_watermarks))?;
@@ -87,6 +88,25 @@ pub(super) async fn end_offsets(
         }
     };
     Ok(Some(partitions.iter().copied().zip(ends).collect()))
+}
+
+/// A read-only node gives the end of what it can prove intact, which must not pass for the end of the log.
+async fn warn_of_quarantine(
+    topic: &str,
+    partitions: &[PartitionIndex],
+    client: &Client,
+) -> Result<(), CliError> {
+    for described in client.admin().describe_topic(topic, false).await?.partitions {
+        if described.error.is_some_and(|error| error.code == ErrorCode::Quarantined.name())
+            && partitions.contains(&PartitionIndex(described.partition))
+        {
+            say(&format!(
+                "warning: {topic}-{} is damaged, so its newest records may be missing: see `highwater cluster status`",
+                described.partition
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the start position for all partitions. For values such as `--from -10`, also returns a start offset
