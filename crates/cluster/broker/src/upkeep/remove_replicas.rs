@@ -81,6 +81,10 @@ impl ReplicaRemoval {
             tracing::debug!(partition = %id, is_refreshed, "a replica that had moved away stays");
             return self.replicas.reinstate(id, &topic).await;
         }
+        // After a crash, older metadata would let this node start again as a first member that has forgotten its votes (R16).
+        if let Err(error) = self.cluster.metadata_group().log().sync().await {
+            return tracing::warn!(partition = %id, %error, "a replica that moved away is kept: the journal has stopped");
+        }
         match self.replicas.remove_retired(id).await {
             Ok(()) => tracing::info!(partition = %id, "removed a replica that moved to another node"),
             Err(error) => {
