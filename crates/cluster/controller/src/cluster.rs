@@ -87,6 +87,8 @@ impl FeatureLevel {
     /// Virtual hosts, stored arguments, policies with patterns, and new types of queues and exchanges. Older nodes
     /// cannot decode the commands.
     pub const VIRTUAL_HOSTS: Self = Self(19);
+    /// A partition keeps its initial members until its first move is complete. Older nodes would reject the snapshot.
+    pub const FOUNDERS_DURING_MOVE: Self = Self(20);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every
@@ -95,7 +97,7 @@ impl FeatureLevel {
     pub(crate) const UNCHECKED_MAX: Self = Self(3);
     /// Newest level supported by this build. All older levels are supported as well. A released level never gains a
     /// feature, because released nodes claim to support it. `tests/released/feature-levels.txt` lists those levels.
-    pub const NEWEST: Self = Self::OWED_MARKERS;
+    pub const NEWEST: Self = Self::FOUNDERS_DURING_MOVE;
 
     /// Returns true if this build supports the level.
     pub fn is_supported(self) -> bool {

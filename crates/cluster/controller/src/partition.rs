@@ -60,7 +60,7 @@ pub struct PartitionRecord {
     /// if it has since registered with a new one. All replicas must start with the same members. Otherwise, they would
     /// form different groups.
     ///
-    /// `None` once the partition has been moved. Until then, no node removes its log, so a member without a log has
+    /// `None` once a move of the partition is complete. Until then, no node removes its log, so a member without a log has
     /// never voted and may still initialize its replica (R16).
     pub initial: Option<Arc<[(NodeId, Incarnation)]>>,
     /// Replica change in progress, if any.

@@ -81,6 +81,10 @@ fn an_emptied_disk_does_not_change_the_initial_members_of_a_new_partition() {
     assert_eq!(record(&state, partition(1, 0)).initial.expect("a late member needs them").to_vec(), founders);
     accept(&mut state, &register(4));
     accept(&mut state, &reassign(vec![to(partition(1, 0), &[2, 1, 3], &[2, 1, 4])]));
+    let mut state = MetadataState::restore(&state.snapshot()).expect("its own snapshot");
+    assert_eq!(record(&state, partition(1, 0)).initial.expect("a move costs no vote").to_vec(), founders);
+    let moved = done(&state, partition(1, 0));
+    accept(&mut state, &moved);
     assert_eq!(record(&state, partition(1, 0)).initial, None);
 }
 

@@ -270,7 +270,13 @@ fn check_invariants(image: &MetadataImage) {
             assert!(distinct.is_subset(&registered), "only nodes that are there: {record:?}");
             assert_eq!(record.replicas.len(), topic.replication_factor() as usize);
             assert!(record.initial.is_some() || record.phase == PartitionPhase::Ready);
-            assert!(record.initial.is_none() || record.reassignment.is_none());
+            assert!(
+                record.initial.is_none()
+                    || record.reassignment.is_none()
+                    || image.has_level(FeatureLevel::FOUNDERS_DURING_MOVE)
+            );
+            let mut founders = record.initial.iter().flat_map(|initial| initial.iter());
+            assert!(founders.all(|(node, _)| record.is_held_by(*node)), "no founder may remove its log yet");
             if let Some(moving) = &record.reassignment {
                 assert_eq!(record.phase, PartitionPhase::Ready);
                 assert!(moving.before.iter().all(|node| distinct.contains(node)), "{record:?}");

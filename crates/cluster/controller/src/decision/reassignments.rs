@@ -42,6 +42,7 @@ impl<'a> Changed<'a> {
     ) -> Result<(), MetadataError> {
         let since = self.image.version().next();
         let pins = reason.is_none() && self.image.has_level(FeatureLevel::SELF_CARE);
+        let keeps_founders = self.image.has_level(FeatureLevel::FOUNDERS_DURING_MOVE);
         let partition = self.partition(id)?;
         let wanted: BTreeSet<NodeId> = replicas.iter().copied().gather();
         let held: BTreeSet<NodeId> = partition.holders().gather();
@@ -52,7 +53,7 @@ impl<'a> Changed<'a> {
             let leaving = held.difference(&wanted).copied().collect();
             partition.reassignment =
                 Some(Arc::new(Reassignment { before, leaving, since, started_at, reason }));
-            partition.initial = None;
+            partition.initial.take_if(|_| !keeps_founders);
         }
         partition.replicas = replicas;
         partition.is_pinned |= pins;
@@ -220,7 +221,9 @@ pub(super) fn done(
     let mut changed = Changed::new(image);
     changed.changes.extend(left);
     changed.changes.push(MetadataChange::PartitionSettled(id));
-    changed.partition(id)?.reassignment = None;
+    let partition = changed.partition(id)?;
+    // Nodes may now remove their logs, so a missing log no longer proves that a member has never voted (R16).
+    (partition.reassignment, partition.initial) = (None, None);
     Ok(changed.decision())
 }
 

@@ -61,8 +61,11 @@ pub(super) fn read_partition(
         }
         Ok(wire::Phase::Creating) => (PartitionPhase::Creating, Some(Arc::clone(&stated))),
         Ok(wire::Phase::Ready) => {
-            let is_unmoved =
-                level >= FeatureLevel::LATE_FOUNDERS && !stated.is_empty() && partition.reassignment.is_none();
+            let kept_from = match partition.reassignment {
+                Some(_) => FeatureLevel::FOUNDERS_DURING_MOVE,
+                None => FeatureLevel::LATE_FOUNDERS,
+            };
+            let is_unmoved = level >= kept_from && !stated.is_empty();
             (PartitionPhase::Ready, is_unmoved.then(|| Arc::clone(&stated)))
         }
         Ok(wire::Phase::Unspecified) | Err(_) => {

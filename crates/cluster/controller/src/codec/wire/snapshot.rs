@@ -104,7 +104,8 @@ pub(in crate::codec) struct Partition {
     pub(in crate::codec) replicas: Vec<u64>,
     #[prost(enumeration = "Phase", tag = "2")]
     pub(in crate::codec) phase: i32,
-    /// Added in feature level 2. Initial members, set only in phase `Creating`.
+    /// Added in feature level 2. Initial members. Below level 19, set only in phase `Creating`. Below level 20,
+    /// never set during a reassignment.
     #[prost(message, repeated, tag = "3")]
     pub(in crate::codec) initial: Vec<Member>,
     /// Added in feature level 2.
