@@ -6,7 +6,7 @@ use std::time::Duration;
 use highwater_types::{Clock, TimestampMs};
 
 /// Time at the start of a run: November 14, 2023.
-const EPOCH_MS: i64 = 1_700_000_000_000;
+pub(crate) const EPOCH_MS: i64 = 1_700_000_000_000;
 
 /// Wall clock of one machine.
 #[derive(Default)]

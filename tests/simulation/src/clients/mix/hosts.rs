@@ -8,6 +8,7 @@ use highwater_client::v1::{DeleteDefinitionRequest, SetDefinitionRequest};
 use highwater_client::{Client, NewQueue};
 
 use super::{Calls, Problem};
+use crate::clock::EPOCH_MS;
 use crate::features::Feature;
 
 const HOSTS: [&str; 3] = ["/", "north", "south"];
@@ -17,6 +18,8 @@ const KIND: &str = "vhosts";
 const MOMENT: Duration = Duration::from_millis(10);
 /// Usually ends when the next host with the name has its queues.
 const OUTLASTING_DELAY: Duration = Duration::from_secs(2);
+/// No run lasts an hour, and no clock jumps by less.
+const WRONG_TIME_MS_MIN: i64 = EPOCH_MS + 3_600_000;
 
 pub(super) async fn play(calls: &Calls<'_>) {
     if Feature::VirtualHosts.is_in(calls.shared.seed) {
@@ -66,7 +69,9 @@ async fn create(calls: &Calls<'_>, host: &str) -> Client {
 /// Takes dead letters until it finds `body`. Faults can repeat earlier ones.
 async fn receive(calls: &Calls<'_>, client: &Client, origin: &str, body: &str) -> Result<(), Problem> {
     // Counting wakes the queue's upkeep, in case the report of the new message was lost with its node.
-    client.queue(QUEUE).len().await?;
+    if client.queue(QUEUE).len().await? > 0 && !calls.shared.is_loading() {
+        reject_postdated(calls, client).await?;
+    }
     while let Some(held) = client.queue(DEAD_LETTERS).get().await? {
         let found = held.message.text().into_owned();
         if !found.ends_with(origin) {
@@ -79,4 +84,17 @@ async fn receive(calls: &Calls<'_>, client: &Client, origin: &str, body: &str) -
         held.finish().await?;
     }
     Err(Problem(Violation::MessageLost, format!("{body} is not among the dead letters")))
+}
+
+/// Until restarted nodes agree on the time, a message gets that of the latest clock, so that it cannot expire early. It then
+/// expires hours late. Rejecting it sends it the same way now.
+async fn reject_postdated(calls: &Calls<'_>, client: &Client) -> Result<(), Problem> {
+    let oldest_ms = client.admin().describe_queue(QUEUE).await?.queue.and_then(|queue| queue.oldest_ms);
+    if oldest_ms >= Some(WRONG_TIME_MS_MIN)
+        && let Some(held) = client.queue(QUEUE).get().await?
+    {
+        calls.shared.trace.note(format_args!("mix: {} is stamped {oldest_ms:?}", held.message.text()));
+        held.reject("postdated").await?;
+    }
+    Ok(())
 }
