@@ -198,8 +198,8 @@ pub enum PartitionError {
     /// The read hit corrupt batches of the only replica.
     #[error(
         "offsets {offset} to {} are lost: {reason}; there is no other replica to fetch them from: go on reading at \
-         offset {next} (a group with `highwater group reset`, a queue with `highwater topic delete-records`), \
-         or restore the topic from a backup",
+         offset {next} (a group with `highwater group reset`), or restore the topic from a backup; a queue over this \
+         topic goes on after `highwater topic delete-records`, which also deletes the intact records before that offset",
         .next.0 - 1
     )]
     Lost {

@@ -207,7 +207,7 @@ impl Partitions {
         let mut read = route.partition.fetch_or_reuse(source, isolation, wanted.offset, limit, kept).await;
         if let Err(PartitionError::Lost { next, .. }) = read
             && isolation == Isolation::Filtered
-            && self.has_messages_of_queues(route)
+            && self.is_owned_by_queues(route)
         {
             // Their consumers cannot choose an offset, so an error would hold up all later messages. They do pass gaps.
             self.replicas.damage().note_skipped(route.partition.id(), &route.topic.name, wanted.offset..next);
@@ -231,7 +231,7 @@ impl Partitions {
     }
 
     /// Returns whether the topic exists only to pass messages to the consumers of queues, other than streams.
-    fn has_messages_of_queues(&self, route: &Route) -> bool {
+    fn is_owned_by_queues(&self, route: &Route) -> bool {
         let image = self.cluster.image();
         route.topic.name.as_str() == DELAYED_TOPIC
             || image
