@@ -6,6 +6,9 @@
 //! partitions of a topic are busy at the same time, so each topic is spread evenly over all nodes. The number
 //! of replicas that a node already has only breaks ties. A new node therefore fills up topic by topic, instead
 //! of receiving all partitions of the next topic.
+//!
+//! Each node shares its partitions with as many others as possible, because those inherit its load when it fails. Two
+//! failures then hit some partition more often, but fewer at once.
 
 use std::collections::BTreeMap;
 
@@ -73,16 +76,30 @@ pub fn place(
     shuffle(&mut usable, seed);
     let mut candidates: Vec<Candidate<'_>> =
         usable.into_iter().map(|node| Candidate { node, leaders: 0, replicas: 0 }).collect();
-    Ok((0..partitions).map(|_| place_one(&mut candidates, wanted)).collect())
+    let mut shared = BTreeMap::new();
+    let placed = (0..partitions).rev().map(|later| {
+        // The last replicas decide which nodes get one more than the others, so their total load goes first.
+        if (later as usize) * wanted < candidates.len() {
+            shared.clear();
+        }
+        place_one(&mut candidates, wanted, &mut shared)
+    });
+    Ok(placed.collect())
 }
 
 /// Places one partition. Prefers serving nodes, then racks with the fewest replicas of the partition, then
-/// the least loaded nodes.
-fn place_one(candidates: &mut [Candidate<'_>], wanted: usize) -> Vec<NodeId> {
+/// the least loaded nodes. `shared` counts the partitions that two nodes have in common.
+fn place_one(
+    candidates: &mut [Candidate<'_>],
+    wanted: usize,
+    shared: &mut BTreeMap<(NodeId, NodeId), u32>,
+) -> Vec<NodeId> {
     let mut replicas = Vec::with_capacity(wanted);
     let mut racks = BTreeMap::new();
     while replicas.len() < wanted {
         let leads = replicas.is_empty();
+        let in_common =
+            |node: NodeId| -> u32 { replicas.iter().filter_map(|other| shared.get(&(node, *other))).sum() };
         let chosen = candidates
             .iter_mut()
             .filter(|candidate| !replicas.contains(&candidate.node.id))
@@ -90,11 +107,14 @@ fn place_one(candidates: &mut [Candidate<'_>], wanted: usize) -> Vec<NodeId> {
                 let same_rack = node.rack.as_ref().and_then(|rack| racks.get(rack)).copied().unwrap_or(0_u32);
                 let leads_here = if leads { (*leaders, node.leaders + leaders) } else { (0, 0) };
                 let rests = node.mode != NodeMode::Serving;
-                (rests, same_rack, leads_here, *replicas, node.replicas + replicas)
+                (rests, same_rack, leads_here, *replicas, in_common(node.id), node.replicas + replicas)
             })
             .expect("there are at least as many nodes as replicas");
         chosen.replicas += 1;
         chosen.leaders += u32::from(leads);
+        for pair in replicas.iter().flat_map(|other| [(chosen.node.id, *other), (*other, chosen.node.id)]) {
+            *shared.entry(pair).or_default() += 1;
+        }
         replicas.push(chosen.node.id);
         if let Some(rack) = &chosen.node.rack {
             *racks.entry(rack).or_insert(0) += 1;
@@ -155,6 +175,21 @@ mod tests {
                 let rack = |node: &NodeId| nodes[node.0 as usize - 1].rack.clone();
                 let racks: BTreeSet<_> = partition.iter().map(rack).collect();
                 assert_eq!(racks.len(), 3, "seed {seed}: {partition:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_node_shares_a_topic_with_all_nodes_of_other_racks_whatever_they_hold_already() {
+        let mut nodes = nodes(&[Some("a"), Some("b"), Some("c")].repeat(3));
+        for seed in 0..50 {
+            let placed = place(&nodes, 90, 3, seed).expect("possible");
+            for node in &mut nodes {
+                let partners: BTreeSet<_> =
+                    placed.iter().filter(|replicas| replicas.contains(&node.id)).flatten().collect();
+                assert_eq!(partners.len(), 1 + 6, "seed {seed}: node {}", node.id);
+                node.replicas += (node.id.0 * seed % 7) as u32;
+                node.leaders += (node.id.0 * seed % 5) as u32;
             }
         }
     }

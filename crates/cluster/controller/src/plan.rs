@@ -11,6 +11,7 @@ mod choose_target_node;
 mod drain;
 mod metadata_voters;
 mod replication_factor;
+mod topic_counts;
 
 pub use balance::plan_balance;
 pub use balancer::{

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use highwater_controller::{
     DiskUse, FeatureLevel, MetadataCommand, MetadataError, MetadataState, MoveReason, NodeCondition,
-    Observations, Obstacle, PartitionCondition, metadata_voter_count, plan_next_moves, plan_troubles,
+    Observations, Obstacle, PartitionCondition, metadata_voter_count, place, plan_balance, plan_next_moves,
+    plan_troubles,
 };
 use highwater_types::{NodeId, PartitionId, PartitionIndex, TimestampMs};
 
@@ -250,4 +251,53 @@ fn an_upgraded_cluster_has_its_balancer_off_and_keeps_three_voters() {
     accept(&mut state, &MetadataCommand::RaiseFeatureLevel { level: FeatureLevel::NEWEST });
     assert_eq!((state.image().settings().is_balancing(), metadata_voter_count(state.image(), 3)), (false, 3));
     assert!(cluster_of(5).image().settings().is_balancing());
+}
+
+fn add_topic(world: &mut World, id: u128, placement: Vec<Vec<NodeId>>) {
+    let count = u32::try_from(placement.len()).expect("few");
+    accept(&mut world.state, &create_with(id, &format!("t{id}"), placement, &[]));
+    accept(&mut world.state, &ready(id, 0..count));
+}
+
+/// Returns the largest difference between two nodes in the replicas or the leaders of one topic.
+fn widest_gap_in_a_topic(world: &World) -> usize {
+    let image = world.state.image();
+    let gaps = image.topics().flat_map(|topic| {
+        [1, usize::MAX].map(|first| {
+            let held = || topic.partitions.iter().flat_map(|record| record.replicas.iter().take(first));
+            let counts = || image.nodes().map(|node| held().filter(|holder| **holder == node.id).count());
+            counts().max().unwrap_or(0) - counts().min().unwrap_or(0)
+        })
+    });
+    gaps.max().unwrap_or(0)
+}
+
+#[test]
+fn after_growth_each_topic_is_even() {
+    for seed in 0..150 {
+        let racks: &[u64] =
+            [&[1, 2, 3, 4][..], &[1, 2, 3, 4, 5, 6], &[1, 2, 3, 1, 2, 3, 1, 2, 3]][seed as usize % 3];
+        let mut world = World::new(racks, on_first_three(1));
+        for (id, partitions) in (2..).zip([12, 12, 12, 6, 24, 3, 1, 1]) {
+            let placement =
+                place(&world.state.image().placement_nodes()[..3], partitions, 3, seed).expect("possible");
+            add_topic(&mut world, id, placement);
+        }
+        world.settle(seed);
+        let gap = widest_gap_in_a_topic(&world);
+        assert!(gap <= 2, "seed {seed}: two nodes differ by {gap}");
+    }
+}
+
+#[test]
+fn uneven_topics_with_even_totals_move_only_if_an_operator_asks() {
+    let led_by_each = |[a, b, c]: [u64; 3]| {
+        [[a, b, c], [b, c, a], [c, a, b]].repeat(4).iter().map(|ids| nodes(ids)).collect()
+    };
+    let mut world = World::new(&[1, 2, 3, 4, 5, 6], led_by_each([1, 2, 3]));
+    add_topic(&mut world, 2, led_by_each([4, 5, 6]));
+    assert_eq!(plan_next_moves(world.state.image(), &world.observe(), 1).next, None);
+    let moves = plan_balance(world.state.image(), 1);
+    accept(&mut world.state, &reassign(moves));
+    assert!(widest_gap_in_a_topic(&world) <= 2);
 }

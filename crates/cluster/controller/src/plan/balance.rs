@@ -4,18 +4,25 @@
 //! A replica moves only to a node that has at least two fewer replicas than its current node. Every move
 //! therefore reduces the imbalance, and planning terminates. Partitions that are being moved or created are
 //! counted but stay in place.
+//!
+//! Each move takes the topic that is most uneven between its two nodes, so that topics end up even too.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
-use highwater_types::{Gather as _, NodeId, PartitionId};
+use highwater_types::{Gather as _, NodeId, PartitionId, TopicId};
 
-use super::choose_target_node::Load;
+use super::choose_target_node::{Load, NodeLoad};
+use super::topic_counts::TopicCounts;
 use crate::image::MetadataImage;
 use crate::partition::PartitionRecord;
 use crate::partition_move::PartitionMove;
 use crate::seeded_shuffle::shuffle;
 
+/// A topic is uneven if two nodes differ by this many of its replicas or leaders. Placement can leave a difference of two.
+const TOPIC_GAP: u32 = 3;
+
 /// A partition that can be moved.
+#[derive(Clone)]
 pub(super) struct Movable<'a> {
     pub(super) id: PartitionId,
     before: &'a [NodeId],
@@ -44,9 +51,90 @@ pub fn plan_balance(image: &MetadataImage, seed: u64) -> Vec<PartitionMove> {
     let at_rest = image.partitions().filter(|(_, _, record)| record.is_at_rest());
     let mut partitions: Vec<_> = at_rest.map(|(id, _, record)| Movable::new(id, record)).collect();
     shuffle(&mut partitions, seed);
-    even_replicas(&mut load, &mut partitions, 2, |_, _| true);
+    let mut counts = replica_counts(image);
+    let mut even = |load: &mut Load, partitions: &mut [Movable<'_>]| {
+        even_replicas(load, &mut counts, partitions, 2, |_, _| true)
+    };
+    even(&mut load, &mut partitions);
+    even_topics(&mut load, &mut partitions, Counted::Replicas, even);
     even_leaders(&mut load, &mut partitions);
+    even_topics(&mut load, &mut partitions, Counted::Leaders, even_leaders);
     moves_of(partitions)
+}
+
+pub(super) fn replica_counts(image: &MetadataImage) -> TopicCounts {
+    TopicCounts::of(
+        image
+            .partitions()
+            .flat_map(|(id, _, record)| record.replicas.iter().map(move |node| (id.topic, *node))),
+    )
+}
+
+/// What is evened out.
+#[derive(Clone, Copy)]
+pub(super) enum Counted {
+    Replicas,
+    Leaders,
+}
+
+impl Counted {
+    fn on(self, node: &NodeLoad) -> u32 {
+        match self {
+            Self::Replicas => node.replicas,
+            Self::Leaders => node.leaders,
+        }
+    }
+
+    fn by_topic(self, partitions: &[Movable<'_>]) -> TopicCounts {
+        let first = match self {
+            Self::Replicas => usize::MAX,
+            Self::Leaders => 1,
+        };
+        TopicCounts::of(partitions.iter().flat_map(|partition| {
+            partition.replicas.iter().take(first).map(|node| (partition.id.topic, *node))
+        }))
+    }
+}
+
+/// Lets `even` even out each uneven topic, and then the totals again. That can undo the gain, for example beside pinned
+/// partitions. Nothing changes in that case, so nothing moves back and forth.
+pub(super) fn even_topics(
+    load: &mut Load,
+    partitions: &mut Vec<Movable<'_>>,
+    counted: Counted,
+    mut even: impl FnMut(&mut Load, &mut [Movable<'_>]),
+) {
+    let (mut tried_load, mut tried) = (load.clone(), partitions.clone());
+    for_uneven_topics(&mut tried_load, &mut tried, counted, &mut even);
+    even(&mut tried_load, &mut tried);
+    if counted.by_topic(&tried).unevenness() < counted.by_topic(partitions).unevenness() {
+        (*load, *partitions) = (tried_load, tried);
+    }
+}
+
+/// Calls `even` with the partitions and the load of each uneven topic, and updates the total `load`.
+fn for_uneven_topics(
+    load: &mut Load,
+    partitions: &mut [Movable<'_>],
+    counted: Counted,
+    mut even: impl FnMut(&mut Load, &mut [Movable<'_>]),
+) {
+    partitions.sort_by_key(|partition| partition.id.topic);
+    let topics = partitions.chunk_by_mut(|a, b| a.id.topic == b.id.topic);
+    for topic in topics.filter(|topic| topic.len() >= TOPIC_GAP as usize) {
+        let before = load.of_only(topic.iter().map(|partition| &partition.replicas[..]));
+        let counts = || before.serving().map(|(_, node)| counted.on(node));
+        if counts().max() < counts().min().map(|fewest| fewest + TOPIC_GAP) {
+            continue;
+        }
+        let mut after = before.clone();
+        even(&mut after, topic);
+        for (id, node) in after.serving() {
+            let total = load.node_mut(id);
+            total.replicas = total.replicas + node.replicas - before.node(id).replicas;
+            total.leaders = total.leaders + node.leaders - before.node(id).leaders;
+        }
+    }
 }
 
 /// Returns the planned moves, ordered by partition.
@@ -66,6 +154,7 @@ pub(super) fn moves_of(mut partitions: Vec<Movable<'_>>) -> Vec<PartitionMove> {
 /// `admit` has the last word on each move to a node.
 pub(super) fn even_replicas(
     load: &mut Load,
+    counts: &mut TopicCounts,
     partitions: &mut [Movable<'_>],
     gap: u32,
     mut admit: impl FnMut(&Movable<'_>, NodeId) -> bool,
@@ -81,12 +170,10 @@ pub(super) fn even_replicas(
     }
     let mut by_count: BTreeSet<(u32, usize, NodeId)> =
         load.serving().map(|(node, held)| (held.replicas, held.rank, node)).gather();
-    // For each pair (`from`, `to`): the position in the partition list of `from` at which the next search
-    // starts. Partitions that did not fit `to` are not checked again, so planning time stays linear in the
-    // length of the lists.
-    let mut looked_through: BTreeMap<(NodeId, NodeId), usize> = BTreeMap::new();
+    let mut offers = BTreeMap::new();
     let mut exhausted = BTreeSet::new();
     while let Some((from, to)) = uneven_pair(&by_count, &exhausted, gap) {
+        let offer = offers.entry((from, to)).or_insert_with(|| Offer::new(&held[&from], partitions));
         let fits = |place: &usize| {
             let replicas = &partitions[*place].replicas;
             replicas.contains(&from)
@@ -95,14 +182,12 @@ pub(super) fn even_replicas(
                 && admit(&partitions[*place], to)
         };
         // Partitions that have been moved away from `from` are still in its list, but `fits` rejects them.
-        let cursor = looked_through.entry((from, to)).or_insert(0);
-        let rest = &held[&from][*cursor..];
-        let Some(chosen) = rest.iter().position(fits) else {
+        let Some(place) = std::iter::from_fn(|| offer.next(|topic| counts.surplus(topic, from, to))).find(fits)
+        else {
             exhausted.insert((from, to));
             continue;
         };
-        let place = rest[chosen];
-        *cursor += chosen + 1;
+        counts.note_move(partitions[place].id.topic, from, to);
         held.entry(to).or_default().push(place);
         let replicas = &mut partitions[place].replicas;
         let position = replicas.iter().position(|replica| *replica == from).expect("it is held there");
@@ -116,6 +201,33 @@ pub(super) fn even_replicas(
         }
         for node in [from, to] {
             by_count.insert((load.node(node).replicas, load.node(node).rank, node));
+        }
+    }
+}
+
+/// The partitions that one node may still move to another, by topic. Each is tried only once, which bounds the time for
+/// a plan. A topic's surplus only shrinks, so it is updated when the topic comes to the top.
+struct Offer(BinaryHeap<(i32, Vec<usize>, TopicId)>);
+
+impl Offer {
+    fn new(held: &[usize], partitions: &[Movable<'_>]) -> Self {
+        let mut topics: BTreeMap<TopicId, Vec<usize>> = BTreeMap::new();
+        held.iter().for_each(|place| topics.entry(partitions[*place].id.topic).or_default().push(*place));
+        Self(topics.into_iter().map(|(topic, places)| (i32::MAX, places, topic)).collect())
+    }
+
+    /// Takes a partition of the topic with the largest surplus.
+    fn next(&mut self, surplus: impl Fn(TopicId) -> i32) -> Option<usize> {
+        loop {
+            let (assumed, mut places, topic) = self.0.pop()?;
+            let surplus = surplus(topic);
+            let place = places.pop_if(|_| surplus >= assumed);
+            if !places.is_empty() {
+                self.0.push((surplus, places, topic));
+            }
+            if place.is_some() {
+                return place;
+            }
         }
     }
 }
@@ -158,15 +270,24 @@ pub(super) fn even_leaders(load: &mut Load, partitions: &mut [Movable<'_>]) {
     for (place, partition) in partitions.iter().enumerate() {
         add_handovers(&mut handovers, place, &partition.replicas);
     }
+    let mut counts = Counted::Leaders.by_topic(partitions);
     let mut settled = BTreeSet::new();
     loop {
         let unsettled = load.serving().filter(|(node, _)| !settled.contains(node));
         let Some((from, _)) = unsettled.max_by_key(|(_, held)| (held.leaders, held.rank)) else { return };
-        let Some(chain) = chain_to_fewer(load, &serving, partitions, &mut handovers, from) else {
+        // A longer chain is better than one that makes a topic less even.
+        let chain = [1, 0, i32::MIN].into_iter().find_map(|surplus_min| {
+            let fits = |partition: &Movable<'_>, to| {
+                counts.surplus(partition.id.topic, partition.leader(), to) >= surplus_min
+            };
+            chain_to_fewer(load, &serving, partitions, &mut handovers, from, fits)
+        });
+        let Some(chain) = chain else {
             settled.insert(from);
             continue;
         };
         for (place, to) in chain {
+            counts.note_move(partitions[place].id.topic, partitions[place].leader(), to);
             let replicas = &mut partitions[place].replicas;
             let position = replicas.iter().position(|replica| *replica == to).expect("it is a replica");
             load.move_leader(replicas[0], to);
@@ -186,6 +307,7 @@ fn chain_to_fewer(
     partitions: &[Movable<'_>],
     handovers: &mut Handovers,
     from: NodeId,
+    fits: impl Fn(&Movable<'_>, NodeId) -> bool,
 ) -> Option<Vec<(usize, NodeId)>> {
     let most = load.node(from).leaders;
     let mut reached: BTreeMap<NodeId, (usize, NodeId)> = BTreeMap::new();
@@ -197,7 +319,9 @@ fn chain_to_fewer(
                 continue;
             }
             while places.pop_if(|place| partitions[*place].replicas[0] != leader).is_some() {}
-            let Some(place) = places.last() else { continue };
+            let is_usable =
+                |place: &&usize| partitions[**place].leader() == leader && fits(&partitions[**place], *next);
+            let Some(place) = places.iter().rfind(is_usable) else { continue };
             reached.insert(*next, (*place, leader));
             if load.node(*next).leaders + 2 <= most {
                 return Some(chain_back(&reached, *next, from));

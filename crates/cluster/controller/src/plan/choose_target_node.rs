@@ -37,6 +37,17 @@ impl Load {
         Self { nodes: nodes.into_iter().enumerate().map(load).gather() }
     }
 
+    /// Returns the same nodes as if they held only partitions with these replicas.
+    pub(super) fn of_only<'a>(&self, partitions: impl Iterator<Item = &'a [NodeId]>) -> Self {
+        let mut load = self.clone();
+        load.nodes.values_mut().for_each(|node| (node.replicas, node.leaders) = (0, 0));
+        for replicas in partitions {
+            replicas.iter().for_each(|node| load.node_mut(*node).replicas += 1);
+            load.node_mut(replicas[0]).leaders += 1;
+        }
+        load
+    }
+
     /// Returns the nodes that can receive replicas.
     pub(super) fn serving(&self) -> impl Iterator<Item = (NodeId, &NodeLoad)> {
         let serving = self.nodes.iter().filter(|(_, load)| load.mode == NodeMode::Serving);

@@ -13,7 +13,9 @@ use crate::image::MetadataImage;
 use crate::node::{NodeMode, NodeTrouble};
 use crate::partition::{PartitionPhase, PartitionRecord};
 use crate::partition_move::{MoveReason, PartitionMove};
-use crate::plan::balance::{Movable, even_leaders, even_replicas, moves_of};
+use crate::plan::balance::{
+    Counted, Movable, even_leaders, even_replicas, even_topics, moves_of, replica_counts,
+};
 use crate::plan::choose_target_node::Load;
 use crate::seeded_shuffle::shuffle;
 use crate::topic::TopicRecord;
@@ -224,7 +226,7 @@ impl<'a> Round<'a> {
         shuffle(&mut partitions, self.seed);
         let has_room = self.room > 0;
         self.room = self.room.max(1);
-        let planned = self.spread_over_racks(&partitions).or_else(|| self.even_replicas(&partitions));
+        let planned = self.spread_over_racks(&partitions).or_else(|| self.even_replicas(&partitions, is_busy));
         // Moves change the preferred leaders too, so these are evened out last.
         let planned = planned.or_else(|| self.even_leaders(&partitions).filter(|_| !is_busy));
         let mut waits = self.unsettled_nodes(delay);
@@ -276,20 +278,35 @@ impl<'a> Round<'a> {
         with_reason(MoveReason::Racks, moves)
     }
 
-    fn even_replicas(&mut self, partitions: &[(PartitionId, &PartitionRecord)]) -> Option<BalancerMoves> {
-        let fewest = self.load.serving().map(|(_, load)| load.replicas).min()?;
-        let mut movable = movable(partitions);
+    fn even_replicas(
+        &mut self,
+        partitions: &[(PartitionId, &PartitionRecord)],
+        is_busy: bool,
+    ) -> Option<BalancerMoves> {
+        let (mut movable, mut counts) = (movable(partitions), replica_counts(self.image));
         let (seen, percent) = (self.seen, self.limit - DISK_MARGIN_PERCENT);
         let (disks, room) = (&mut self.disks, &mut self.room);
-        even_replicas(&mut self.load, &mut movable, 2 + fewest / UNEVENNESS_DIVISOR, |partition, to| {
-            let size = seen.partitions[&partition.id].size_bytes;
-            let is_admitted = *room > 0 && !partition.has_moved() && disks.fits(to, size, percent);
-            if is_admitted {
-                disks.add(to, size);
-                *room -= 1;
+        let mut even = |load: &mut Load, movable: &mut [Movable<'_>]| {
+            let fewest = load.serving().map(|(_, load)| load.replicas).min().unwrap_or(0);
+            even_replicas(load, &mut counts, movable, 2 + fewest / UNEVENNESS_DIVISOR, |partition, to| {
+                let size = seen.partitions[&partition.id].size_bytes;
+                let is_admitted = *room > 0 && !partition.has_moved() && disks.fits(to, size, percent);
+                if is_admitted {
+                    disks.add(to, size);
+                    *room -= 1;
+                }
+                is_admitted
+            });
+        };
+        even(&mut self.load, &mut movable);
+        // Growth leaves little to do here. If one round does not suffice, an earlier version has placed these topics, and
+        // an upgrade alone must not start many moves.
+        if !is_busy && !movable.iter().any(Movable::has_moved) {
+            even_topics(&mut self.load.clone(), &mut movable, Counted::Replicas, even);
+            if self.room == 0 {
+                return None;
             }
-            is_admitted
-        });
+        }
         with_reason(MoveReason::ReplicaCount, moves_of(movable))
     }
 
@@ -300,14 +317,18 @@ impl<'a> Round<'a> {
             movable(partitions).into_iter().partition(|partition| {
                 self.image.topic(partition.id.topic).is_some_and(|topic| topic.name.is_internal())
             });
-        let mut internal_load = self.load.clone();
-        self.image.nodes().for_each(|node| internal_load.node_mut(node.id).leaders = 0);
-        internal.iter().for_each(|partition| internal_load.node_mut(partition.leader()).leaders += 1);
+        let mut internal_load = self.load.of_only(internal.iter().map(|partition| &partition.replicas[..]));
         even_leaders(&mut internal_load, &mut internal);
         let mut moves = moves_of(internal);
         if moves.is_empty() {
             even_leaders(&mut self.load, &mut others);
+            let were_totals_uneven = others.iter().any(Movable::has_moved);
+            even_topics(&mut self.load, &mut others, Counted::Leaders, even_leaders);
             moves = moves_of(others);
+            // As for replicas, uneven topics alone cause only a few moves.
+            if !were_totals_uneven && moves.len() >= MOVES_AT_ONCE {
+                return None;
+            }
         }
         moves.truncate(MOVES_PER_COMMAND_MAX);
         with_reason(MoveReason::LeaderCount, moves)
