@@ -500,6 +500,18 @@ impl Coordinator {
         builder.finish(Ok(()))
     }
 
+    /// Like [`Coordinator::topics_changed`], if only share groups are concerned. Visits no consumer group.
+    pub fn shared_topics_deleted(
+        &mut self,
+        now: Now,
+        topics: &dyn TopicCatalog,
+        deleted: impl IntoIterator<Item = TopicId>,
+    ) -> Decision<()> {
+        let mut builder = DecisionBuilder::new(self, now, topics);
+        deleted.into_iter().for_each(|topic| builder.forget_shared_topic(topic));
+        builder.finish(Ok(()))
+    }
+
     /// Handles expired deadlines: ends sessions, computes delayed assignments and deletes expired offsets.
     pub fn tick(&mut self, now: Now, topics: &dyn TopicCatalog) -> Decision<()> {
         let mut builder = DecisionBuilder::new(self, now, topics);

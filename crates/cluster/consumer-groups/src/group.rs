@@ -202,7 +202,7 @@ impl Group {
     }
 
     /// Returns the topic names that members subscribe to, in order. The topics need not exist.
-    pub(crate) fn topic_names(&self) -> impl Iterator<Item = &TopicName> {
+    pub fn topic_names(&self) -> impl Iterator<Item = &TopicName> {
         self.subscribers.keys()
     }
 

@@ -20,6 +20,7 @@ use crate::request_queue::{DecisionContext, Job, PendingDecision, QUEUE_MAX};
 use crate::shard::ShardParts;
 use crate::topics::{self, Catalog, CatalogWithGroupTopics};
 use crate::transactions::time;
+use crate::used_topics::UsedTopics;
 
 /// Approximate maximum size of an entry. Once an entry reaches this size, further decisions go into the next
 /// entry.
@@ -57,6 +58,8 @@ struct Leadership<P> {
     /// Whether the catalog is known to be at least as recent as the groups' state. In that case, a topic that a
     /// group uses but that is missing from the catalog has been deleted.
     is_catalog_current: bool,
+    /// `None` if the next change of any topic must visit all groups.
+    used_topics: Option<UsedTopics>,
 }
 
 impl<P: Future<Output = Result<(), CoordinatorError>> + Unpin> Leadership<P> {
@@ -168,6 +171,7 @@ impl<R: Replica> LeaderTask<R> {
             is_over: false,
             catalog,
             is_catalog_current: false,
+            used_topics: None,
         })
     }
 
@@ -302,15 +306,19 @@ impl<R: Replica> LeaderTask<R> {
 
     /// Updates the groups after topic changes.
     fn apply_topic_changes(&self, leadership: &mut Leadership<R::Proposed>) -> PendingDecision {
-        leadership.catalog = self.catalog(leadership.coordinator.state(), leadership.is_catalog_current);
-        let found = topics::change(leadership.coordinator.state(), &*leadership.catalog);
-        let deleted = if leadership.is_catalog_current { found.deleted } else { Vec::new() };
-        let change = TopicsChange { names: found.names, deleted };
-        PendingDecision::internal(leadership.coordinator.topics_changed(
-            self.now(),
-            &*leadership.catalog,
-            &change,
-        ))
+        let Leadership { coordinator, catalog, is_catalog_current, used_topics, .. } = leadership;
+        let before = std::mem::replace(catalog, self.catalog(coordinator.state(), *is_catalog_current));
+        let catalog = &**catalog;
+        if used_topics.as_ref().is_some_and(|used| !used.are_affected(&*before, catalog)) {
+            let deleted = topics::deleted_shared(coordinator.state(), catalog);
+            return PendingDecision::internal(coordinator.shared_topics_deleted(self.now(), catalog, deleted));
+        }
+        let found = topics::change(coordinator.state(), catalog);
+        let deleted = if *is_catalog_current { found.deleted } else { Vec::new() };
+        let decision =
+            coordinator.topics_changed(self.now(), catalog, &TopicsChange { names: found.names, deleted });
+        *used_topics = is_catalog_current.then(|| UsedTopics::of(coordinator.state()));
+        PendingDecision::internal(decision)
     }
 
     /// Proposes the records of these decisions. The responses are sent once the records are committed. If there
@@ -324,6 +332,7 @@ impl<R: Replica> LeaderTask<R> {
             records.append(&mut decision.records);
             wakes.append(&mut decision.wakes);
         }
+        leadership.used_topics = leadership.used_topics.take().and_then(|used| used.with(&records));
         let Output { records: transactions, markers } = leadership.transactions.take_output(time(self.now()));
         if !markers.is_empty() {
             decisions.push(self.send_when_durable(leadership.term, markers));

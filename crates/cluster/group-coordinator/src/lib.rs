@@ -28,6 +28,7 @@ mod request_queue;
 mod shard;
 mod topics;
 mod transactions;
+mod used_topics;
 
 pub use applier::AppliedGroups;
 pub use error::CoordinatorError;

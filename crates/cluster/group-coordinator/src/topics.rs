@@ -121,8 +121,13 @@ pub(crate) fn change(state: &GroupsState, catalog: &dyn TopicCatalog) -> TopicsC
             topics.into_iter().filter(|topic| catalog.by_id(*topic).is_none() && !catalog.may_return(*topic)),
         );
     }
+    deleted.extend(deleted_shared(state, catalog));
+    TopicsChange { names: names.into_iter().collect(), deleted: deleted.into_iter().collect() }
+}
+
+/// The part of [`change`] that concerns share groups.
+pub(crate) fn deleted_shared(state: &GroupsState, catalog: &dyn TopicCatalog) -> BTreeSet<TopicId> {
     let shared =
         state.share_groups().flat_map(|(_, group)| group.ledgers().map(|(partition, _)| partition.topic));
-    deleted.extend(shared.filter(|topic| catalog.by_id(*topic).is_none()));
-    TopicsChange { names: names.into_iter().collect(), deleted: deleted.into_iter().collect() }
+    shared.filter(|topic| catalog.by_id(*topic).is_none()).gather()
 }
