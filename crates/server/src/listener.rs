@@ -15,7 +15,7 @@ use highwater_listener::connection_limit::{Slots, limited};
 use highwater_storage::disk::{Disk as _, RealDisk};
 use highwater_tls::{Application, NodeTls, PlainClients};
 use highwater_types::limits;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::NodeConfig;
@@ -71,7 +71,7 @@ impl Listener {
             io::ErrorKind::AddrInUse => StartError::PortInUse { listener: name, address },
             _ => StartError::Bind { listener: name, address, source },
         };
-        let listener = TcpListener::bind(address).await.map_err(refused)?;
+        let listener = listen(address).map_err(refused)?;
         let bound = listener.local_addr().map_err(refused)?;
         Ok(Self::new(bound, accepted(listener)))
     }
@@ -94,6 +94,14 @@ impl Listener {
     ) -> impl Stream<Item = io::Result<Connection<Box<dyn ClientStream>>>> + Send {
         limited(self.incoming, slots, cut)
     }
+}
+
+/// Takes the longest backlog that the system allows, because all clients of a failed node arrive at once.
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(u16::MAX.into())
 }
 
 /// Returns an endless stream of connections accepted on a TCP port.

@@ -194,8 +194,13 @@ pub const PUSH_BYTES_DEFAULT: usize = 1 << 20;
 /// Maximum push size that a subscriber can request. A single batch larger than the requested size is pushed
 /// on its own.
 pub const PUSH_BYTES_MAX: usize = 8 << 20;
-/// Maximum number of connections per remote node for forwarded calls.
-pub const FORWARD_CONNECTIONS_MAX: usize = 16;
+/// Maximum number of connections per remote node for forwarded calls that wait, and again for all others.
+pub const FORWARD_CONNECTIONS_MAX: usize = 512;
+/// Number of those connections whose calls get the whole [`FORWARD_STREAM_WINDOW_BYTES`].
+pub const FORWARD_WIDE_CONNECTIONS_MAX: usize = 16;
+/// Flow-control window of the calls on further connections. Responses can fill their windows before they get memory, and
+/// one batch can answer all waiting calls at once.
+pub const FORWARD_NARROW_WINDOW_BYTES: u32 = 16 << 10;
 /// Maximum number of concurrent forwarded calls per connection. Must be below [`STREAMS_PER_CONNECTION_MAX`].
 /// The connection's flow-control window must have room for the data of all calls, so that one slow reader
 /// cannot block the others.

@@ -32,7 +32,7 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{ConnectError, Request, Response, Status};
 
-use self::connection_pool::{Metered, Pool};
+use self::connection_pool::{Lane, Metered, Pool};
 use crate::access::Rights;
 use crate::convert;
 use crate::convert::broker_error::from_status;
@@ -153,18 +153,19 @@ impl Forwarding {
 
     /// Returns a client for `LogService` calls with small responses.
     pub fn log(&self, leader: &LeaderHint) -> Result<PooledClient<LogServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&leader.address)?;
+        let (channel, slot) = self.pool.channel(&leader.address, Lane::Prompt)?;
         let client = LogServiceClient::new(channel).max_encoding_message_size(limits::GRPC_REQUEST_BYTES_MAX);
         Ok(PooledClient { client, slot })
     }
 
     /// Returns a client for `LogService` calls that return records. Memory for the records is reserved in the
-    /// connection pool's inbound budget.
+    /// connection pool's inbound budget. The other node may `wait` for them.
     pub(crate) fn records(
         &self,
         leader: &LeaderHint,
+        wait: Duration,
     ) -> Result<PooledClient<LogServiceClient<Metered>>, BrokerError> {
-        let (channel, slot) = self.pool.metered(&leader.address)?;
+        let (channel, slot) = self.pool.metered(&leader.address, Lane::of(wait))?;
         let client = LogServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         Ok(PooledClient { client, slot })
     }
@@ -174,7 +175,7 @@ impl Forwarding {
         &self,
         leader: &LeaderHint,
     ) -> Result<PooledClient<AdminServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&leader.address)?;
+        let (channel, slot) = self.pool.channel(&leader.address, Lane::Prompt)?;
         let client = AdminServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         Ok(PooledClient { client, slot })
     }
@@ -183,7 +184,7 @@ impl Forwarding {
         &self,
         node: &LeaderHint,
     ) -> Result<PooledClient<ClusterServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&node.address)?;
+        let (channel, slot) = self.pool.channel(&node.address, Lane::Prompt)?;
         Ok(PooledClient { client: ClusterServiceClient::new(channel), slot })
     }
 
@@ -192,7 +193,7 @@ impl Forwarding {
         &self,
         node: &LeaderHint,
     ) -> Result<PooledClient<MonitorServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&node.address)?;
+        let (channel, slot) = self.pool.channel(&node.address, Lane::Prompt)?;
         let client =
             MonitorServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         Ok(PooledClient { client, slot })
@@ -203,29 +204,31 @@ impl Forwarding {
         &self,
         node: &LeaderHint,
     ) -> Result<PooledClient<ActivityServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&node.address)?;
+        let (channel, slot) = self.pool.channel(&node.address, Lane::Prompt)?;
         let client =
             ActivityServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         Ok(PooledClient { client, slot })
     }
 
-    /// Returns a client for `ShareGroupService` calls.
+    /// Returns a client for `ShareGroupService` calls. The other node may `wait` before it responds.
     pub fn share_groups(
         &self,
         coordinator: &LeaderHint,
+        wait: Duration,
     ) -> Result<PooledClient<ShareGroupServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&coordinator.address)?;
+        let (channel, slot) = self.pool.channel(&coordinator.address, Lane::of(wait))?;
         let client =
             ShareGroupServiceClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         Ok(PooledClient { client, slot })
     }
 
-    /// Returns a client for `GroupService` calls.
+    /// Returns a client for `GroupService` calls. The other node may `wait` before it responds.
     pub(crate) fn groups(
         &self,
         leader: &LeaderHint,
+        wait: Duration,
     ) -> Result<PooledClient<GroupServiceClient<Channel>>, BrokerError> {
-        let (channel, slot) = self.pool.channel(&leader.address)?;
+        let (channel, slot) = self.pool.channel(&leader.address, Lane::of(wait))?;
         let client = GroupServiceClient::new(channel)
             .max_encoding_message_size(limits::GRPC_REQUEST_BYTES_MAX)
             .max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);

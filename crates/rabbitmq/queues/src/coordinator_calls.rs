@@ -386,7 +386,7 @@ impl CoordinatorCalls {
     where
         F: Future<Output = Result<Response<A>, Status>>,
     {
-        let PooledClient { client, slot: _slot } = self.forwarding.share_groups(node)?;
+        let PooledClient { client, slot: _slot } = self.forwarding.share_groups(node, wait)?;
         let within = Duration::from_millis(GROUP_CALL_TIMEOUT_MS).saturating_add(wait);
         let call = call(client, self.forwarding.request(message));
         tokio::select! {

@@ -41,8 +41,8 @@ const FIRST_BYTE_DEADLINE: Duration = Duration::from_secs(10);
 /// First byte of HTTP/2.
 const HTTP2_FIRST_BYTE: u8 = b'P';
 /// Maximum number of connections per protocol that can wait to be served. Raft connections wait, for example,
-/// while the node is starting.
-const ARRIVALS_MAX: usize = 64;
+/// while the node is starting. A new coordinator gets the connections for all waiting consumers at once.
+const ARRIVALS_MAX: usize = limits::FORWARD_CONNECTIONS_MAX;
 
 /// A Raft connection from another node.
 pub(crate) type NodeStream = CertifiedStream<Sniffed<Box<dyn ClientStream>>>;

@@ -173,7 +173,7 @@ async fn forward_once(
     let asked = &request.partitions;
     let wait = Duration::from_millis(u64::from(request.max_wait_ms).min(limits::FETCH_WAIT_MS_MAX));
     let fetched = async {
-        let PooledClient { mut client, slot: _slot } = forwarding.records(leader)?;
+        let PooledClient { mut client, slot: _slot } = forwarding.records(leader, wait)?;
         let call = client.fetch(forwarding.request(request.clone()));
         await_response(leader, CallKind::Read, deadline_after(wait + FORWARD_TIMEOUT), call).await
     };

@@ -62,7 +62,7 @@ impl Session {
     where
         F: Future<Output = Result<Response<A>, Status>>,
     {
-        let PooledClient { client, slot: _slot } = self.forwarding.groups(coordinator)?;
+        let PooledClient { client, slot: _slot } = self.forwarding.groups(coordinator, wait)?;
         let within = Duration::from_millis(GROUP_CALL_TIMEOUT_MS).saturating_add(wait);
         await_response(
             coordinator,

@@ -2,7 +2,8 @@
 //!
 //! Other calls between nodes use separate connections, so that many waiting readers cannot delay a metadata
 //! change. Each connection carries a limited number of calls. When all connections to a node are full, the pool
-//! opens another one, up to a maximum number.
+//! opens another one, up to a maximum number. Calls that wait have connections of their own, so that idle consumers
+//! never keep a write or an acknowledgement from being forwarded.
 //!
 //! Invariant: the HTTP/2 window of a connection is as large as the combined windows of all its calls. A
 //! response that no client reads therefore does not block other responses.
@@ -11,6 +12,7 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use highwater_broker::{BrokerError, KnownNodes};
 use highwater_types::{ErrorCode, limits};
@@ -30,11 +32,26 @@ pub struct CallSlot {
     _permit: OwnedSemaphorePermit,
 }
 
+/// Each lane has its own connections to a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Lane {
+    /// The other node responds as soon as it can.
+    Prompt,
+    /// The other node waits for records or for an assignment.
+    Waiting,
+}
+
+impl Lane {
+    pub(super) fn of(wait: Duration) -> Self {
+        if wait.is_zero() { Self::Prompt } else { Self::Waiting }
+    }
+}
+
 /// Connections to all other nodes.
 pub(super) struct Pool {
     dial: Dial,
     known: KnownNodes,
-    open: Mutex<BTreeMap<String, Vec<Pooled>>>,
+    open: Mutex<BTreeMap<(Lane, String), Vec<Pooled>>>,
     /// Memory budget for records received from other nodes.
     budget: InboundBudget,
 }
@@ -51,17 +68,17 @@ impl Pool {
     }
 
     /// Returns a connection to the node with the client address `address`, and a slot for one call.
-    pub(super) fn channel(&self, address: &str) -> Result<(Channel, CallSlot), BrokerError> {
+    pub(super) fn channel(&self, address: &str, lane: Lane) -> Result<(Channel, CallSlot), BrokerError> {
         let for_calls = self.known.address_for_calls(address);
         let mut open = self.open.lock();
         if for_calls.is_some() {
             // Drop the connections to the client port. They were opened before the peer port was
             // known.
-            open.remove(address);
+            open.remove(&(lane, address.to_owned()));
         }
         let address = for_calls.as_deref().unwrap_or(address);
-        let pooled = open.entry(address.to_owned()).or_default();
-        for connection in pooled.iter() {
+        let pooled = open.entry((lane, address.to_owned())).or_default();
+        for connection in pooled.iter().filter(|connection| connection.calls.available_permits() > 0) {
             if let Ok(permit) = Arc::clone(&connection.calls).try_acquire_owned() {
                 return Ok((connection.channel.clone(), CallSlot { _permit: permit }));
             }
@@ -77,20 +94,23 @@ impl Pool {
             );
             return Err(BrokerError::new(ErrorCode::Throttled, message));
         };
-        let channel = (self.dial)(windows(endpoint(address)?));
+        let channel = (self.dial)(windows(endpoint(address)?, pooled.len()));
         pooled.push(Pooled { channel: channel.clone(), calls: semaphore });
         Ok((channel, CallSlot { _permit: permit }))
     }
 
     /// Like [`Pool::channel`], but for calls that return records.
-    pub(super) fn metered(&self, address: &str) -> Result<(Metered, CallSlot), BrokerError> {
-        let (channel, slot) = self.channel(address)?;
+    pub(super) fn metered(&self, address: &str, lane: Lane) -> Result<(Metered, CallSlot), BrokerError> {
+        let (channel, slot) = self.channel(address, lane)?;
         Ok((Metered { channel, budget: self.budget.clone() }, slot))
     }
 }
 
-fn windows(endpoint: Endpoint) -> Endpoint {
-    let stream = limits::FORWARD_STREAM_WINDOW_BYTES;
+fn windows(endpoint: Endpoint, earlier_connections: usize) -> Endpoint {
+    let stream = match earlier_connections < limits::FORWARD_WIDE_CONNECTIONS_MAX {
+        true => limits::FORWARD_STREAM_WINDOW_BYTES,
+        false => limits::FORWARD_NARROW_WINDOW_BYTES,
+    };
     let calls = u32::try_from(limits::FORWARD_CALLS_PER_CONNECTION_MAX).unwrap_or(u32::MAX);
     endpoint
         .initial_stream_window_size(stream)
@@ -134,11 +154,13 @@ mod tests {
     async fn calls_beyond_the_limit_are_refused_and_freed_slots_are_reused() {
         let pool = Pool::new(Arc::new(|endpoint| endpoint.connect_lazy()), KnownNodes::new(), 1 << 20);
         let max = limits::FORWARD_CONNECTIONS_MAX * limits::FORWARD_CALLS_PER_CONNECTION_MAX;
-        let mut calls: Vec<_> = (0..max).map(|_| pool.channel("127.0.0.1:1").expect("room")).collect();
-        let refused = pool.channel("127.0.0.1:1").expect_err("full");
+        let mut calls: Vec<_> =
+            (0..max).map(|_| pool.channel("127.0.0.1:1", Lane::Waiting).expect("room")).collect();
+        let refused = pool.channel("127.0.0.1:1", Lane::Waiting).expect_err("full");
         assert_eq!(refused.code, ErrorCode::Throttled);
-        assert!(pool.channel("127.0.0.1:2").is_ok(), "another node has room");
+        assert!(pool.channel("127.0.0.1:2", Lane::Waiting).is_ok(), "another node has room");
+        assert!(pool.channel("127.0.0.1:1", Lane::Prompt).is_ok(), "a write has room");
         calls.swap_remove(7);
-        assert!(pool.channel("127.0.0.1:1").is_ok());
+        assert!(pool.channel("127.0.0.1:1", Lane::Waiting).is_ok());
     }
 }

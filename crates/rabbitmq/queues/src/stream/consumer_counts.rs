@@ -76,7 +76,7 @@ impl QueueEngine {
         node: LeaderHint,
         request: CountStreamConsumersRequest,
     ) -> Result<Vec<u32>, BrokerError> {
-        let PooledClient { mut client, slot: _slot } = self.0.forwarding.share_groups(&node)?;
+        let PooledClient { mut client, slot: _slot } = self.0.forwarding.share_groups(&node, Duration::ZERO)?;
         let call = client.count_stream_consumers(self.0.forwarding.request(request));
         Ok(await_response(&node, CallKind::Read, deadline_after(TIMEOUT), call).await?.consumers)
     }
