@@ -19,6 +19,7 @@ pub mod limits;
 mod log_ends;
 pub mod mutant;
 mod name_part;
+pub mod parallelism;
 pub mod position;
 pub mod position_text;
 pub mod producer;

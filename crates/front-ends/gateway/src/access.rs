@@ -25,7 +25,7 @@ use std::time::Duration;
 use highwater_access::{Account, GUEST, Mechanism, ScramCredential, ScramError, ScramExchange, TokenError};
 use highwater_broker::{Broker, BrokerError};
 use highwater_tls::{CertificateOwner, PeerOwner};
-use highwater_types::{ErrorCode, NodeId, TimestampMs};
+use highwater_types::{ErrorCode, NodeId, TimestampMs, parallelism};
 use http::HeaderValue;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -93,7 +93,7 @@ impl Access {
         let identity_provider =
             IdentityProvider::start(oidc, audience_claim, Arc::clone(broker.clock()), stopping.clone());
         let quotas = Quotas::new(Arc::clone(&broker), stopping);
-        let password_checks = Arc::new(Semaphore::new(PASSWORD_CHECKS_MAX));
+        let password_checks = Arc::new(Semaphore::new(parallelism::scaled(PASSWORD_CHECKS_MAX)));
         Self { broker, login, secret, password_checks, identity_provider, quotas, stats: Arc::default() }
     }
 

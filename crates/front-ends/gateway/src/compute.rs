@@ -3,14 +3,19 @@
 use std::any::Any;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::OnceLock;
 
+use highwater_types::parallelism;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, JoinHandle, block_in_place, spawn_blocking};
 
 /// Threads for one kind of computation. Each kind has its own, so that a slow one does not delay the others.
 #[derive(Debug)]
-pub struct ComputeThreads(Semaphore);
+pub struct ComputeThreads {
+    threads_max: usize,
+    turns: OnceLock<Semaphore>,
+}
 
 /// The result of any computation. With their own types, each caller would compile two further kinds of tokio's tasks.
 type Output = Box<dyn Any + Send>;
@@ -32,9 +37,9 @@ impl Effort {
 }
 
 impl ComputeThreads {
-    /// Starts no thread: they are borrowed from tokio's blocking pool.
+    /// Starts no thread: they are borrowed from tokio's blocking pool. A large machine gets a multiple of `threads_max`.
     pub const fn new(threads_max: usize) -> Self {
-        Self(Semaphore::const_new(threads_max))
+        Self { threads_max, turns: OnceLock::new() }
     }
 
     /// Runs `work` on another thread if it is long. A single-threaded runtime, as in a simulation, always runs it in
@@ -59,7 +64,11 @@ impl ComputeThreads {
     /// A task waits for the turn, because a caller that is not being polled would keep it from everybody else.
     fn spawn(&'static self, work: Box<dyn FnOnce() -> Output + Send>) -> JoinHandle<Result<Output, JoinError>> {
         tokio::spawn(async move {
-            let _turn = self.0.acquire().await;
+            let _turn = self
+                .turns
+                .get_or_init(|| Semaphore::new(parallelism::scaled(self.threads_max)))
+                .acquire()
+                .await;
             spawn_blocking(work).await
         })
     }

@@ -5,13 +5,13 @@
 //! Every record in a batch is checked, so that no unreadable record enters the log. Compressed batches are
 //! decompressed on the fly.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{LazyLock, Mutex};
 
 use highwater_records::{Batch, Compression, Inspector, RecordsError};
 use highwater_storage::disk::blocking_in_place;
 use highwater_types::limits::{BATCH_DECOMPRESSED_BYTES_MAX, BATCH_RECORDS_MAX};
-use highwater_types::{TimestampMs, TimestampType, TopicConfig};
+use highwater_types::{TimestampMs, TimestampType, TopicConfig, parallelism};
 
 use crate::error::PartitionError;
 use crate::new_record::NewRecord;
@@ -22,7 +22,8 @@ pub(crate) const SHORT_CHECK_BYTES_MAX: usize = 4 << 20;
 const COMPRESSION_RATIO: usize = 4;
 
 /// Long checks and encodings take turns, because each can hold a whole decompressed batch.
-static TURNS: [Mutex<()>; 4] = [const { Mutex::new(()) }; 4];
+static TURNS: LazyLock<Vec<Mutex<()>>> =
+    LazyLock::new(|| (0..parallelism::scaled(4)).map(|_| Mutex::new(())).collect());
 static NEXT_TURN: AtomicUsize = AtomicUsize::new(0);
 
 /// Checks a batch built by a producer, and returns it. The cheap checks come first.

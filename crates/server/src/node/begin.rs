@@ -19,7 +19,7 @@ use highwater_listener::connection::Entrance;
 use highwater_listener::connection_limit::Slots;
 use highwater_storage::directory::{Identity, Shutdown};
 use highwater_tls::NodeTls;
-use highwater_types::Random;
+use highwater_types::{Random, parallelism};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -157,6 +157,8 @@ struct Contacts {
 
 impl StartingNode {
     fn new(mut config: NodeConfig, environment: &NodeEnvironment) -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        parallelism::fit_to(cores, MemoryPlan::of(&config).memory_bytes);
         if matches!(&environment.data, NodeData::Disk(disk) if disk.is_simulated()) {
             // A simulation must not depend on the machine's memory.
             config.memory_bytes_max.get_or_insert(u64::MAX);
