@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
-use highwater_consensus::RaftGroupStatus;
+use highwater_consensus::{RaftGroupStatus, Scope};
 use highwater_types::{NodeId, PartitionId, Term};
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -170,12 +170,14 @@ impl Leaders {
         self.reported.write().retain(|_, (_, leader)| *leader != node);
     }
 
-    /// Publishes the partitions that this node leads.
-    pub(crate) fn set_own(&self, led: BTreeMap<PartitionId, Leadership>) {
+    /// Publishes the partitions in `scope` that this node leads.
+    pub(crate) fn set_own(&self, scope: &Scope, led: BTreeMap<PartitionId, Leadership>) {
         self.own.send_if_modified(|own| {
-            let changed = **own != led;
+            let changed = own.iter().filter(|(id, _)| scope.contains(id.topic)).ne(&led);
             if changed {
-                *own = Arc::new(led);
+                let own = Arc::make_mut(own);
+                own.retain(|id, _| !scope.contains(id.topic));
+                own.extend(led);
             }
             changed
         });
@@ -203,14 +205,16 @@ impl Leaders {
 /// Returns the changes from `before` to `now`. If `before` is `None`, returns the initial report, which lists
 /// all partitions in `now`.
 fn difference(before: Option<&Led>, now: &Led) -> LeadersUpdate {
-    let changed = now.iter().filter(|(id, now)| before.and_then(|before| before.get(*id)) != Some(*now));
-    let left = before.into_iter().flat_map(|before| before.iter()).filter(|(id, _)| !now.contains_key(*id));
-    LeadersUpdate {
-        is_first: before.is_none(),
-        is_disk_full: false,
-        led: changed.map(|(id, leadership)| (*id, leadership.clone())).collect(),
-        left: left.map(|(id, leadership)| (*id, leadership.term)).collect(),
+    let mut known = before.into_iter().flat_map(|before| before.iter()).peekable();
+    let (mut led, mut left) = (Vec::new(), Vec::new());
+    for (id, leadership) in now.iter() {
+        left.extend(std::iter::from_fn(|| known.next_if(|(earlier, _)| *earlier < id)));
+        if known.next_if(|(same, _)| *same == id).is_none_or(|(_, known)| known != leadership) {
+            led.push((*id, leadership.clone()));
+        }
     }
+    let left = left.into_iter().chain(known).map(|(id, leadership)| (*id, leadership.term)).collect();
+    LeadersUpdate { is_first: before.is_none(), is_disk_full: false, led, left }
 }
 
 #[cfg(test)]
@@ -231,11 +235,11 @@ mod tests {
     #[tokio::test]
     async fn another_node_receives_all_led_partitions_and_then_each_change() {
         let (a, b) = (Leaders::new(), Leaders::new());
-        a.set_own(BTreeMap::from([(partition(0), term(1)), (partition(1), term(1))]));
+        a.set_own(&Scope::All, BTreeMap::from([(partition(0), term(1)), (partition(1), term(1))]));
         let mut updates = a.watch_own();
         b.apply_report(NodeId(1), &updates.next().await.expect("the first report has every partition"));
         assert_eq!(b.leader(partition(1)), Some(NodeId(1)));
-        a.set_own(BTreeMap::from([(partition(0), term(3))]));
+        a.set_own(&Scope::All, BTreeMap::from([(partition(0), term(3))]));
         b.apply_report(NodeId(1), &updates.next().await.expect("the change is reported"));
         assert_eq!(b.leader(partition(0)), Some(NodeId(1)));
         assert_eq!(b.leader(partition(1)), None);

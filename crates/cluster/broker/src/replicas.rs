@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
 use highwater_archive::{Archive, ArchiveError};
-use highwater_consensus::{ConsensusError, RaftGroup, RaftHost};
+use highwater_consensus::{ConsensusError, RaftGroup, RaftHost, Scope};
 use highwater_consumer_groups::GroupsConfig;
 use highwater_controller::TopicRecord;
 use highwater_group_coordinator::{Shard, Topics};
@@ -186,8 +186,8 @@ impl LocalReplicas {
     }
 
     /// Wakes the long polls of each partition that might no longer receive new records on this node.
-    pub(crate) fn wake_waiters_unless_leading(&self) {
-        self.for_each_slot(|_, slot| {
+    pub(crate) fn wake_waiters_unless_leading(&self, scope: &Scope) {
+        self.for_each_slot(scope, |_, slot| {
             if let Slot::Running(Running::Records(partition, _)) = slot {
                 partition.wake_waiters_unless_leading();
             }
@@ -273,12 +273,21 @@ impl LocalReplicas {
 
     /// Calls `visit` with the Raft group of each running replica. For frequent checks, this is much cheaper than
     /// [`LocalReplicas::groups`]. `visit` runs under the lock, so it must not call methods of `self`.
-    pub(crate) fn for_each_group(&self, mut visit: impl FnMut(PartitionId, &RaftGroup)) {
-        self.for_each_slot(|id, slot| {
+    pub(crate) fn for_each_group(&self, scope: &Scope, mut visit: impl FnMut(PartitionId, &RaftGroup)) {
+        self.for_each_slot(scope, |id, slot| {
             if let Some(group) = slot.group() {
                 visit(id, group);
             }
         });
+    }
+
+    /// Returns the topic of each replica that is starting. Its Raft group may change before it can be visited.
+    pub(crate) fn starting(&self, scope: &Scope) -> Vec<TopicId> {
+        let mut topics = Vec::new();
+        self.for_each_slot(scope, |id, slot| {
+            topics.extend(matches!(slot, Slot::Starting(_)).then_some(id.topic))
+        });
+        topics
     }
 
     /// Returns the Raft group of a replica if the replica is running.
@@ -308,15 +317,21 @@ impl LocalReplicas {
     /// Applies `found` to each slot and collects the `Some` results, sorted by partition.
     fn find<T>(&self, found: impl Fn(&Slot) -> Option<T>) -> Vec<(PartitionId, T)> {
         let mut all = Vec::new();
-        self.for_each_slot(|id, slot| all.extend(found(slot).map(|found| (id, found))));
+        self.for_each_slot(&Scope::All, |id, slot| all.extend(found(slot).map(|found| (id, found))));
         all
     }
 
-    fn for_each_slot(&self, mut visit: impl FnMut(PartitionId, &Slot)) {
-        for (topic, local) in self.topics.read().iter() {
-            for (index, slot) in &local.partitions {
-                visit(PartitionId { topic: *topic, index: *index }, slot);
-            }
+    fn for_each_slot(&self, scope: &Scope, mut visit: impl FnMut(PartitionId, &Slot)) {
+        let topics = self.topics.read();
+        let visit_topic = |(topic, local): (&TopicId, &LocalTopic)| {
+            local
+                .partitions
+                .iter()
+                .for_each(|(index, slot)| visit(PartitionId { topic: *topic, index: *index }, slot));
+        };
+        match scope {
+            Scope::All => topics.iter().for_each(visit_topic),
+            Scope::Topics(ids) => ids.iter().filter_map(|id| topics.get_key_value(id)).for_each(visit_topic),
         }
     }
 

@@ -22,6 +22,7 @@
 
 mod allow_journal_formats;
 mod balance_leaders;
+mod changed_topics;
 mod checkpoints;
 mod cleaner;
 mod connect_to_nodes;

@@ -164,7 +164,7 @@ async fn visit(
         return is_recovering.then(|| recover_from_power_loss(group, &status, state));
     }
     if group.note_support(&status) {
-        host.notify_change();
+        host.notify_change_of(group.id());
     }
     if status.is_leader {
         return heartbeat::lead(group, &status, state).await;

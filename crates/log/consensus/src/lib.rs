@@ -29,6 +29,7 @@ mod fitness;
 mod follower_acks;
 mod follower_fast_path;
 mod follower_reservations;
+mod group_changes;
 mod history_transfer;
 mod in_sync_replicas;
 mod incarnation_generator;
@@ -64,6 +65,7 @@ pub use cluster_clock::{ClockFault, ClockReference};
 pub use election_metrics::ElectionMetrics;
 pub use error::{ConsensusError, RefusedRequest};
 pub use fitness::{DiskFault, Fitness, Link};
+pub use group_changes::{GroupChanges, Scope};
 pub use highwater_storage::history::{CleanerStatus, Cleanliness, HistoryChunk};
 pub use highwater_storage::{
     Durability, Entry, LogId, Payload, RaftLogOptions, Reservation, ReserveError, Vote,

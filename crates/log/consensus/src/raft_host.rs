@@ -21,6 +21,7 @@ use crate::cluster_clock::ClusterClock;
 use crate::driver::{self, Driver};
 use crate::election_metrics::ElectionMetrics;
 use crate::error::{ConsensusError, RefusedRequest};
+use crate::group_changes::GroupChanges;
 use crate::incarnation_generator::IncarnationGenerator;
 use crate::liveness::{self, Liveness, Ping, Pong};
 use crate::message::Member;
@@ -57,7 +58,7 @@ pub struct RaftHost {
     peers: Mutex<Option<BTreeSet<NodeId>>>,
     groups: RwLock<BTreeMap<RaftGroupId, RaftGroup>>,
     failure: watch::Sender<Option<String>>,
-    changes: watch::Sender<u64>,
+    changes: watch::Sender<GroupChanges>,
     pub(crate) catch_up: Arc<Throttle>,
     catch_up_memory: Arc<CatchUpMemory>,
     incarnations: Arc<IncarnationGenerator>,
@@ -77,7 +78,7 @@ impl RaftHost {
             parts,
             groups: RwLock::default(),
             failure: watch::Sender::new(None),
-            changes: watch::Sender::new(0),
+            changes: watch::Sender::default(),
             catch_up: Arc::new(Throttle::new(0)),
             catch_up_memory: Arc::new(CatchUpMemory::unlimited()),
             elections: Arc::default(),
@@ -117,12 +118,16 @@ impl RaftHost {
     /// - the status of a group changes
     /// - another replica requests to rejoin a group
     /// - this node, as a group's leader, loses or regains majority support
-    pub fn changes(&self) -> watch::Receiver<u64> {
+    pub fn changes(&self) -> watch::Receiver<GroupChanges> {
         self.changes.subscribe()
     }
 
+    pub(crate) fn notify_change_of(&self, group: RaftGroupId) {
+        self.changes.send_modify(|changes| changes.note(group));
+    }
+
     pub(crate) fn notify_change(&self) {
-        self.changes.send_modify(|count| *count += 1);
+        self.changes.send_modify(GroupChanges::note_all);
     }
 
     /// Returns the signal that somebody waits for this node's compaction.

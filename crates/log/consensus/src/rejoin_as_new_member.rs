@@ -30,6 +30,7 @@ use tokio::time::Instant;
 
 use crate::driver::Driver;
 use crate::error::ConsensusError;
+use crate::group_changes::GroupChanges;
 use crate::liveness::SUPPORT;
 use crate::membership::MemberInfo;
 use crate::message::{Member, PeerReply, PeerRequest, Rejoin};
@@ -49,14 +50,14 @@ pub(crate) struct RejoinRequests {
     group: RaftGroupId,
     heard: Mutex<BTreeMap<NodeId, (Rejoin, Instant)>>,
     driver: Arc<Driver>,
-    /// Incremented when the leader should check the group's members again.
-    changes: watch::Sender<u64>,
+    /// Notified when the leader should check the group's members again.
+    changes: watch::Sender<GroupChanges>,
 }
 
 impl RejoinRequests {
-    /// Creates an empty set of requests. Each new request wakes the group through `driver` and increments
+    /// Creates an empty set of requests. Each new request wakes the group through `driver` and notifies
     /// `changes`.
-    pub(crate) fn new(group: RaftGroupId, driver: Arc<Driver>, changes: watch::Sender<u64>) -> Self {
+    pub(crate) fn new(group: RaftGroupId, driver: Arc<Driver>, changes: watch::Sender<GroupChanges>) -> Self {
         Self { group, heard: Mutex::default(), driver, changes }
     }
 
@@ -65,7 +66,7 @@ impl RejoinRequests {
         let known = self.heard.lock().insert(from, (rejoin, Instant::now()));
         if known.is_none_or(|(known, at)| known != rejoin || at.elapsed() > REQUEST_LASTS) {
             self.driver.wake(self.group);
-            self.changes.send_modify(|count| *count += 1);
+            self.changes.send_modify(|changes| changes.note(self.group));
         }
     }
 

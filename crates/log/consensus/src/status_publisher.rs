@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use crate::apply_retry::ApplyRetry;
 use crate::driver::Driver;
 use crate::election_metrics::ElectionMetrics;
+use crate::group_changes::GroupChanges;
 use crate::openraft_adapter::state_machine::StateMachine;
 use crate::openraft_adapter::type_config::Types;
 use crate::raft_group::RaftGroupStatus;
@@ -28,7 +29,7 @@ pub(crate) struct StatusPublisher {
     pub(crate) failure: watch::Sender<Option<String>>,
     pub(crate) apply_retry: Arc<ApplyRetry>,
     pub(crate) driver: Arc<Driver>,
-    pub(crate) changes: watch::Sender<u64>,
+    pub(crate) changes: watch::Sender<GroupChanges>,
     pub(crate) elections: Arc<ElectionMetrics>,
 }
 
@@ -51,7 +52,7 @@ impl StatusPublisher {
             });
             if is_new {
                 driver.wake(id);
-                changes.send_modify(|count| *count += 1);
+                changes.send_modify(|changes| changes.note(id));
             }
             let changed = tokio::select! {
                 changed = server.changed() => changed.is_ok(),

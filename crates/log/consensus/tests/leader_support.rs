@@ -110,7 +110,7 @@ async fn no_ordered_proposal_overtakes_a_batch_that_was_refused_for_want_of_a_le
 }
 
 /// Waits until `condition` is true. Checks it again only when a change is reported.
-async fn told(changes: &mut watch::Receiver<u64>, condition: impl Fn() -> bool) {
+async fn told(changes: &mut watch::Receiver<highwater_consensus::GroupChanges>, condition: impl Fn() -> bool) {
     let looked = timeout(SERVING, async {
         while !condition() {
             changes.changed().await.unwrap();

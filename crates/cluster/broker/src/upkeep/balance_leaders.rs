@@ -21,11 +21,12 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use highwater_consensus::{Fitness, MemberStatus, RaftGroup};
+use highwater_consensus::{Fitness, MemberStatus, RaftGroup, Scope};
 use highwater_controller::{MetadataImage, NodeMode};
 use highwater_types::{NodeId, PartitionId};
 use tokio::time::{Instant, sleep_until};
 
+use super::changed_topics::ChangedTopics;
 use super::{PAUSE_FACTOR, SETTLE};
 use crate::cluster::Cluster;
 use crate::leaders::Leaders;
@@ -73,11 +74,11 @@ impl LeaderBalancer {
     /// Balances the leaders until this future is dropped. A transfer that is in progress at that time may or
     /// may not complete, but its partition never gets a second leader.
     pub(super) async fn run(mut self) {
-        let mut images = self.cluster.watch();
-        let mut changes = self.replicas.host().changes();
+        let mut changes = ChangedTopics::new(&self.cluster, self.replicas.host());
         let mut disks = self.leaders.watch_disks();
         let mut working = FuturesUnordered::new();
         let mut look_at = Instant::now();
+        let mut look_at_all = look_at;
         let mut rests_until = look_at + LOOK_INTERVAL_MIN;
         loop {
             while working.len() < AT_ONCE
@@ -92,13 +93,19 @@ impl LeaderBalancer {
                 }
                 () = sleep_until(look_at) => {
                     let looked_at = Instant::now();
-                    look_at = looked_at + self.look();
+                    let scope = changes.take();
+                    if looked_at >= look_at_all || scope == Scope::All || !self.misplaced(&scope).is_empty() {
+                        look_at_all = looked_at + self.look();
+                    }
+                    look_at = look_at_all;
                     rests_until = looked_at + (looked_at.elapsed() * PAUSE_FACTOR).clamp(LOOK_INTERVAL_MIN, LOOK_AGAIN);
                     continue;
                 }
-                changed = images.changed() => changed,
                 changed = changes.changed() => changed,
-                changed = disks.changed() => changed,
+                changed = disks.changed() => {
+                    look_at_all = Instant::now();
+                    changed
+                }
             };
             if changed.is_err() {
                 return;
@@ -109,20 +116,26 @@ impl LeaderBalancer {
 
     /// Finds the partitions whose leadership needs to be transferred. Returns the time until the next check.
     fn look(&mut self) -> Duration {
-        let (image, now) = (self.cluster.image(), Instant::now());
+        let now = Instant::now();
         self.retry_at.retain(|_, until| *until > now);
-        let mut waiting = VecDeque::new();
-        self.replicas.for_each_group(|partition, group| {
-            if group.status().is_serving && !self.successors(&image, partition, group).is_empty() {
-                waiting.push_back(partition);
-            }
-        });
+        let mut waiting = self.misplaced(&Scope::All);
         let next = if waiting.is_empty() { LOOK_ANYWAY } else { LOOK_AGAIN };
         waiting.retain(|partition| {
             !self.in_progress.contains(partition) && !self.retry_at.contains_key(partition)
         });
         self.waiting = waiting;
         next
+    }
+
+    /// Returns the partitions that this node leads although another one should.
+    fn misplaced(&self, scope: &Scope) -> VecDeque<PartitionId> {
+        let (image, mut misplaced) = (self.cluster.image(), VecDeque::new());
+        self.replicas.for_each_group(scope, |partition, group| {
+            if group.status().is_serving && !self.successors(&image, partition, group).is_empty() {
+                misplaced.push_back(partition);
+            }
+        });
+        misplaced
     }
 
     /// Starts a transfer if it is still needed and a successor is in sync.

@@ -4,18 +4,19 @@
 //! Only the leader changes the members, one safe step at a time. A new leader continues from the current
 //! members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use highwater_consensus::MemberStatus;
+use highwater_consensus::{MemberStatus, Scope};
 use highwater_controller::{MetadataCommand, MetadataImage, PartitionPhase, TopicRecord};
 use highwater_types::{Gather as _, PartitionId, PartitionIndex, TopicId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::SETTLE;
+use super::changed_topics::ChangedTopics;
 use super::start_replica_moves::{Basis, LOOK_AGAIN, Led, Progress, Stepped};
 use crate::cluster::Cluster;
 use crate::leaders::Leaders;
@@ -40,64 +41,62 @@ impl PartitionSupervisor {
         Self { cluster, leaders, replicas }
     }
 
-    /// Checks all partitions led by this node after every change and at regular intervals, which are shorter
-    /// while work remains.
+    /// Checks the partitions of a topic after each of its changes, and while work remains. Checks all partitions at
+    /// regular intervals.
     ///
     /// Member changes can take seconds, so they run in a separate task. Meanwhile, this loop continues to
     /// publish the partitions led by this node and to mark new partitions as ready.
     pub(super) async fn run(self: Arc<Self>) {
-        let mut images = self.cluster.watch();
-        let mut changes = self.replicas.host().changes();
+        let mut changes = ChangedTopics::new(&self.cluster, self.replicas.host());
         let mut settled = SettledPartitions::default();
         // Contains at most one task, which is aborted when this future is dropped.
         let mut steps = JoinSet::new();
+        let mut look_at_all = Instant::now();
+        let mut next = NextCheck { at: look_at_all, topics: BTreeSet::new() };
         loop {
-            images.borrow_and_update();
-            changes.borrow_and_update();
-            let began = Instant::now();
-            let (led, mut progress) = self.led();
+            let (began, mut scope) = (Instant::now(), changes.take());
+            if began >= look_at_all || scope == Scope::All {
+                (scope, look_at_all) = (Scope::All, began + Progress::Settled.pause());
+            }
+            next.topics.into_iter().for_each(|topic| scope.add(topic));
+            next = NextCheck { at: look_at_all, topics: BTreeSet::new() };
+            let led = self.led(&scope, &mut next);
             let image = self.cluster.image();
             let leaderships = leaderships(&image, &led);
-            let pause_max = self.pause_max(&leaderships);
-            settled.keep_only(&leaderships);
-            self.leaders.set_own(leaderships);
+            for (id, leadership) in &leaderships {
+                if leadership.out_of_sync.iter().any(|node| self.cluster.is_reachable(*node)) {
+                    next.include(id.topic, CATCH_UP_INTERVAL);
+                }
+            }
+            settled.keep_only(&scope, &leaderships);
+            self.leaders.set_own(&scope, leaderships);
             // The lag of the metadata's replicas has to be sampled regularly too.
             self.cluster.metadata_group().member_statuses();
             self.mark_new_partitions_ready(&image, &led).await;
             let was_stepping = !steps.is_empty();
-            if !was_stepping {
+            if was_stepping {
+                next.topics.extend(led.into_iter().map(|(id, ..)| id.topic));
+            } else {
                 let open = settled.needing_steps(&image, led);
                 steps.spawn(Arc::clone(&self).take_steps_and_rest(image, open, began));
             }
             let took = began.elapsed();
-            let mut look_at = Instant::now() + progress.pause().min(pause_max);
             loop {
                 tokio::select! {
-                    changed = images.changed() => if changed.is_err() { return } else { break },
                     changed = changes.changed() => if changed.is_err() { return } else { break },
                     Some(stepped) = steps.join_next() => {
-                        let stepped = stepped.expect("a step does not panic, and is not aborted alone");
-                        if settled.note(stepped) == Progress::Unsettled {
-                            progress = Progress::Unsettled;
+                        settled.note(stepped.expect("a step does not panic, and is not aborted alone"), &mut next);
+                        // Steps that were already running when this check began might be based on older metadata.
+                        if was_stepping {
+                            break;
                         }
-                        // Steps that were already running when this check began might be based on older
-                        // metadata. Check again immediately.
-                        let pause = if was_stepping { Duration::ZERO } else { progress.pause().min(pause_max) };
-                        look_at = Instant::now() + pause;
                     }
-                    () = sleep_until(look_at) => break,
+                    () = sleep_until(next.at) => break,
                 }
             }
             // After a slow check, wait longer, so that the next one covers more changes.
             sleep(took.clamp(SETTLE, LOOK_AGAIN)).await;
         }
-    }
-
-    /// Limits the time until the next check while a replica catches up.
-    fn pause_max(&self, leaderships: &BTreeMap<PartitionId, Leadership>) -> Duration {
-        let mut out_of_sync = leaderships.values().flat_map(|led| &led.out_of_sync);
-        let is_catching_up = out_of_sync.any(|node| self.cluster.is_reachable(*node));
-        if is_catching_up { CATCH_UP_INTERVAL } else { Duration::MAX }
     }
 
     /// Rests for as long as the check has taken since it `began`, up to a limit. With many partitions, the steps
@@ -113,21 +112,20 @@ impl PartitionSupervisor {
         stepped
     }
 
-    /// Returns the Raft groups that this node leads and can serve. Also returns `Unsettled` if this node leads
-    /// a group that it cannot serve, for example because the group has lost its quorum.
-    fn led(&self) -> (Vec<Led>, Progress) {
-        let mut progress = Progress::Settled;
+    /// Returns the Raft groups that this node leads and can serve.
+    fn led(&self, scope: &Scope, next: &mut NextCheck) -> Vec<Led> {
+        self.replicas.starting(scope).into_iter().for_each(|topic| next.include(topic, LOOK_AGAIN));
         let mut led = Vec::new();
-        self.replicas.for_each_group(|id, group| {
+        self.replicas.for_each_group(scope, |id, group| {
             let status = group.status();
             if status.is_serving {
                 led.push((id, group.clone(), status.term));
             } else if status.is_leader {
                 // Check again soon, in case the leader regains its quorum.
-                progress = Progress::Unsettled;
+                next.include(id.topic, LOOK_AGAIN);
             }
         });
-        (led, progress)
+        led
     }
 
     /// Marks new partitions as ready in the metadata once they have a leader.
@@ -156,13 +154,26 @@ impl PartitionSupervisor {
     }
 }
 
+/// When the next check is due, and the topics that it includes even if they have not changed.
+struct NextCheck {
+    at: Instant,
+    topics: BTreeSet<TopicId>,
+}
+
+impl NextCheck {
+    fn include(&mut self, topic: TopicId, within: Duration) {
+        self.topics.insert(topic);
+        self.at = self.at.min(Instant::now() + within);
+    }
+}
+
 /// The partitions that need no step, and what each was like when it was last checked.
 #[derive(Default)]
 struct SettledPartitions(BTreeMap<PartitionId, Basis>);
 
 impl SettledPartitions {
-    fn keep_only(&mut self, leaderships: &BTreeMap<PartitionId, Leadership>) {
-        self.0.retain(|id, _| leaderships.contains_key(id));
+    fn keep_only(&mut self, scope: &Scope, leaderships: &BTreeMap<PartitionId, Leadership>) {
+        self.0.retain(|id, _| !scope.contains(id.topic) || leaderships.contains_key(id));
     }
 
     fn needing_steps(&self, image: &MetadataImage, mut led: Vec<Led>) -> Vec<Led> {
@@ -173,9 +184,7 @@ impl SettledPartitions {
         led
     }
 
-    /// Returns `Unsettled` if any of the partitions needs another step.
-    fn note(&mut self, stepped: Vec<Stepped>) -> Progress {
-        let mut progress = Progress::Settled;
+    fn note(&mut self, stepped: Vec<Stepped>, next: &mut NextCheck) {
         for (id, basis, step) in stepped {
             match step {
                 Progress::Settled => drop(self.0.insert(id, basis)),
@@ -183,11 +192,10 @@ impl SettledPartitions {
                 // after the replica has been added, until all further steps are done.
                 Progress::Unsettled => {
                     self.0.remove(&id);
-                    progress = Progress::Unsettled;
+                    next.include(id.topic, LOOK_AGAIN);
                 }
             }
         }
-        progress
     }
 }
 

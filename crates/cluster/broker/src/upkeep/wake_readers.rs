@@ -13,14 +13,15 @@ use crate::replicas::LocalReplicas;
 /// Maximum pause after a check, and therefore the maximum additional delay for a reader.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// Checks all partitions whenever the status of a Raft group changes. Wakes the long polls of each partition
+/// Checks a topic whenever the status of one of its Raft groups changes. Wakes the long polls of each partition
 /// that might no longer receive new records on this node.
 pub(super) async fn wake_readers(replicas: Arc<LocalReplicas>) {
     let mut changes = replicas.host().changes();
+    let mut seen = None;
     loop {
-        changes.borrow_and_update();
+        let scope = changes.borrow_and_update().since(&mut seen);
         let began = Instant::now();
-        replicas.wake_waiters_unless_leading();
+        replicas.wake_waiters_unless_leading(&scope);
         let took = began.elapsed();
         if changes.changed().await.is_err() {
             return;
