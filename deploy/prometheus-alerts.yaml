@@ -59,6 +59,14 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value }} corrupt segments that are not repaired yet"
           description: "They are repaired from other replicas as soon as those are reachable. `highwater cluster status` lists the affected partitions, and `highwater partition describe` shows what prevents the repair."
 
+      - alert: HighwaterScrubOverdue
+        expr: highwater_scrub_age_seconds > 14 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not checked all its records for two weeks"
+          description: "Damage may stay unnoticed until the other replicas have some too. Raise scrub.rate, or check whether the disk reads slowly."
+
       - alert: HighwaterDiskFillsUp
         expr: highwater_disk_free_bytes / highwater_disk_bytes < 0.1
         for: 10m

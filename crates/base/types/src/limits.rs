@@ -285,6 +285,8 @@ pub const PEER_REASON_BYTES_MAX: usize = 1024;
 /// Default rate at which stored records are scrubbed, in bytes per second. At this rate, a terabyte takes a
 /// day and a half.
 pub const SCRUB_BYTES_PER_SECOND: u64 = 8 << 20;
+/// Time within which the scrub reads all records of a node.
+pub const SCRUB_PERIOD_SECONDS: u64 = 14 * 24 * 60 * 60;
 /// Default rate limit for repairs and for copying records to lagging replicas, in bytes per second. At this
 /// rate, copying a gigabyte takes 16 seconds and leaves capacity for producers.
 pub const CATCH_UP_BYTES_PER_SECOND: u64 = 64 << 20;

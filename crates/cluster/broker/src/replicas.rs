@@ -68,7 +68,7 @@ pub(crate) struct LocalReplicas {
     archive: Option<Arc<Archive>>,
     /// Sorted, so that every simulation run processes topics and partitions in the same order.
     topics: RwLock<BTreeMap<TopicId, LocalTopic>>,
-    damage: damage::Damage,
+    damage: Arc<damage::Damage>,
 }
 
 /// Dependencies of the consumer group shards, which are the partitions of an internal topic.
@@ -109,7 +109,7 @@ impl LocalReplicas {
             shard_parts,
             archive,
             topics: RwLock::default(),
-            damage: damage::Damage::default(),
+            damage: Arc::default(),
         }
     }
 

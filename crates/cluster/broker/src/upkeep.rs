@@ -38,7 +38,6 @@ mod remove_deleted_topics;
 mod remove_replicas;
 mod repair_corrupt_segments;
 mod schedule_compaction;
-mod scrub;
 mod start_replica_moves;
 mod supervise_metadata;
 mod supervise_partitions;
@@ -52,6 +51,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use highwater_consensus::scrub;
 use highwater_types::{Clock, Random};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -160,7 +160,12 @@ impl Upkeep {
                 repair_corrupt_segments::repair(Arc::clone(&self.replicas), Arc::clone(&self.disk_failure));
             tasks.push(tokio::spawn(self.until_stopped(repair)));
             if scrub_bytes_per_second > 0 {
-                let scrub = scrub::scrub(Arc::clone(&self.replicas), scrub_bytes_per_second);
+                let scrub = scrub(
+                    Arc::clone(replicas.host()),
+                    replicas.damage().clone(),
+                    Arc::clone(&self.clock),
+                    scrub_bytes_per_second,
+                );
                 tasks.push(tokio::spawn(self.until_stopped(scrub)));
             }
         }

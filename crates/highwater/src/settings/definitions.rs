@@ -551,8 +551,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         default: Is("8MiB"),
         example: "32MiB",
         documentation: "Rate at which stored records are read and checked in the background, in bytes per \
-                        second. Damage is then found and repaired before the records are needed. 0 turns this \
-                        off.",
+                        second. Damage is then found and repaired before the records are needed. From 8MiB on, \
+                        a node reads faster if a pass would take over a week. 0 turns this off.",
         store: |config, value| config.node.scrub_bytes_per_second = value.number(),
     },
     Setting {

@@ -50,6 +50,7 @@ mod rejoin_as_new_member;
 mod replica_identity;
 mod replica_lag;
 mod run_to_end;
+mod scrub;
 mod segment_repair;
 mod slow_majority;
 mod snapshot_recovery;
@@ -81,6 +82,7 @@ pub use message::{
 pub use propose::{Proposal, ProposalHandle, Proposed};
 pub use raft_group::{RaftGroup, RaftGroupStatus};
 pub use raft_host::{HostParts, InitialState, RaftHost, Seed};
+pub use scrub::{ScrubObserver, scrub};
 pub use segment_repair::{RepairError, RepairedSegment};
 pub use snapshot_recovery::put_in_doubt;
 pub use tail_repair::TailRepairError;

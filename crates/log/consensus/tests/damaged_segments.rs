@@ -1,11 +1,15 @@
 //! Tests replicas with corrupt segments. Such a replica keeps voting and following, never returns a corrupt
 //! batch, and restores its segments byte for byte with batches from other replicas.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
 use bytes::Bytes;
-use highwater_consensus::{Proposal, RepairError};
+use highwater_consensus::{Proposal, RepairError, ScrubObserver};
 use highwater_harness::{eventually, until};
 use highwater_storage::disk::{Disk as _, SimDisk};
-use highwater_types::{NodeId, Offset};
+use highwater_types::{NodeId, Offset, SystemClock, TimestampMs};
 
 use crate::support::cluster::Cluster;
 use crate::support::{NODES, expected, other_than};
@@ -241,4 +245,49 @@ async fn a_damaged_segment_that_retention_deletes_needs_no_repair() {
     segments.detach_before(segments.segments()[1].base).unwrap();
     assert_eq!(repair(&cluster, node).await.unwrap(), 0);
     assert_eq!(damaged(&cluster, node), 0);
+}
+
+#[derive(Default)]
+struct Scrubbed {
+    bytes: AtomicU64,
+    passes: AtomicU64,
+}
+
+impl ScrubObserver for Scrubbed {
+    fn add_scrubbed(&self, bytes: u64, _: bool) {
+        self.bytes.fetch_add(bytes, Relaxed);
+    }
+
+    fn add_scrub_round(&self) {
+        self.passes.fetch_add(1, Relaxed);
+    }
+
+    fn note_scrub_pass(&self, _: TimestampMs) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scrub_that_is_restarted_again_and_again_ends_its_pass_beside_a_faster_writer() {
+    let (cluster, leader) = filled(57).await;
+    let write = async || {
+        for value in 0..2 * BATCHES {
+            cluster.produce(leader, value).await.unwrap();
+        }
+    };
+    write().await;
+    write().await;
+    let (stored, scrubbed) = (cluster.group(leader).log().size_bytes(), Arc::new(Scrubbed::default()));
+    let mut starts = 0;
+    while scrubbed.passes.load(Relaxed) == 0 {
+        starts += 1;
+        assert!(scrubbed.bytes.load(Relaxed) < 2 * stored, "no pass has ended after {starts} starts");
+        let scrub = highwater_consensus::scrub(
+            cluster.host(leader),
+            scrubbed.clone(),
+            Arc::new(SystemClock),
+            stored / 20,
+        );
+        tokio::time::timeout(Duration::from_secs(5), scrub).await.unwrap_err();
+        write().await;
+    }
+    assert!(starts > 2 && scrubbed.bytes.load(Relaxed) >= stored, "{starts} starts");
 }

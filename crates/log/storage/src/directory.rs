@@ -42,6 +42,7 @@ mod move_journal;
 pub mod old_copy;
 mod replace_incarnation;
 pub mod reserve;
+pub mod scrub_progress;
 pub mod set_aside;
 mod unsafe_recovery;
 

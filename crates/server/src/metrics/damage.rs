@@ -9,6 +9,7 @@ pub(super) fn families(figures: &DamageMetrics, damaged: &[DamagedPartition]) ->
         scrubbed_bytes,
         scrub_rounds,
         scrub_findings,
+        scrub_age_seconds,
         quarantined_partitions,
         quarantined_segments,
         quarantined_bytes,
@@ -26,6 +27,11 @@ pub(super) fn families(figures: &DamageMetrics, damaged: &[DamagedPartition]) ->
             .value(scrub_rounds),
         counter("highwater_scrub_findings_total", "Total number of corrupt segments found by the scrub.")
             .value(scrub_findings),
+        gauge(
+            "highwater_scrub_age_seconds",
+            "Time since the last complete scrub pass, also across restarts. 0 if the scrub is off.",
+        )
+        .value(scrub_age_seconds),
         gauge(
             "highwater_quarantined_partitions",
             "Number of replicas on this node that are out of service because of corrupt data.",

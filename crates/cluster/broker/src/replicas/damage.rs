@@ -6,12 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use highwater_consensus::RaftGroup;
+use highwater_consensus::{RaftGroup, ScrubObserver};
 use highwater_controller::MetadataImage;
 use highwater_storage::segment::DamagedSegment;
-use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TopicName};
+use highwater_types::{Gather as _, Offset, PartitionId, PartitionIndex, TimestampMs, TopicName};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -25,6 +26,8 @@ pub(crate) struct Damage {
     scrubbed_bytes: AtomicU64,
     scrub_rounds: AtomicU64,
     scrub_findings: AtomicU64,
+    /// `None` while the scrub is off.
+    scrub_passed_at: Mutex<Option<TimestampMs>>,
     repaired_segments: AtomicU64,
     repaired_bytes: AtomicU64,
     fetched_bytes: AtomicU64,
@@ -40,6 +43,24 @@ pub(crate) struct Damage {
     skipped: Mutex<BTreeSet<(PartitionId, Offset)>>,
 }
 
+impl ScrubObserver for Damage {
+    fn add_scrubbed(&self, bytes: u64, is_damaged: bool) {
+        self.scrubbed_bytes.fetch_add(bytes, Ordering::Relaxed);
+        if is_damaged {
+            self.scrub_findings.fetch_add(1, Ordering::Relaxed);
+            self.found.notify_one();
+        }
+    }
+
+    fn note_scrub_pass(&self, ended_at: TimestampMs) {
+        *self.scrub_passed_at.lock() = Some(ended_at);
+    }
+
+    fn add_scrub_round(&self) {
+        self.scrub_rounds.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
 impl Damage {
     /// Wakes the repair task.
     pub(crate) fn notify_found(&self) {
@@ -49,20 +70,6 @@ impl Damage {
     /// Waits until the scrub or a reader finds corruption. Cancel-safe.
     pub(crate) async fn wait_for_found(&self) {
         self.found.notified().await;
-    }
-
-    /// Counts `bytes` read by the scrub. If `is_damaged` is true, also counts a corrupt segment.
-    pub(crate) fn add_scrubbed(&self, bytes: u64, is_damaged: bool) {
-        self.scrubbed_bytes.fetch_add(bytes, Ordering::Relaxed);
-        if is_damaged {
-            self.scrub_findings.fetch_add(1, Ordering::Relaxed);
-            self.found.notify_one();
-        }
-    }
-
-    /// Counts a complete scrub pass.
-    pub(crate) fn add_scrub_round(&self) {
-        self.scrub_rounds.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts a repaired segment. `fetched_bytes` of its `size_bytes` came from other replicas.
@@ -128,6 +135,8 @@ pub struct DamageMetrics {
     pub scrub_rounds: u64,
     /// Number of corrupt segments found by the scrub.
     pub scrub_findings: u64,
+    /// Time since the last complete scrub pass, or since the first one began. 0 if the scrub is off.
+    pub scrub_age_seconds: u64,
     /// Number of quarantined replicas.
     pub quarantined_partitions: u64,
     /// Number of segments that are currently corrupt.
@@ -160,7 +169,7 @@ pub struct DamagedPartition {
 
 impl LocalReplicas {
     /// Returns the corruption tracker.
-    pub(crate) fn damage(&self) -> &Damage {
+    pub(crate) fn damage(&self) -> &Arc<Damage> {
         &self.damage
     }
 
@@ -175,6 +184,10 @@ impl LocalReplicas {
             scrubbed_bytes: read(&damage.scrubbed_bytes),
             scrub_rounds: read(&damage.scrub_rounds),
             scrub_findings: read(&damage.scrub_findings),
+            scrub_age_seconds: damage
+                .scrub_passed_at
+                .lock()
+                .map_or(0, |at| self.clock.now().0.saturating_sub(at.0).max(0).unsigned_abs() / 1000),
             quarantined_partitions: quarantined as u64,
             quarantined_segments: segments.len() as u64,
             quarantined_bytes: segments.iter().map(|segment| segment.size_bytes).sum(),

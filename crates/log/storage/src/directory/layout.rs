@@ -27,6 +27,10 @@ pub const BOOT_REVOKED: &str = "boot.tmp";
 pub const LOCK: &str = "lock";
 /// Empty file whose allocated blocks are kept for the next start.
 pub const RESERVE: &str = "reserve";
+/// Like [`RESERVE`], but exists only while a start would need more.
+pub const EXTRA_RESERVE: &str = "reserve.extra";
+/// File that records how far the scrub has come. It is in [`CHECKPOINT`], so that it is set aside with the data.
+pub const SCRUB: &str = "checkpoint/scrub";
 /// File that records how far the journals of the other nodes have come.
 pub const PEERS: &str = "peers";
 /// File with a recent time that the nodes agreed on.

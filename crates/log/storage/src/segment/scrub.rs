@@ -14,12 +14,14 @@ use super::byte_source::FileSource;
 use super::error::SegmentError;
 use super::segment_view::SegmentView;
 use super::segmented_log::SegmentedLog;
+use super::sparse_index::Seek;
 
 /// Scrub of one segment. Verifies each batch's checksum and checks its header against the previous batch and
 /// the run table.
 pub struct SegmentScrub {
     log: Arc<SegmentedLog>,
     view: SegmentView,
+    from: Offset,
     /// `None` until the first step opens the file.
     scanner: Option<BatchScanner<FileSource>>,
 }
@@ -37,15 +39,15 @@ pub struct ScrubStep {
 }
 
 impl SegmentedLog {
-    /// Starts a scrub of the first segment at or after `from` that has batches and is not marked corrupt.
+    /// Starts a scrub of the first segment that has batches at or after `from` and is not marked corrupt.
     /// Returns `None` if there is no such segment.
     pub fn scrub(self: &Arc<Self>, from: Offset) -> Option<SegmentScrub> {
         let published = self.published.read();
         let is_due = |segment: &&super::segmented_log::PublishedSegment| {
-            segment.extent.base >= from && segment.extent.size > 0 && !segment.segment.damage().is_set()
+            segment.extent.next > from && segment.extent.size > 0 && !segment.segment.damage().is_set()
         };
         let view = published.view(published.segments.iter().find(is_due)?);
-        Some(SegmentScrub { log: Arc::clone(self), view, scanner: None })
+        Some(SegmentScrub { log: Arc::clone(self), view, from, scanner: None })
     }
 }
 
@@ -60,16 +62,19 @@ impl SegmentScrub {
         self.view.extent.next
     }
 
+    /// Returns the offset of the first batch that is not verified yet.
+    pub fn position(&self) -> Offset {
+        self.scanner.as_ref().map_or(self.from, |scanner| scanner.at().offset)
+    }
+
     /// Verifies about `bytes_max` bytes of batches, but at least one batch. Blocks on disk I/O.
     ///
     /// # Errors
     /// Returns an error if the disk fails. Corruption is not an error. If the segment has been removed,
     /// the scrub finishes without an error.
     pub fn step(&mut self, bytes_max: u64) -> Result<ScrubStep, SegmentError> {
-        let before = self.scanner.as_ref().map_or(0, |scanner| scanner.at().position);
-        let walked = self.walk(before.saturating_add(bytes_max));
-        let after = self.scanner.as_ref().map_or(0, |scanner| scanner.at().position);
-        let bytes = after.saturating_sub(before);
+        let mut bytes = 0;
+        let walked = self.walk(bytes_max, &mut bytes);
         match walked {
             Ok(is_done) => Ok(ScrubStep { bytes, is_done, is_damaged: false }),
             Err(_) if self.log.is_detached(&self.view) => {
@@ -82,22 +87,35 @@ impl SegmentScrub {
         }
     }
 
-    fn walk(&mut self, until: u64) -> Result<bool, SegmentError> {
+    fn walk(&mut self, bytes_max: u64, bytes: &mut u64) -> Result<bool, SegmentError> {
         // The descriptor would keep a deleted file, with records that were to be erased, for up to minutes.
         if self.log.is_detached(&self.view) {
             return Ok(true);
         }
         let scanner = match &mut self.scanner {
             Some(scanner) => scanner,
-            none => {
-                let file = self.view.segment.open_separately()?;
-                none.insert(self.view.scan_file(file, BatchLocation::start(self.view.extent.base)))
-            }
+            none => none.insert(scan_from(&self.view, self.from)?),
         };
-        while scanner.at().position < until {
+        while *bytes < bytes_max {
             let Some(batch) = scanner.next()? else { return Ok(true) };
+            *bytes += batch.end() - batch.at.position;
             scanner.verify_checksum(&batch)?;
         }
         Ok(scanner.at().position >= self.view.extent.size)
     }
+}
+
+/// Begins shortly before `from`. The index is only a hint (R6), so any doubt makes the scan begin at the first batch.
+fn scan_from(view: &SegmentView, from: Offset) -> Result<BatchScanner<FileSource>, SegmentError> {
+    let file = view.segment.open_separately()?;
+    if from > view.extent.base
+        && let Ok(at) = view.segment.floor(&view.extent, &view.runs, Seek::Offset(from))
+        && at.position < view.extent.size
+    {
+        let mut scanner = view.scan_file(Arc::clone(&file), at);
+        if scanner.peek().is_ok() {
+            return Ok(scanner);
+        }
+    }
+    Ok(view.scan_file(file, BatchLocation::start(view.extent.base)))
 }
