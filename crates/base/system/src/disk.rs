@@ -24,6 +24,7 @@ mod real;
 pub mod sigbus;
 mod sim;
 mod split;
+mod sync_pool;
 mod threads;
 
 use std::io::{self, IoSlice};
@@ -42,6 +43,7 @@ pub use error::{
 pub use real::{FilePart, RealDisk, raise_open_files_max};
 pub use sim::SimDisk;
 pub use split::SplitDisk;
+pub use sync_pool::SyncPool;
 pub use threads::{DiskQueue, DiskThreads};
 
 /// A tree of files under one root.
