@@ -89,6 +89,8 @@ impl FeatureLevel {
     pub const VIRTUAL_HOSTS: Self = Self(19);
     /// A partition keeps its initial members until its first move is complete. Older nodes would reject the snapshot.
     pub const FOUNDERS_DURING_MOVE: Self = Self(20);
+    /// Checkpoints are compressed. A node could not start with an older build.
+    pub const CHECKPOINT_COMPRESSION: Self = Self(20);
     /// Highest level that [`RaiseFeatureLevel`](crate::MetadataCommand::RaiseFeatureLevel) can set in its
     /// original encoding. Leaders running older builds did not validate the level in this encoding. Higher
     /// levels therefore use a second encoding. A higher level in the original encoding must be forged, and every

@@ -24,7 +24,13 @@ use crate::raft_log::RaftLogSection;
 
 const MAGIC: [u8; 8] = *b"HWCHECKP";
 /// Version 2 has histories, which older builds would ignore. A checkpoint without any is written as version 1.
-const VERSION: u32 = 2;
+const HISTORIES_VERSION: u32 = 2;
+/// In version 3, the body is a zstd frame. The length and the checksum are those of the frame.
+const VERSION: u32 = 3;
+/// A smaller body takes one page anyway.
+const COMPRESSED_BYTES_MIN: usize = 4096 - HEADER_LEN;
+/// Ids and timestamps repeat so much that the fastest level finds nearly all there is to save.
+const ZSTD_LEVEL: i32 = 1;
 const HEADER_LEN: usize = 24;
 const COPIES: [&str; 2] = ["a", "b"];
 const UNFINISHED: &str = "unfinished";
@@ -193,7 +199,11 @@ fn decode(bytes: &[u8]) -> Copy {
     if body_len != body.len() as u64 {
         return damaged("its length is wrong");
     }
-    match Checkpoint::decode(body) {
+    let decoded = match version {
+        VERSION => zstd::decode_all(body).and_then(|body| Ok(Checkpoint::decode(&body[..])?)),
+        _ => Checkpoint::decode(body).map_err(io::Error::from),
+    };
+    match decoded {
         Ok(checkpoint) => Copy::Whole(checkpoint),
         Err(error) => Copy::Damaged(format!("its content cannot be read: {error}")),
     }
@@ -205,16 +215,26 @@ fn checksum(version: u32, body: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c_append(crc, &(body.len() as u64).to_le_bytes()), body)
 }
 
-/// Writes both copies of the checkpoint. They are durable on return.
+/// Writes both copies of the checkpoint, and returns their total size. They are durable on return.
 ///
 /// # Errors
 /// Returns an error if the disk fails. Each copy that was intact before the call remains intact, with either
 /// its old or its new contents. After a failed sync, the process must exit.
-pub fn write(disk: &dyn Disk, directory: &Path, checkpoint: &Checkpoint) -> io::Result<()> {
-    let body = checkpoint.encode_to_vec();
+pub fn write(
+    disk: &dyn Disk,
+    directory: &Path,
+    checkpoint: &Checkpoint,
+    may_compress: bool,
+) -> io::Result<u64> {
+    let (version, body) = match checkpoint.encode_to_vec() {
+        body if may_compress && body.len() > COMPRESSED_BYTES_MIN => {
+            (VERSION, zstd::bulk::compress(&body, ZSTD_LEVEL)?)
+        }
+        body if checkpoint.groups.iter().any(|group| group.history.is_some()) => (HISTORIES_VERSION, body),
+        body => (1, body),
+    };
     let mut header = Vec::with_capacity(HEADER_LEN);
     header.put_slice(&MAGIC);
-    let version = if checkpoint.groups.iter().any(|group| group.history.is_some()) { VERSION } else { 1 };
     header.put_u32_le(version);
     header.put_u32_le(checksum(version, &body));
     header.put_u64_le(body.len() as u64);
@@ -229,5 +249,5 @@ pub fn write(disk: &dyn Disk, directory: &Path, checkpoint: &Checkpoint) -> io::
         disk.rename(&unfinished, &directory.join(name))?;
         disk.sync_dir(directory)?;
     }
-    Ok(())
+    Ok((COPIES.len() * (HEADER_LEN + body.len())) as u64)
 }

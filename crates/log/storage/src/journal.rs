@@ -22,8 +22,8 @@
 //!
 //! A file is recycled only through [`Journal::recycle_before`], when no checkpoint needs any of its commit batches.
 
+mod backlog;
 mod batch_pointer;
-mod checkpoint_trigger;
 mod commit_batch;
 mod commit_loop;
 mod completions;
@@ -49,7 +49,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 pub use batch_pointer::BatchPointer;
 pub use direct_writes::DirectTarget;
@@ -61,6 +61,7 @@ pub use space::Capacity;
 pub use submission::{Completion, Submission};
 pub use timing::DiskDelay;
 
+pub(crate) use backlog::{Backlog, Checkpointed};
 pub(crate) use submission::completion;
 
 use self::commit_loop::Running;
@@ -134,7 +135,16 @@ impl Journal {
         self.space.written()
     }
 
-    /// Returns the total size of the live files, in bytes.
+    pub(crate) fn backlog(&self) -> MutexGuard<'_, Backlog> {
+        self.space.backlog()
+    }
+
+    /// Call this once a checkpoint is durable. Blocks on disk I/O.
+    pub(crate) fn end_checkpoint(&self, checkpoint: &Checkpointed) -> io::Result<()> {
+        self.space.end_checkpoint(checkpoint)
+    }
+
+    /// Returns the total size of the live files, and of the direct writes since the last checkpoint.
     pub(crate) fn live_bytes(&self) -> u64 {
         self.space.live_bytes()
     }

@@ -15,6 +15,7 @@ mod take_checkpoint;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_types::{Histogram, RaftGroupId, TimestampMs};
 use parking_lot::{Mutex, RwLock};
@@ -50,6 +51,7 @@ pub struct Store {
     checkpoints: Arc<tokio::sync::Mutex<Checkpoints>>,
     /// Duration of checkpoints, in microseconds.
     checkpoint_us: Histogram,
+    may_compress_checkpoints: AtomicBool,
 }
 
 impl Store {
@@ -118,6 +120,11 @@ impl Store {
         if let Some(journal) = self.services.journal.get() {
             journal.allow_direct_writes();
         }
+    }
+
+    /// Lets large checkpoints be compressed until the store is closed. Older builds cannot read them.
+    pub fn allow_checkpoint_compression(&self) {
+        self.may_compress_checkpoints.store(true, Ordering::Relaxed);
     }
 
     /// Waits until the journal requests a checkpoint.

@@ -10,6 +10,7 @@ mod replica_identity;
 mod segments;
 mod sigbus;
 mod snapshot_encoding;
+mod store_backlog;
 mod store_compression;
 mod store_damage;
 mod store_direct_writes;

@@ -32,8 +32,11 @@ pub(super) fn families(figures: StoreMetrics) -> Vec<Family> {
             "Bytes of journal commits that were written only to their segments.",
         )
         .value(figures.direct_bytes),
-        Family::gauge("highwater_journal_bytes", "Total size of the journal files in use, in bytes.")
-            .value(figures.journal_bytes),
+        Family::gauge(
+            "highwater_journal_bytes",
+            "Size of the journal files in use, plus direct writes since the last checkpoint.",
+        )
+        .value(figures.journal_bytes),
         Family::gauge(
             "highwater_journal_bytes_max",
             "Journal size at which producers have to wait for a checkpoint, in bytes.",

@@ -1,4 +1,4 @@
-//! Lets the journal use a format once the feature level rules out a return to a build that cannot read it.
+//! Lets the store use a format once the feature level rules out a return to a build that cannot read it.
 
 use std::sync::Arc;
 
@@ -14,5 +14,8 @@ pub(super) async fn allow_journal_formats(cluster: Arc<Cluster>, host: Arc<RaftH
     }
     if images.wait_for(|image| image.has_level(FeatureLevel::DIRECT_WRITES)).await.is_ok() {
         host.store().allow_direct_writes();
+    }
+    if images.wait_for(|image| image.has_level(FeatureLevel::CHECKPOINT_COMPRESSION)).await.is_ok() {
+        host.store().allow_checkpoint_compression();
     }
 }

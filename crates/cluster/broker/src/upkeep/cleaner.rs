@@ -138,7 +138,8 @@ impl Cleaner {
             (step, pass) = blocking(disk, move || pass.step().map(|step| (step, pass))).await?;
             turn.used(step.read_bytes + step.replacing_bytes);
             self.unreleased_bytes += step.replacing_bytes;
-            if self.unreleased_bytes >= UNRELEASED_BYTES_MAX {
+            let spacing = self.replicas.host().store().checkpoint_spacing_bytes();
+            if self.unreleased_bytes >= UNRELEASED_BYTES_MAX.max(spacing) {
                 self.unreleased_bytes = 0;
                 self.purge_segments().await;
                 if partition.log().awaits_checkpoint() {

@@ -76,12 +76,24 @@ impl Maintenance {
                     .await;
             }
             partition.forget_idle_producers();
+            if let Err(error) = partition.log().roll_for_purge() {
+                tracing::warn!(partition = %partition.id(), %error, "a segment could not be sealed and will be tried again");
+            }
             match (is_backed_up, awaits_uploads) {
                 (false, _) => partition.end_hold(),
                 (true, false) => partition.end_long_hold(),
                 (true, true) => partition.end_abandoned_hold(),
             }
         }
+        if self.replicas.host().store().is_checkpoint_affordable().await || !self.has_room().await {
+            self.free_segments().await;
+        }
+        remove_deleted_topics(&self.cluster, &self.replicas, self.expiry_time(), &mut self.erasure).await;
+        self.removal.remove_moved_replicas(&mut self.erasure).await;
+        self.erasure.erase_if_due().await;
+    }
+
+    async fn free_segments(&mut self) {
         // Freeing segments takes two checkpoints. The first one persists the new log start, so that older
         // segments can be detached from the log. The second one no longer references the detached segments, so
         // that their files can be deleted.
@@ -94,9 +106,6 @@ impl Maintenance {
         if !has_failed && self.replicas.awaits_checkpoint() {
             self.checkpoints.take().await;
         }
-        remove_deleted_topics(&self.cluster, &self.replicas, self.expiry_time(), &mut self.erasure).await;
-        self.removal.remove_moved_replicas(&mut self.erasure).await;
-        self.erasure.erase_if_due().await;
     }
 
     /// Until the nodes agree on the time, nothing is old (R24). Limits on size still apply.
@@ -106,9 +115,10 @@ impl Maintenance {
 
     /// Retention waits for the bucket only while the disk has room. Otherwise, expired records would stop the producers.
     async fn can_await_uploads(&self) -> bool {
-        if self.replicas.archive().is_err() {
-            return false;
-        }
+        self.replicas.archive().is_ok() && self.has_room().await
+    }
+
+    async fn has_room(&self) -> bool {
         let disk = self.replicas.disk_use().await;
         !disk.is_full && !disk.reaches(self.cluster.settings().number_of_cluster(DISK_NEARLY_FULL))
     }

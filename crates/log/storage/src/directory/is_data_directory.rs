@@ -8,7 +8,8 @@ use std::path::Path;
 
 use super::error::DirectoryError;
 use super::layout::{
-    ADMIN_SOCKET, BIRTH, BOOT, IDENTITY, LOCK, LOST_AND_FOUND, RESERVE, SUBDIRECTORIES, TEMPORARY_SUFFIX,
+    ADMIN_SOCKET, BIRTH, BOOT, EXTRA_RESERVE, IDENTITY, LOCK, LOST_AND_FOUND, RESERVE, SUBDIRECTORIES,
+    TEMPORARY_SUFFIX,
 };
 use crate::disk::Disk;
 
@@ -57,7 +58,7 @@ pub(super) fn classify(disk: &dyn Disk, root: &Path) -> Result<DirectoryState, D
 fn is_known(name: &str) -> bool {
     let final_name = name.strip_suffix(TEMPORARY_SUFFIX).unwrap_or(name);
     [IDENTITY, BIRTH, BOOT].contains(&final_name)
-        || [LOCK, LOST_AND_FOUND, ADMIN_SOCKET, RESERVE].contains(&name)
+        || [LOCK, LOST_AND_FOUND, ADMIN_SOCKET, RESERVE, EXTRA_RESERVE].contains(&name)
         || SUBDIRECTORIES.contains(&name)
 }
 

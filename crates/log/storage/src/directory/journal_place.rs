@@ -18,7 +18,9 @@ use std::sync::Arc;
 use super::error::{DirectoryError, JournalProblem};
 use super::identity::Identity;
 use super::journal_owner::{LastPaths, Owner, full_path};
-use super::layout::{CHECKPOINT, JOURNAL, LOCK, LOST_AND_FOUND, OWNER, QUARANTINE, RESERVE, TEMPORARY_SUFFIX};
+use super::layout::{
+    CHECKPOINT, EXTRA_RESERVE, JOURNAL, LOCK, LOST_AND_FOUND, OWNER, QUARANTINE, RESERVE, TEMPORARY_SUFFIX,
+};
 use super::lock::DirectoryLock;
 use crate::checkpoint;
 use crate::disk::{Disk, RealDisk, SplitDisk};
@@ -172,7 +174,7 @@ impl JournalDirectory {
             names => names?,
         };
         let is_leftover = |name: &str| {
-            [LOCK, LOST_AND_FOUND, RESERVE, QUARANTINE, JOURNAL].contains(&name)
+            [LOCK, LOST_AND_FOUND, RESERVE, EXTRA_RESERVE, QUARANTINE, JOURNAL].contains(&name)
                 || name.strip_suffix(TEMPORARY_SUFFIX) == Some(OWNER)
         };
         let inside = journal_names(&*self.disk)?.into_iter().map(|name| format!("{JOURNAL}/{name}"));

@@ -20,7 +20,7 @@ use super::error::{DirectoryError, JournalProblem};
 use super::identity::{Identity, PairId};
 use super::journal_owner::{LastPaths, Owner, full_path};
 use super::journal_place::{JournalDirectory, JournalPlace, journal_names};
-use super::layout::{JOURNAL, OWNER, PATHS, RESERVE};
+use super::layout::{EXTRA_RESERVE, JOURNAL, OWNER, PATHS, RESERVE};
 use crate::disk::{Disk, is_device_failure};
 use crate::journal::file_name::{self, FileKind};
 
@@ -88,7 +88,7 @@ fn move_back(outside: &dyn Disk, data: &dyn Disk, pair: PairId, identity: Identi
     identity.write(data)?;
     tracing::info!("the journal is back in the data directory");
     clear(outside)?;
-    for (disk, name) in [(outside, RESERVE), (outside, OWNER), (data, PATHS)] {
+    for (disk, name) in [(outside, RESERVE), (outside, EXTRA_RESERVE), (outside, OWNER), (data, PATHS)] {
         if disk.exists(Path::new(name))? {
             disk.remove_file(Path::new(name))?;
             disk.sync_dir(Path::new(""))?;

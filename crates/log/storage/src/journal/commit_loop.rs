@@ -133,7 +133,7 @@ impl CommitLoop {
         }
         let written = match batch.has_frames() {
             true => {
-                let bypassed = writer.direct.write(batch.submissions_mut(), self.space.live_bytes());
+                let bypassed = writer.direct.write(batch.submissions_mut(), self.space.backlog().has_reserve());
                 bypassed.and_then(|bypassed| writer.write(batch.frames(), bypassed))
             }
             false => Ok(writer.progress().next),

@@ -8,19 +8,20 @@
 //! durable before its pointer is written (R26).
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use highwater_types::{FilePosition, RaftGroupId, mutant};
+use highwater_types::{RaftGroupId, mutant};
 
 use super::batch_pointer::BatchPointer;
 use super::error::JournalError;
 use super::frame::{Change, Frame};
 use super::options::JournalOptions;
 use super::submission::Submission;
+use crate::disk::SyncPool;
 use crate::entry::{Entry, Payload};
 use crate::segment::{SegmentError, StagedBatches};
 
@@ -28,7 +29,9 @@ use crate::segment::{SegmentError, StagedBatches};
 /// allows in a second, and the alternative writes the bytes at half of the disk's rate.
 const FILE_SYNC_SECONDS: f64 = 0.0006;
 /// A cloud's disk reaches its rate only with several requests at a time.
-const CONCURRENT_SYNCS_MAX: usize = 8;
+const CONCURRENT_SYNCS: usize = 8;
+/// A machine with more cores gets a thread for each, because they also copy and checksum. This many outrun any disk.
+const THREADS_MAX: usize = 32;
 /// Time that direct writes may add to a commit through the latency of their syncs. With 24 files and a second for each
 /// sync, a commit would otherwise take so long that the disk counts as hung.
 const ADDED_LATENCY_MAX: Duration = Duration::from_secs(1);
@@ -51,6 +54,7 @@ pub(super) struct DirectWriter {
     options: JournalOptions,
     /// A simulated disk gets no threads, and its contents must not depend on a real clock.
     is_simulated: bool,
+    pool: SyncPool,
     /// Decaying sums over the recent large commits.
     rate: Synced,
     /// The part of the current commit that its segments have taken.
@@ -76,50 +80,66 @@ struct Candidate<'a> {
     drops_entries: bool,
 }
 
-/// Batches that are in their segment, and the frames that still have them.
-struct Written<'a> {
-    group: RaftGroupId,
-    frames: Vec<&'a mut Frame>,
-    entries: Vec<Entry>,
-    staged: StagedBatches,
+/// One group's batches that are durable in their segment.
+struct Stored {
+    /// The replacement of each frame, unless the journal must keep that batch.
+    pointers: Vec<Option<Frame>>,
+    /// Time for the copy and the checksums.
+    copying: Duration,
+    syncing: Duration,
 }
 
 impl DirectWriter {
     pub(super) fn new(options: JournalOptions, is_simulated: bool) -> Self {
         let (rate, current, recent_syncs) = Default::default();
-        Self { is_allowed: Arc::default(), options, is_simulated, rate, current, recent_syncs }
+        let threads =
+            thread::available_parallelism().map_or(1, usize::from).clamp(CONCURRENT_SYNCS, THREADS_MAX);
+        let pool = SyncPool::new("direct-write", if is_simulated { 0 } else { threads });
+        Self { is_allowed: Arc::default(), options, is_simulated, pool, rate, current, recent_syncs }
     }
 
     /// Makes large record batches durable in their segments, and replaces their frames. Returns the number of bytes by
-    /// which the submissions have shrunk. `live_bytes` is the size of the journal.
+    /// which the submissions have shrunk. Does nothing unless the disk `has_reserve` for a start to copy them.
     ///
     /// # Errors
     /// Returns an error if a sync fails (R2). After any other failure, the frame keeps its batch.
     pub(super) fn write(
         &mut self,
         submissions: &mut [Submission],
-        live_bytes: u64,
+        has_reserve: bool,
     ) -> Result<usize, JournalError> {
         self.current = Synced::default();
-        if !self.is_allowed.load(Relaxed) || live_bytes > self.options.direct_live_bytes_max() {
+        if !self.is_allowed.load(Relaxed) || !has_reserve {
             return Ok(0);
         }
-        let written: Vec<Written<'_>> = self.choose(submissions).into_iter().filter_map(stage).collect();
-        if written.is_empty() {
-            return Ok(0);
-        }
+        let (frames, jobs): (Vec<_>, Vec<_>) = self
+            .choose(submissions)
+            .into_iter()
+            .filter_map(|(group, candidate)| {
+                let entries: Vec<Entry> =
+                    candidate.frames.iter().map(|frame| frame.record_batch()).collect::<Option<_>>()?;
+                let target = candidate.target?.upgrade()?;
+                Some((candidate.frames, move || store(group, &*target, &entries)))
+            })
+            .unzip();
         let began = Instant::now();
-        let outcomes = self.sync(written.iter().map(|written| &written.staged).collect());
-        let seconds = transfer_seconds(began.elapsed(), outcomes.len());
-        let mut saved = 0;
-        for (written, outcome) in written.into_iter().zip(outcomes) {
-            match outcome {
-                Ok(()) => saved += written.replace_frames(),
-                // No descriptor was left for the directory, so no sync has failed.
-                Err(error) if error.is_transient() => {}
-                Err(error) => return Err(JournalError::SegmentSync(Arc::new(error))),
+        let outcomes = self.pool.run(jobs);
+        let took = began.elapsed();
+        let (mut saved, mut files, mut copying, mut syncing) = (0, 0, Duration::ZERO, Duration::ZERO);
+        for (frames, outcome) in frames.into_iter().zip(outcomes) {
+            let Some(stored) = outcome.map_err(|error| JournalError::SegmentSync(Arc::new(error)))? else {
+                continue;
+            };
+            (files, copying, syncing) = (files + 1, copying + stored.copying, syncing + stored.syncing);
+            for (frame, pointer) in frames.into_iter().zip(stored.pointers) {
+                let Some(pointer) = pointer else { continue };
+                saved += frame.len() - pointer.len();
+                *frame = pointer;
             }
         }
+        // Only the syncs' share of the time says anything about the disk.
+        let share = syncing.div_duration_f64((syncing + copying).max(Duration::from_nanos(1)));
+        let seconds = transfer_seconds(took.mul_f64(share), files);
         self.current = Synced { bytes: saved as f64, seconds };
         Ok(saved)
     }
@@ -180,27 +200,7 @@ impl DirectWriter {
     fn files_max(&self) -> usize {
         let latency = self.recent_syncs.into_iter().min().filter(|_| !self.is_simulated).unwrap_or_default();
         let rounds = ADDED_LATENCY_MAX.as_micros().checked_div(latency.as_micros());
-        rounds.map_or(usize::MAX, |rounds| rounds as usize * CONCURRENT_SYNCS_MAX)
-    }
-
-    fn sync(&self, files: Vec<&StagedBatches>) -> Vec<Result<(), SegmentError>> {
-        let (next, outcomes) = (AtomicUsize::new(0), files.iter().map(|_| OnceLock::new()).collect::<Vec<_>>());
-        let sync_the_rest = || {
-            while let place = next.fetch_add(1, Relaxed)
-                && let Some(file) = files.get(place)
-            {
-                outcomes[place].get_or_init(|| if mutant!(PointerBeforeSync) { Ok(()) } else { file.sync() });
-            }
-        };
-        let threads = if self.is_simulated { 1 } else { files.len().min(CONCURRENT_SYNCS_MAX) };
-        thread::scope(|scope| {
-            for _ in 1..threads {
-                // If the system has no further thread, the others do its share.
-                let _ = thread::Builder::new().name("segment-sync".into()).spawn_scoped(scope, sync_the_rest);
-            }
-            sync_the_rest();
-        });
-        outcomes.into_iter().map(|outcome| outcome.into_inner().expect("each file was taken")).collect()
+        rounds.map_or(usize::MAX, |rounds| rounds as usize * CONCURRENT_SYNCS)
     }
 }
 
@@ -208,30 +208,31 @@ impl DirectWriter {
 /// and so cause further ones.
 fn transfer_seconds(took: Duration, files: usize) -> f64 {
     let seconds = took.as_secs_f64();
-    (seconds - files as f64 * FILE_SYNC_SECONDS).max(seconds / CONCURRENT_SYNCS_MAX as f64)
+    (seconds - files as f64 * FILE_SYNC_SECONDS).max(seconds / CONCURRENT_SYNCS as f64)
 }
 
-fn stage((group, Candidate { target, frames, .. }): (RaftGroupId, Candidate<'_>)) -> Option<Written<'_>> {
-    let entries: Vec<Entry> = frames.iter().map(|frame| frame.record_batch()).collect::<Option<_>>()?;
-    let staged = target?.upgrade()?.stage(&entries)?;
-    Some(Written { group, frames, entries, staged })
-}
-
-impl Written<'_> {
-    /// Returns the number of bytes saved.
-    fn replace_frames(self) -> usize {
-        let (mut position, mut saved): (FilePosition, usize) = (self.staged.position(), 0);
-        for (frame, Entry { id, payload }) in self.frames.into_iter().zip(self.entries) {
-            let Payload::Batch(batch) = payload else { unreachable!("only record batches are staged") };
-            let pointer = BatchPointer::to(&batch, self.staged.segment(), position);
-            position = pointer.end();
-            if pointer.may_be_marker() {
-                continue;
-            }
-            let replaced = std::mem::replace(frame, Frame::new(self.group, &Change::AppendStored(id, pointer)));
-            saved += replaced.len() - frame.len();
-        }
-        saved
+/// Stages and syncs one group's batches. Returns `None` if they must go to the journal.
+fn store(
+    group: RaftGroupId,
+    target: &dyn DirectTarget,
+    entries: &[Entry],
+) -> Result<Option<Stored>, SegmentError> {
+    let began = Instant::now();
+    let Some(staged) = target.stage(entries) else { return Ok(None) };
+    let mut position = staged.position();
+    let pointers = entries.iter().map(|Entry { id, payload }| {
+        let Payload::Batch(batch) = payload else { unreachable!("only record batches are staged") };
+        let pointer = BatchPointer::to(batch, staged.segment(), position);
+        position = pointer.end();
+        (!pointer.may_be_marker()).then(|| Frame::new(group, &Change::AppendStored(*id, pointer)))
+    });
+    let (pointers, copied) = (pointers.collect(), Instant::now());
+    let synced = if mutant!(PointerBeforeSync) { Ok(()) } else { staged.sync() };
+    match synced {
+        Ok(()) => Ok(Some(Stored { pointers, copying: copied - began, syncing: copied.elapsed() })),
+        // No descriptor was left for the directory, so no sync has failed.
+        Err(error) if error.is_transient() => Ok(None),
+        Err(error) => Err(error),
     }
 }
 

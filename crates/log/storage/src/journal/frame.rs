@@ -39,8 +39,8 @@
 //! - `durable_lsn` is the highest LSN known to be durable when the header was written. If any later header
 //!   marks an unreadable commit batch as durable, the batch is corrupt. Otherwise, it is a torn tail (R1).
 //! - Bit 0 of `flags` marks the last commit batch of a file. If it is set, the file of the next generation must exist.
-//! - The other 31 bits are `gap_len`, the number of bytes that compression and direct writes have saved. They stay
-//!   unwritten after the frames.
+//! - The other 31 bits are `gap_len`, the number of bytes that compression has saved, or a direct write of version
+//!   0.4.0. They stay unwritten after the frames.
 
 use bytes::{Buf, BufMut, Bytes};
 use highwater_records::{Batch, Compression, StampedBatch};

@@ -43,9 +43,9 @@ impl JournalOptions {
         usize::try_from(self.file_bytes / 256).unwrap_or(usize::MAX)
     }
 
-    /// Returns the size of the live files above which nothing is written directly: by default 192 MiB. A start copies
-    /// direct writes into the journal before it can free their space, and the disk's reserve has room for this much.
-    pub(super) fn direct_live_bytes_max(&self) -> u64 {
+    /// Returns the space that is always kept for a start: by default 192 MiB. A start copies what was written since the
+    /// last checkpoint before it can free any space.
+    pub(crate) fn start_reserve_bytes(&self) -> u64 {
         self.checkpoint_bytes + self.file_bytes
     }
 

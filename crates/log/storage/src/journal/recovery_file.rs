@@ -16,9 +16,10 @@ use super::frame::Frame;
 use super::options::JournalOptions;
 use super::position::{Position, Progress, ResumePoint};
 use super::space::JournalSpace;
-use super::spare_files::JournalFiles;
+use super::spare_files::{JournalFiles, Pace};
 use super::submission::SubmissionQueue;
 use super::write::Writer;
+use crate::directory::reserve;
 use crate::disk::Disk;
 
 /// A new journal file, written by recovery before the journal starts.
@@ -38,6 +39,7 @@ impl RecoveryFile {
         start: &ResumePoint,
         live: &[(u64, u64)],
     ) -> io::Result<Self> {
+        reserve::release_extra(&*disk)?;
         let files = Arc::new(Mutex::new(JournalFiles::read(&*disk, &directory, live)?));
         let writer = Writer::begin(disk, directory, files.clone(), &options, start)?;
         Ok(Self { writer, files, options })
@@ -63,7 +65,8 @@ impl RecoveryFile {
     ///
     /// On a simulated disk, this must be called within a tokio runtime.
     pub fn start_journal(self, on_failure: OnFailure) -> io::Result<Journal> {
-        let Self { writer, files, options } = self;
+        let Self { mut writer, files, options } = self;
+        writer.pace = Pace::Fast;
         let wake_task = Arc::new(Notify::new());
         let (disk, directory) = (writer.disk.clone(), writer.directory.clone());
         let space =

@@ -11,10 +11,11 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::checkpoint_trigger::CheckpointTrigger;
+use super::backlog::{Backlog, Checkpointed};
 use super::options::JournalOptions;
 use super::spare_files::{self, JournalFiles, Pace};
 use super::write::Writer;
+use crate::directory::reserve;
 use crate::disk::Disk;
 
 /// Result of [`Journal::reserve`](super::Journal::reserve).
@@ -40,7 +41,9 @@ pub(super) struct JournalSpace {
     file_requested: Condvar,
     /// Wakes the commit task, which prepares files on a simulated disk.
     wake_task: Arc<Notify>,
-    checkpoint: CheckpointTrigger,
+    /// Locked after `room`.
+    backlog: Mutex<Backlog>,
+    checkpoint_due: Notify,
     is_next_file_requested: AtomicBool,
 }
 
@@ -56,8 +59,6 @@ struct Room {
     reserved: u64,
     /// Total size of the live files.
     live: u64,
-    /// Total size of all commit batches written since the journal was started.
-    written: u64,
     /// Whether the last attempt to prepare a file failed.
     is_full: bool,
     is_file_requested: bool,
@@ -97,7 +98,8 @@ impl JournalSpace {
             changed: Notify::new(),
             file_requested: Condvar::new(),
             wake_task,
-            checkpoint: CheckpointTrigger::default(),
+            backlog: Mutex::new(Backlog::new(options)),
+            checkpoint_due: Notify::new(),
             is_next_file_requested: AtomicBool::new(false),
         }
     }
@@ -114,11 +116,11 @@ impl JournalSpace {
     pub(super) fn reserve(&self, bytes: u64) -> Capacity {
         let options = &self.options;
         let mut room = self.room.lock();
-        if room.live >= options.bytes_max {
+        if self.is_too_long(&room) || self.backlog().must_wait() {
             room.note_busy();
             drop(room);
             // Request another checkpoint, because the last one may have failed for lack of disk space.
-            self.checkpoint.request();
+            self.request_checkpoint();
             return Capacity::Busy;
         }
         let over_files = room.in_file.saturating_sub(options.waste_max()) + room.spare;
@@ -153,16 +155,16 @@ impl JournalSpace {
     }
 
     pub(super) async fn checkpoint_due(&self) {
-        self.checkpoint.due().await;
+        self.checkpoint_due.notified().await;
     }
 
     pub(super) fn request_checkpoint(&self) {
-        self.checkpoint.request();
+        self.checkpoint_due.notify_one();
     }
 
     pub(super) fn request_checkpoint_if_full(&self) {
         if self.room.lock().is_full {
-            self.checkpoint.request();
+            self.request_checkpoint();
         }
     }
 
@@ -170,11 +172,33 @@ impl JournalSpace {
     /// files have reached their maximum size.
     pub(super) fn written(&self) -> (u64, bool) {
         let room = self.room.lock();
-        (room.written, room.live >= self.options.bytes_max)
+        let is_too_long = self.is_too_long(&room);
+        (self.backlog().written_bytes(), is_too_long)
+    }
+
+    fn is_too_long(&self, room: &Room) -> bool {
+        room.live + self.backlog().direct_bytes() >= self.options.bytes_max
+    }
+
+    pub(super) fn backlog(&self) -> MutexGuard<'_, Backlog> {
+        self.backlog.lock()
+    }
+
+    /// Shortens the backlog, and adapts the disk's reserve to it. Blocks on disk I/O.
+    pub(super) fn end_checkpoint(&self, checkpoint: &Checkpointed) -> io::Result<()> {
+        let (wanted, least) = (self.backlog().end_checkpoint(checkpoint), self.options.start_reserve_bytes());
+        // Without more space, the backlog just stays short.
+        let extra = reserve::fill_extra(&*self.disk, wanted.saturating_sub(least), &self.options).unwrap_or(0);
+        let mut backlog = self.backlog();
+        backlog.set_covered(least + extra);
+        let is_extra_unused = extra == 0 && backlog.has_reserve();
+        drop(backlog);
+        self.changed.notify_waiters();
+        if is_extra_unused { reserve::release_extra(&*self.disk) } else { Ok(()) }
     }
 
     pub(super) fn live_bytes(&self) -> u64 {
-        self.room.lock().live
+        self.room.lock().live + self.backlog().direct_bytes()
     }
 
     /// Updates the sizes after a write and requests a checkpoint if one is due.
@@ -183,10 +207,16 @@ impl JournalSpace {
             let mut room = self.room.lock();
             room.in_file = writer.room_in_file();
             room.file_bytes = writer.capacity();
-            room.written = writer.bytes_written();
         }
         let live_bytes = self.count_files();
-        self.checkpoint.request_if_due(writer, live_bytes, &self.options);
+        // A quarter into a file, the entries of the previous one are usually applied. It can then be recycled before a
+        // spare file is needed.
+        let should_recycle =
+            live_bytes >= self.options.checkpoint_bytes && writer.room_in_file() <= writer.capacity() / 4 * 3;
+        if self.backlog().note_written(writer.totals, should_recycle.then(|| writer.progress().next.generation))
+        {
+            self.request_checkpoint();
+        }
     }
 
     /// Recounts the spare and live files and requests a spare file if needed. Returns the total size of the
@@ -284,7 +314,7 @@ impl JournalSpace {
             Err(error) => {
                 if !room.is_full {
                     // A checkpoint may free space held by old files and segments.
-                    self.checkpoint.request();
+                    self.request_checkpoint();
                     tracing::warn!(%error, "no space for another journal file: producers are refused until space is freed");
                 }
                 room.is_full = true;
@@ -301,6 +331,7 @@ impl JournalSpace {
         if self.disk.free_bytes()? < file_bytes + limits::DISK_RESERVE_BYTES {
             return Err(io::ErrorKind::StorageFull.into());
         }
+        let pace = if self.backlog().is_disk_busy() { Pace::Deferred } else { pace };
         spare_files::prepare_spare(&*self.disk, &self.directory, &self.files, file_bytes, pace)
     }
 

@@ -2,7 +2,7 @@
 //! the previous one is full, and is recycled after a checkpoint.
 //!
 //! A file is written to its full length and synced before it receives any commit batches. Commits therefore do
-//! not change file system metadata, which halves their latency.
+//! not change file system metadata, which halves their latency. Only a busy disk [defers](Pace::Deferred) that.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, IoSlice};
@@ -43,15 +43,8 @@ pub(super) enum Pace {
     Fast,
     /// Only an erasure needs the file.
     Gentle,
-}
-
-impl Pace {
-    fn bytes_per_sync(self) -> u64 {
-        match self {
-            Self::Fast => 2 << 20,
-            Self::Gentle => 256 << 10,
-        }
-    }
+    /// The disk has no time for zeros, and large writes gain little from them. [`CurrentFile`] adds them for small ones.
+    Deferred,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,6 +53,8 @@ struct Spare {
     capacity: u64,
     /// Whether the file is known to contain only zeros.
     is_blank: bool,
+    /// Whether the blocks of the file are known to have been written, and not only allocated.
+    is_written: bool,
 }
 
 /// Tracks the journal's files. Only [`JournalFiles::read`] does I/O.
@@ -69,6 +64,8 @@ pub(super) struct JournalFiles {
     /// Capacity of each live file, by generation.
     live: BTreeMap<u64, u64>,
     last_spare_number: u64,
+    /// Newest generation of an earlier process, which may have ended anywhere in its file.
+    last_inherited: u64,
     /// Files before this generation are deleted instead of recycled.
     pub(super) erase_before: u64,
     /// All files before this generation are recycled or deleted.
@@ -80,12 +77,18 @@ impl JournalFiles {
     /// capacity of each live file.
     pub(super) fn read(disk: &dyn Disk, directory: &Path, live: &[(u64, u64)]) -> io::Result<Self> {
         let mut files = Self { live: live.iter().copied().gather(), ..Self::default() };
+        files.last_inherited = files.live.keys().next_back().copied().unwrap_or(0);
         for name in disk.list(directory)? {
             let path = directory.join(&name);
             match file_name::classify(&name) {
                 FileKind::Spare(number) => {
                     files.last_spare_number = files.last_spare_number.max(number);
-                    files.spares.push_back(Spare { capacity: disk.open(&path)?.len()?, path, is_blank: false });
+                    files.spares.push_back(Spare {
+                        capacity: disk.open(&path)?.len()?,
+                        path,
+                        is_blank: false,
+                        is_written: false,
+                    });
                 }
                 FileKind::Unfinished => disk.remove_file(&path)?,
                 FileKind::Live(_) | FileKind::Foreign => {}
@@ -148,10 +151,11 @@ pub(super) fn take_file(
     files: &Mutex<JournalFiles>,
     generation: u64,
     capacity: u64,
+    pace: Pace,
 ) -> io::Result<CurrentFile> {
     let mut spare = files.lock().take_spare(capacity);
     if spare.is_none() {
-        prepare_spare(disk, directory, files, capacity, Pace::Fast)?;
+        prepare_spare(disk, directory, files, capacity, pace)?;
         spare = files.lock().take_spare(capacity);
     }
     let spare = spare.expect("a spare file of this capacity was just prepared");
@@ -160,7 +164,11 @@ pub(super) fn take_file(
     disk.sync_dir(directory)?;
     // The file's full capacity counts toward the size of the live files, even while the file is empty.
     files.lock().live.insert(generation, spare.capacity);
-    Ok(CurrentFile::new(disk.open(&path)?, spare.capacity))
+    let mut file = CurrentFile::new(disk.open(&path)?, spare.capacity);
+    if !spare.is_written {
+        file.prepared = 0;
+    }
+    Ok(file)
 }
 
 /// Turns all journal files older than generation `first` into spare files. Deletes a file instead if it is
@@ -183,7 +191,8 @@ pub(super) fn recycle_before(
         if generation >= erase_before && capacity >= file_bytes && spare_bytes + capacity <= spare_bytes_max {
             let spare = files.lock().next_spare_path(directory);
             disk.rename(&path, &spare)?;
-            files.lock().spares.push_back(Spare { path: spare, capacity, is_blank: false });
+            let is_written = generation > files.lock().last_inherited;
+            files.lock().spares.push_back(Spare { path: spare, capacity, is_blank: false, is_written });
         } else {
             disk.remove_file(&path)?;
         }
@@ -224,7 +233,7 @@ pub(super) fn prepare_spare(
         let _ = disk.remove_file(&unfinished);
         return Err(error);
     }
-    files.lock().spares.push_back(Spare { path, capacity, is_blank: true });
+    files.lock().spares.push_back(Spare { path, capacity, is_blank: true, is_written: pace != Pace::Deferred });
     Ok(())
 }
 
@@ -232,7 +241,12 @@ fn fill_with_zeros(disk: &dyn Disk, path: &Path, capacity: u64, pace: Pace) -> i
     let file: Arc<dyn DiskFile> = disk.create(path)?;
     file.allocate(capacity)?;
     let zeros = vec![0; ZEROS_LEN];
-    let (mut position, mut bytes_per_sync) = (0, pace.bytes_per_sync());
+    let mut bytes_per_sync = match pace {
+        Pace::Fast => 2 << 20,
+        Pace::Gentle => 256 << 10,
+        Pace::Deferred => return file.set_len(capacity).and_then(|()| file.sync_data()),
+    };
+    let mut position = 0;
     while position < capacity {
         let chunk = usize::try_from(capacity - position).map_or(ZEROS_LEN, |rest| rest.min(ZEROS_LEN));
         file.write_all_at(&mut [IoSlice::new(&zeros[..chunk])], position)?;
@@ -270,7 +284,7 @@ mod tests {
             disk.set_capacity(Some(capacity));
             disk.create_dir_all(directory).unwrap();
             for generation in 0..10 {
-                take_file(&disk, directory, &files, generation, FILE).unwrap();
+                take_file(&disk, directory, &files, generation, FILE, Pace::Fast).unwrap();
             }
             recycle_before(&disk, directory, &files, 10, &options).unwrap();
             assert_eq!(disk.list(directory).unwrap().len(), kept);

@@ -13,6 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use highwater_types::FilePosition;
 use parking_lot::Mutex;
 
+use super::backlog::Totals;
 use super::compression::Compressor;
 use super::current_file::CurrentFile;
 use super::direct_writes::DirectWriter;
@@ -23,7 +24,7 @@ use super::frame::{
 use super::metrics::JournalMetrics;
 use super::options::JournalOptions;
 use super::position::{Position, Progress, ResumePoint};
-use super::spare_files::{JournalFiles, take_file};
+use super::spare_files::{JournalFiles, Pace, take_file};
 use super::sync::SyncState;
 use crate::disk::Disk;
 
@@ -41,8 +42,9 @@ pub(super) struct Writer {
     position: u64,
     pub(super) synced: SyncState,
     stated_lsn: u64,
-    frames: u64,
-    bytes: u64,
+    pub(super) totals: Totals,
+    /// How a file is prepared if there is no spare one.
+    pub(super) pace: Pace,
     pub(super) metrics: Arc<JournalMetrics>,
     pub(super) compressor: Compressor,
     pub(super) direct: DirectWriter,
@@ -60,7 +62,7 @@ impl Writer {
         start: &ResumePoint,
     ) -> io::Result<Self> {
         let first_bytes = options.first_file_bytes;
-        let mut file = take_file(&*disk, &directory, &files, start.generation, first_bytes)?;
+        let mut file = take_file(&*disk, &directory, &files, start.generation, first_bytes, Pace::Fast)?;
         let header = FileHeader {
             generation: start.generation,
             first_lsn: start.next_lsn,
@@ -84,8 +86,8 @@ impl Writer {
             position: FIRST_COMMIT_BATCH_POSITION,
             synced: SyncState::new(start.next_lsn, start.durable_lsn),
             stated_lsn: start.durable_lsn,
-            frames: 0,
-            bytes: 0,
+            totals: Totals::default(),
+            pace: Pace::Deferred,
             metrics: Arc::default(),
         })
     }
@@ -105,16 +107,6 @@ impl Writer {
         self.file.capacity()
     }
 
-    /// Returns the number of frames that this writer has written.
-    pub(super) fn frames_written(&self) -> u64 {
-        self.frames
-    }
-
-    /// Returns the total size of all commit batches that this writer has written, in bytes.
-    pub(super) fn bytes_written(&self) -> u64 {
-        self.bytes
-    }
-
     /// Returns the space left in the current file, in bytes, not counting the header that ends the file.
     pub(super) fn room_in_file(&self) -> u64 {
         self.capacity().saturating_sub(self.position + COMMIT_BATCH_HEADER_LEN as u64)
@@ -129,23 +121,25 @@ impl Writer {
     ) -> Result<Position, JournalError> {
         let mut frames: Vec<Cow<'_, Frame>> = frames.map(Cow::Borrowed).collect();
         let (count, len) = (frames.len(), frames.iter().map(|frame| frame.len()).sum::<usize>());
-        let before = self.bytes;
-        let needed = commit_batch_len(len + bypassed);
+        let before = self.totals.bytes;
+        let needed = commit_batch_len(len);
         if needed > self.room_in_file() {
             self.begin_next_file(needed)?;
         }
         // The saved bytes remain as a gap. The journal's size thus still bounds the work of a checkpoint and of a recovery.
         let saved = self.compressor.compress(&mut frames, len);
-        let written = self.write_commit_batch(&frames, saved + bypassed, false)?;
+        let written = self.write_commit_batch(&frames, saved, false)?;
         assert_eq!(
             self.position - written.file_position.0,
             needed,
             "saving bytes does not move the next commit batch"
         );
+        self.totals.bytes += bypassed as u64;
+        self.totals.direct_bytes += bypassed as u64;
         self.metrics.saved_bytes.fetch_add(saved as u64, Relaxed);
         self.metrics.direct_bytes.fetch_add(bypassed as u64, Relaxed);
         self.metrics.commit_changes.record(count as u64);
-        self.metrics.commit_bytes.record(self.bytes - before);
+        self.metrics.commit_bytes.record(self.totals.bytes - before);
         Ok(written)
     }
 
@@ -190,9 +184,9 @@ impl Writer {
         self.file.write(slices, self.position).map_err(|source| self.write_error(source))?;
         let written = self.next();
         let end = header.end(self.position);
-        self.bytes += end - self.position;
+        self.totals.bytes += end - self.position;
         self.position = end;
-        self.frames += frames.len() as u64;
+        self.totals.frames += frames.len() as u64;
         self.synced.note_written(body_len);
         self.assert_invariants();
         self.stated_lsn = self.synced.durable_lsn();
@@ -215,7 +209,7 @@ impl Writer {
         let capacity =
             (FIRST_COMMIT_BATCH_POSITION + needed + COMMIT_BATCH_HEADER_LEN as u64).max(self.file_bytes);
         let generation = self.generation + 1;
-        let mut file = take_file(&*self.disk, &self.directory, &self.files, generation, capacity)
+        let mut file = take_file(&*self.disk, &self.directory, &self.files, generation, capacity, self.pace)
             .map_err(|source| self.write_error(source))?;
         self.write_commit_batch(&[], 0, true)?;
         self.sync()?;

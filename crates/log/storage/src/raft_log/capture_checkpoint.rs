@@ -26,6 +26,8 @@ pub(crate) struct CapturedLog {
     pub(crate) history: CapturedHistory,
     /// Journal position from which this group must be replayed.
     pub(crate) replay_from: Position,
+    /// Size of the entries in memory that are not applied yet.
+    pub(crate) tail_bytes: u64,
 }
 
 impl CapturedLog {
@@ -36,10 +38,6 @@ impl CapturedLog {
             self.section.segments = Some(work.manifest.clone());
         }
     }
-
-    pub(crate) fn has_dirty_segments(&self) -> bool {
-        self.work.segments.as_ref().is_some_and(|work| !work.is_clean())
-    }
 }
 
 /// Syncs that must succeed before the section is valid.
@@ -49,6 +47,10 @@ pub(crate) struct SyncWork {
 }
 
 impl SyncWork {
+    pub(crate) fn has_dirty_segments(&self) -> bool {
+        self.segments.as_ref().is_some_and(|work| !work.is_clean())
+    }
+
     /// Returns a mark that identifies the captured state of the segments.
     pub(crate) fn mark(&self) -> Option<CheckpointMark> {
         self.segments.as_ref().map(CheckpointWork::mark)
@@ -112,6 +114,7 @@ impl RaftLog {
             snapshots,
             history,
             replay_from,
+            tail_bytes: state.tail.bytes() as u64,
         }
     }
 

@@ -82,6 +82,25 @@ impl RaftLog {
         Ok(())
     }
 
+    /// Seals the active segment if the log starts in it, and many commands wait for its purge. A queue that is never empty
+    /// would otherwise keep each move of its start, in memory and in each checkpoint, until the segment is full.
+    ///
+    /// # Errors
+    /// Returns an error if sealing fails.
+    pub fn roll_for_purge(&self) -> Result<(), SegmentError> {
+        let is_worth_a_look = self.quarantine.is_none() && self.state.lock().kept.len() > KEPT_ENTRIES_MAX;
+        let Some(segments) = self.segments.as_ref().filter(|_| is_worth_a_look) else { return Ok(()) };
+        let is_due = segments.segments().last().is_some_and(|last| {
+            let state = self.state.lock();
+            let kept = last.first_index.map_or(0, |first| state.kept.range(first..).count());
+            !last.sealed && last.base < state.log_start && kept > KEPT_ENTRIES_MAX
+        });
+        if is_due {
+            blocking_in_place(|| segments.seal_active())?;
+        }
+        Ok(())
+    }
+
     /// Keeps the files of all present records, even if the log start moves. A restart ends the hold.
     pub fn hold_records(&self) {
         let mut state = self.state.lock();

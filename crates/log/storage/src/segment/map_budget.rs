@@ -118,9 +118,9 @@ impl MapBudget {
         }
     }
 
-    /// Closes segments if more than `limit` are open. Called after a sync, when segments that were dirty can be
+    /// Closes segments if more than `limit` are open. Call this after a checkpoint, when segments that were dirty can be
     /// closed.
-    pub(crate) fn enforce(&self) {
+    pub fn enforce(&self) {
         let mut state = self.state.lock();
         if state.members.len() > self.limit {
             self.sweep(&mut state);
@@ -141,7 +141,8 @@ impl MapBudget {
             }
             true
         });
-        state.sweep_at = members.len().max(self.limit) + slack.max(1);
+        // Dirty segments stay open. The more there are, the rarer the sweeps, so that their total cost stays linear.
+        state.sweep_at = members.len().max(self.limit) + slack.max(excess).max(1);
         state.members = members.iter().map(Arc::downgrade).collect();
     }
 }

@@ -12,7 +12,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::error::SegmentError;
 use super::manifest::{SegmentManifest, SegmentRecord};
-use super::map_budget::MapBudget;
 use super::segment_file::Segment;
 use super::segmented_log::SegmentedLog;
 use crate::disk::Disk;
@@ -31,7 +30,6 @@ pub struct CheckpointWork {
     unsynced_index: Option<Arc<Segment>>,
     names: u64,
     durability: Arc<Durability>,
-    budget: Arc<MapBudget>,
 }
 
 impl SegmentedLog {
@@ -62,7 +60,6 @@ impl SegmentedLog {
             dirty: segments.filter(|segment| segment.is_dirty()).map(Arc::clone).collect(),
             names: self.durability.names_created(),
             durability: Arc::clone(&self.durability),
-            budget: Arc::clone(&self.budget),
         }
     }
 }
@@ -116,10 +113,7 @@ impl CheckpointWork {
             }
             synced?;
         }
-        self.durability.sync_names()?;
-        // Segments that could not be closed while dirty can be closed now.
-        self.budget.enforce();
-        Ok(())
+        self.durability.sync_names()
     }
 }
 

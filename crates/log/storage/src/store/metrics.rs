@@ -22,7 +22,7 @@ pub struct StoreMetrics {
     pub saved_bytes: u64,
     /// Part of `commit_bytes` that went only to the segments.
     pub direct_bytes: u64,
-    /// Total size of the live journal files, in bytes.
+    /// Total size of the live journal files, and of the direct writes since the last checkpoint.
     pub journal_bytes: u64,
     /// Value of `journal_bytes` at which producers have to wait for a checkpoint.
     pub journal_bytes_max: u64,

@@ -11,7 +11,7 @@ use super::group_lifecycle::delete_group_data;
 use super::metrics::CHECKPOINT_FIRST_US;
 use super::recovery::{Recovered, recover};
 use super::rewrite_tail::rewrite_tail;
-use super::take_checkpoint::{Checkpoints, assemble};
+use super::take_checkpoint::{Checkpoints, assemble, sync_logs};
 use super::{OnFailure, OpenError, Store};
 use crate::checkpoint::{self, Checkpoint};
 use crate::directory;
@@ -137,6 +137,7 @@ impl Store {
             maps,
             groups: RwLock::new(groups),
             removed: Mutex::default(),
+            may_compress_checkpoints: false.into(),
             checkpoints: Arc::default(),
             checkpoint_us: Histogram::new(CHECKPOINT_FIRST_US),
         })
@@ -164,8 +165,9 @@ impl Store {
         let logs: Vec<Arc<RaftLog>> =
             recovered.groups.into_iter().map(|initial| RaftLog::open(initial, services.clone())).collect();
         let (checkpoint, replay_from) =
-            write_next_checkpoint(&*disk, base, &logs, &recovered.removed, &progress)?;
+            write_next_checkpoint(&disk, base, &logs, &recovered.removed, &progress)?;
 
+        maps.enforce();
         // Only now would another start find the copies instead of the pointers (R28).
         discard_kept()?;
         for id in &recovered.removed {
@@ -184,6 +186,7 @@ impl Store {
             maps,
             groups: RwLock::new(logs.into_iter().map(|log| (log.id(), log)).gather()),
             removed: Mutex::default(),
+            may_compress_checkpoints: false.into(),
             checkpoints: Arc::new(tokio::sync::Mutex::new(Checkpoints::new(checkpoint.sequence))),
             checkpoint_us: Histogram::new(CHECKPOINT_FIRST_US),
         }))
@@ -236,7 +239,7 @@ fn rewrite_tails(
 
 /// Returns the successor of `base`, which is durable, and the position at which its replay starts.
 fn write_next_checkpoint(
-    disk: &dyn Disk,
+    disk: &Arc<dyn Disk>,
     base: &Checkpoint,
     logs: &[Arc<RaftLog>],
     removed: &[RaftGroupId],
@@ -247,10 +250,8 @@ fn write_next_checkpoint(
     checkpoint.sequence = base.sequence + 1;
     checkpoint.journal_id = base.journal_id;
     checkpoint.durable_lsn = progress.durable_lsn;
-    for work in work {
-        work.sync(disk)?;
-    }
-    checkpoint::write(disk, Path::new(layout::CHECKPOINT), &checkpoint)
+    sync_logs(disk, work, || true)?;
+    checkpoint::write(&**disk, Path::new(layout::CHECKPOINT), &checkpoint, false)
         .map_err(OpenError::io("writing the checkpoint"))?;
     Ok((checkpoint, replay_from))
 }
@@ -277,7 +278,7 @@ fn write_first_checkpoint(
         }
     }
     let checkpoint = Checkpoint { journal_id: random.next_u64(), ..Checkpoint::default() };
-    checkpoint::write(disk, Path::new(layout::CHECKPOINT), &checkpoint)
+    checkpoint::write(disk, Path::new(layout::CHECKPOINT), &checkpoint, false)
         .map_err(OpenError::io("writing the first checkpoint"))?;
     Ok(checkpoint)
 }

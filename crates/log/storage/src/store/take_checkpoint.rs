@@ -8,8 +8,11 @@
 //! 5. Recycle the journal files before the replay position, and delete the segments no longer listed in the
 //!    checkpoint.
 
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use highwater_types::{RaftGroupId, mutant};
 use tokio::time::Instant;
@@ -17,8 +20,10 @@ use tokio::time::Instant;
 use super::{Store, StoreError};
 use crate::checkpoint::{self, Checkpoint};
 use crate::directory;
-use crate::disk::blocking;
-use crate::journal::{Journal, JournalError, Position, Progress, Submission, completion};
+use crate::disk::{Disk, SyncPool, blocking};
+use crate::segment::SegmentError;
+
+use crate::journal::{Checkpointed, Journal, JournalError, Position, Progress, Submission, completion};
 use crate::layout;
 use crate::raft_log::{CapturedLog, RaftLog, SyncWork};
 
@@ -27,6 +32,14 @@ use crate::raft_log::{CapturedLog, RaftLog, SyncWork};
 const FILES_HELD_BACK_MAX: u64 = 2;
 /// With more busy partitions than this, the number of syncs decides how long a checkpoint takes.
 const SYNCED_INDEXES_MAX: usize = 16;
+/// On a saturated disk, each sync waits behind a commit, however little it writes. Concurrent ones share that wait.
+const CONCURRENT_SYNCS_MAX: usize = 32;
+/// Each of them opens files, and together they may take only a small part of the process's descriptors.
+const OPEN_FILES_PER_SYNC: usize = 64;
+/// Rate at which checkpoints may write if they only free disk space.
+const OPTIONAL_BYTES_PER_SECOND: u64 = 128 << 10;
+/// A shorter pause between them saves nothing that matters, and a longer one keeps deleted records for too long.
+const OPTIONAL_PAUSE_SECONDS: RangeInclusive<u64> = 10..=600;
 
 /// State kept between checkpoints.
 #[derive(Default)]
@@ -37,11 +50,18 @@ pub(super) struct Checkpoints {
     /// Each rewrite sets this to the current total plus twice the rewritten size. Without the limit, every
     /// checkpoint would rewrite the tail of a group that has had no majority for hours.
     carry_at: u64,
+    /// See [`Store::is_checkpoint_affordable`].
+    paid_at: Option<Instant>,
 }
 
 impl Checkpoints {
     pub(super) fn new(sequence: u64) -> Self {
-        Self { sequence, carry_at: 0 }
+        Self { sequence, ..Self::default() }
+    }
+
+    fn note_cost(&mut self, began: Instant, written_bytes: u64) {
+        let pause = (written_bytes / OPTIONAL_BYTES_PER_SECOND).min(*OPTIONAL_PAUSE_SECONDS.end());
+        self.paid_at = OPTIONAL_PAUSE_SECONDS.contains(&pause).then(|| began + Duration::from_secs(pause));
     }
 
     /// Rewrites uncommitted log tails to the journal if they prevent old journal files from being recycled.
@@ -78,17 +98,31 @@ impl Store {
         taken
     }
 
+    /// Returns false for a while after a large checkpoint. One that would only free disk space should then wait, unless
+    /// space is short. Waits for a running checkpoint.
+    pub async fn is_checkpoint_affordable(&self) -> bool {
+        self.checkpoints.lock().await.paid_at.is_none_or(|paid_at| paid_at <= Instant::now())
+    }
+
+    /// Returns how many bytes should be written between two checkpoints to pay for them, or 0 if they are cheap.
+    pub fn checkpoint_spacing_bytes(&self) -> u64 {
+        self.services.journal.get().map_or(0, |journal| journal.backlog().spacing_bytes())
+    }
+
     async fn take_checkpoint(&self) -> Result<(), StoreError> {
         let journal = self.running_journal()?;
         let mut checkpoints = Arc::clone(&self.checkpoints).lock_owned().await;
         let began = Instant::now();
+        let totals = journal.backlog().begin_checkpoint();
         let progress = journal.progress();
         let groups: Vec<Arc<RaftLog>> = self.groups.read().values().cloned().collect();
         let removed: Vec<RaftGroupId> = self.removed.lock().iter().copied().collect();
         let logs = groups.clone();
         let capture = move || logs.iter().map(|log| log.capture(&progress)).collect();
         let mut captured: Vec<CapturedLog> = blocking(&*self.services.disk, capture).await;
-        if captured.iter().filter(|log| log.has_dirty_segments()).count() > SYNCED_INDEXES_MAX {
+        let tail_bytes = captured.iter().map(|log| log.tail_bytes).sum();
+        let dirty = captured.iter().filter(|log| log.work.has_dirty_segments()).count();
+        if dirty > SYNCED_INDEXES_MAX {
             captured.iter_mut().for_each(CapturedLog::skip_sync_of_growing_index);
         }
         let marks: Vec<_> = captured
@@ -103,18 +137,19 @@ impl Store {
         checkpoint.sequence = checkpoints.sequence + 1;
         checkpoint.journal_id = self.journal_id;
         checkpoint.durable_lsn = durable_lsn;
-        let services = self.services.clone();
+        let (services, maps) = (self.services.clone(), Arc::clone(&self.maps));
+        let may_compress = self.may_compress_checkpoints.load(Relaxed);
         let taken = blocking(&*self.services.disk, move || -> Result<(), StoreError> {
-            for work in work.into_iter().filter(|_| !mutant!(SegmentsUnsynced)) {
-                work.sync(&*services.disk).map_err(Arc::new)?;
+            let journal = services.journal.get().expect("the journal was running");
+            if !mutant!(SegmentsUnsynced) {
+                sync_logs(&services.disk, work, || journal.backlog().should_hurry(totals)).map_err(Arc::new)?;
             }
-            checkpoint::write(&*services.disk, Path::new(layout::CHECKPOINT), &checkpoint)
-                .map_err(StoreError::io("writing the checkpoint"))?;
+            maps.enforce();
+            let written_bytes =
+                checkpoint::write(&*services.disk, Path::new(layout::CHECKPOINT), &checkpoint, may_compress)
+                    .map_err(StoreError::io("writing the checkpoint"))?;
             checkpoints.sequence = checkpoint.sequence;
-
-            let Some(journal) = services.journal.get() else {
-                return Ok(());
-            };
+            checkpoints.note_cost(began, written_bytes);
             for (log, (applied, mark, snapshots, history)) in groups.iter().zip(marks) {
                 log.checkpointed(applied, &snapshots, history).map_err(Arc::new)?;
                 if let (Some(segments), Some(mark)) = (log.segments(), mark) {
@@ -124,13 +159,37 @@ impl Store {
             checkpoints.carry_forward(journal, &groups);
             let unused = if mutant!(RecycledEarly) { progress.next } else { replay_from };
             journal.recycle_before(unused).map_err(StoreError::io("recycling the journal"))?;
-            tracing::debug!(sequence = checkpoints.sequence, replay_from = %replay_from, "checkpoint");
+            let taken =
+                Checkpointed { captured: totals, tail_bytes, written_bytes, synced_partitions: dirty as u64 };
+            journal.end_checkpoint(&taken).map_err(StoreError::io("freeing the reserve"))?;
+            tracing::debug!(sequence = checkpoints.sequence, replay_from = %replay_from, written_bytes, dirty, took = ?began.elapsed(), "checkpoint");
             Ok(())
         });
         taken.await?;
         self.checkpoint_us.record_time(began.elapsed());
         Ok(())
     }
+}
+
+/// Syncs one log after the other, and the rest concurrently once `should_hurry` returns true. Blocks on disk I/O.
+pub(super) fn sync_logs(
+    disk: &Arc<dyn Disk>,
+    work: Vec<SyncWork>,
+    should_hurry: impl Fn() -> bool,
+) -> Result<(), SegmentError> {
+    let mut jobs = Vec::new();
+    for work in work {
+        if disk.is_simulated() || !work.has_dirty_segments() || !should_hurry() {
+            work.sync(&**disk)?;
+        } else {
+            let disk = Arc::clone(disk);
+            jobs.push(move || work.sync(&*disk));
+        }
+    }
+    let threads = jobs.len().min(CONCURRENT_SYNCS_MAX).min(disk.open_files_max() / OPEN_FILES_PER_SYNC);
+    let errors = SyncPool::new("checkpoint", threads).run(jobs).into_iter().filter_map(Result::err);
+    // A full disk must not hide a failed sync (R2).
+    errors.min_by_key(SegmentError::is_transient).map_or(Ok(()), Err)
 }
 
 /// Waits until all earlier submissions are durable. Returns the highest durable LSN.

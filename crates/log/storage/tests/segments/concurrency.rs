@@ -79,6 +79,7 @@ fn the_budget_of_open_segments_holds_and_evicted_ones_open_again() {
         assert!(segments > 40, "{segments}");
         assert!(budget.resident() >= segments, "what is not durable stays open");
         checkpoint(&log);
+        budget.enforce();
         let slices: Vec<_> = (0..model.next_offset.0)
             .map(|from| log.read(Offset(from), model.next_offset, 1).expect("a read"))
             .collect();
