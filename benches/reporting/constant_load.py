@@ -1,4 +1,4 @@
-"""A producer at a constant rate and a group that reads along. Both keep running while a table takes its measurements."""
+"""A producer at a constant rate, or at full speed, and a group that reads along. Both keep running while a table takes its measurements."""
 
 from __future__ import annotations
 

@@ -50,7 +50,7 @@ class LimitedCluster:
         kafka_load(WARM_UP_TOPIC, self.cluster, *VALUES, *load)
 
     def discard(self, topic: str) -> None:
-        """Frees a topic's space. After a deletion, Highwater would erase its journal, and lose the files of the warm-up."""
+        """Frees a topic's space at once. Highwater keeps a deleted topic for a while."""
         kafka_load(topic, self.cluster, "-delete" if self.name == "Kafka" else "-set=retention.ms=1")
 
     def trim(self) -> None:

@@ -13,6 +13,8 @@ from .bucket_requests import bucket_requests
 from .busy_partitions import bursts, busy_partitions, fanout, long_overload, overload, repeated_values
 from .compaction import compaction
 from .direct_writes import direct_writes
+from .disturbances import disturbances
+from .growth import growth
 from .grpc_stubs import CONFLUENT_KAFKA_VERSION, grpc_stubs
 from .lengths import Lengths
 from .limited_disks import limited_disks
@@ -128,7 +130,7 @@ TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
 }
 WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "steady": steady, "schemas": schemas,
-    "ordered-queues": ordered_queues, "many-queues": many_queues,
+    "ordered-queues": ordered_queues, "many-queues": many_queues, "growth": growth, "disturbances": disturbances,
 }
 # `steady` alone takes as long as all others together.
 ONLY_BY_NAME = {"steady"}

@@ -4,7 +4,7 @@
 //
 //	kafka-load -brokers … -partitions 100 -create    creates the topic, and waits until each partition accepts a record
 //	kafka-load -brokers … [-size 1024] [-rate 1000]  loads it
-//	kafka-load -brokers … -rate 1000 -windows        loads it until the input ends, and prints figures for each line of input
+//	kafka-load -brokers … [-rate 1000] -windows      loads it until the input ends, and prints figures for each line of input
 //	kafka-load -brokers … -fill 10000 [-keys 1000]   only writes this many records, and measures their acknowledgements
 //	kafka-load -brokers … -read 10000                only reads this many records
 //	kafka-load -brokers … -transactors 16            only commits transactions that span -partitions partitions
@@ -57,7 +57,7 @@ var (
 	transactors = flag.Int("transactors", 0, "only commit transactions, with this many producers")
 	avroID      = flag.Int("avro", 0, "only write orders in Avro, with this schema id")
 	lz4         = flag.Bool("lz4", false, "with -avro: compress the batches")
-	windows     = flag.Bool("windows", false, "with -rate: run until the input ends, and measure acknowledgements between its lines")
+	windows     = flag.Bool("windows", false, "run until the input ends, and measure acknowledgements between its lines")
 	setting     = flag.String("set", "", "only change this setting of the topic")
 	duration    = flag.Duration("for", 5*time.Second, "how long to produce")
 	leadIn      = flag.Duration("lead-in", 0, "the rate leaves out this much at the start of -for")

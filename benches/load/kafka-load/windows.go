@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"log"
 	"math"
 	"os"
 	"slices"
@@ -22,12 +21,9 @@ type window struct {
 	read      int
 }
 
-// measureWindows writes and reads at a constant rate until its input ends. For each line of input, it prints the figures
+// measureWindows writes and reads until its input ends. For each line of input, it prints the figures
 // since the previous one. A record belongs to the window in which it is acknowledged.
 func measureWindows(setup context.Context) {
-	if *rate <= 0 {
-		log.Fatal("-windows needs a -rate")
-	}
 	producer, consumer := connectedPair(setup)
 	ctx, began := context.Background(), time.Now()
 	var lock sync.Mutex
