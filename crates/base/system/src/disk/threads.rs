@@ -8,6 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use highwater_types::parallelism;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -19,6 +20,8 @@ const THREADS_PER_QUEUE_MAX: usize = 32;
 /// An append to the page cache takes microseconds, and one thread does them fastest. After this time, that thread
 /// probably waits for the disk, and the other partitions get another one.
 const APPEND_PATIENCE: Duration = Duration::from_millis(5);
+/// On a large machine, the workers can outpace that thread. This many waiting appends are worth waking another one.
+const WAITING_APPENDS_PER_THREAD: usize = 16;
 
 /// A healthy disk may need this long for a read: one of many during a replay, or one that has to rebuild an index.
 const READ_TIME_MAX: Duration = Duration::from_secs(15);
@@ -71,6 +74,17 @@ struct State {
     running: Vec<Instant>,
 }
 
+impl State {
+    /// Returns whether another thread would help. Only `computing_max` threads may compete for the cores.
+    fn needs_thread(&self, patience: Duration, computing_max: usize) -> bool {
+        let are_all_waiting = self.running.len() == self.threads
+            && self.running.last().is_none_or(|newest| newest.elapsed() >= patience);
+        let is_behind =
+            self.threads < computing_max && self.jobs.len() > self.threads * WAITING_APPENDS_PER_THREAD;
+        self.threads < THREADS_PER_QUEUE_MAX && (patience.is_zero() || are_all_waiting || is_behind)
+    }
+}
+
 impl DiskQueue {
     /// Runs `work`, whose panic propagates to the caller. If the future is dropped, the work still runs.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
@@ -86,9 +100,7 @@ impl DiskQueue {
     fn push(&self, job: Box<dyn FnOnce() + Send>) {
         let mut state = self.state.lock();
         state.jobs.push_back(job);
-        let are_all_waiting = state.running.len() == state.threads
-            && state.running.last().is_none_or(|newest| newest.elapsed() >= self.patience);
-        if state.threads < THREADS_PER_QUEUE_MAX && (self.patience.is_zero() || are_all_waiting) {
+        if state.needs_thread(self.patience, parallelism::scaled(1)) {
             state.threads += 1;
             drop(state);
             let state = Arc::clone(&self.state);
@@ -123,6 +135,19 @@ fn drain(shared: &Mutex<State>) {
 mod tests {
     use super::*;
     use crate::disk::RealDisk;
+
+    #[test]
+    fn a_backlog_of_appends_gets_more_threads_only_on_a_large_machine() {
+        let threads_for = |(appends, computing_max)| {
+            let mut state = State::default();
+            for _ in 0..appends {
+                state.jobs.push_back(Box::new(|| ()));
+                state.threads += usize::from(state.needs_thread(APPEND_PATIENCE, computing_max));
+            }
+            state.threads
+        };
+        assert_eq!([(1000, 1), (16, 4), (40, 4), (1000, 4)].map(threads_for), [1, 1, 3, 4]);
+    }
 
     #[tokio::test]
     async fn a_thousand_hung_allocations_delay_no_append_and_are_reported() {

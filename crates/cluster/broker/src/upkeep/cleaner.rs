@@ -1,17 +1,20 @@
-//! Compacts this node's replicas up to their goals, one pass at a time, and erases the journal when an operator has asked.
+//! Compacts this node's replicas up to their goals, and erases the journal when an operator has asked.
 //!
+//! A large machine runs several passes at a time, which share the limits on memory and bandwidth.
 //! A failure affects only its partition, which is tried again later.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, stream};
 use highwater_consensus::Throttle;
 use highwater_partition::Partition;
 use highwater_storage::disk::blocking;
 use highwater_storage::history::{HistoryError, Pass, PassPlan};
 use highwater_types::dynamic_settings::{CLEANER_MEMORY, CLEANER_RATE};
-use highwater_types::{Offset, PartitionId, Random};
+use highwater_types::{Offset, PartitionId, Random, parallelism};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::SETTLE;
@@ -35,7 +38,15 @@ pub(super) struct Cleaner {
     default_bytes_max: usize,
     throttle: Throttle,
     retry_at: BTreeMap<PartitionId, Instant>,
-    unreleased_bytes: u64,
+    unreleased_bytes: AtomicU64,
+}
+
+/// How a pass has ended.
+#[derive(PartialEq)]
+enum Outcome {
+    Cleaned,
+    Outdated,
+    Failed { partition: PartitionId, at: Instant, took: Duration },
 }
 
 impl Cleaner {
@@ -54,7 +65,7 @@ impl Cleaner {
             default_bytes_max,
             throttle: Throttle::new(0),
             retry_at: BTreeMap::new(),
-            unreleased_bytes: 0,
+            unreleased_bytes: AtomicU64::new(0),
         }
     }
 
@@ -82,30 +93,46 @@ impl Cleaner {
 
     /// Runs one pass over each partition that is due. Returns whether any has succeeded.
     async fn clean_each(&mut self, partitions: &[Partition], retry_min: Duration) -> bool {
-        let mut has_cleaned = false;
-        for partition in partitions {
-            let (id, log, plan) = (partition.id(), partition.log(), self.plan(partition));
-            if self.retry_at.contains_key(&id) || !self.still_hosts(partition) || !plan.is_due(log) {
-                continue;
-            }
-            let (began, size) = (Instant::now(), || log.bytes_in(Offset::ZERO..plan.clean_below));
-            let bytes_before = size();
-            match self.run_pass(partition, plan).await {
-                Ok(()) => {
-                    let (below, bytes_after) = (log.history().cleanliness().clean_below, size());
-                    tracing::info!(partition = %id, %below, bytes_before, bytes_after, took = ?began.elapsed(), "compacted");
-                    log.history().note_outcome(None);
-                    has_cleaned = true;
-                }
-                Err(HistoryError::Outdated) => log.history().note_outcome(None),
-                Err(error) => {
-                    tracing::warn!(partition = %id, %error, "compaction failed and will be tried again; no record is lost");
-                    log.history().note_outcome(Some(error.to_string()));
-                    self.retry_at.insert(id, Instant::now() + retry_min.max(began.elapsed() * RETRY_FACTOR));
-                }
+        let mut due = partitions.to_vec();
+        due.retain(|partition| {
+            !self.retry_at.contains_key(&partition.id()) && self.plan(partition).is_due(partition.log())
+        });
+        let concurrency = due.len().clamp(1, parallelism::scaled(1));
+        let passes = stream::iter(due).map(|partition| self.clean(partition, concurrency));
+        let outcomes: Vec<_> = passes.buffer_unordered(concurrency).collect().await;
+        for outcome in &outcomes {
+            if let Outcome::Failed { partition, at, took } = *outcome {
+                self.retry_at.insert(partition, at + retry_min.max(took * RETRY_FACTOR));
             }
         }
-        has_cleaned
+        outcomes.contains(&Outcome::Cleaned)
+    }
+
+    async fn clean(&self, partition: Partition, concurrency: usize) -> Outcome {
+        let (id, log, mut plan) = (partition.id(), partition.log(), self.plan(&partition));
+        if !self.still_hosts(&partition) || !plan.is_due(log) {
+            return Outcome::Outdated;
+        }
+        plan.map_bytes_max /= concurrency;
+        let (began, size) = (Instant::now(), || log.bytes_in(Offset::ZERO..plan.clean_below));
+        let bytes_before = size();
+        let (outcome, failure) = match self.run_pass(&partition, plan).await {
+            Ok(()) => {
+                let (below, bytes_after) = (log.history().cleanliness().clean_below, size());
+                tracing::info!(partition = %id, %below, bytes_before, bytes_after, took = ?began.elapsed(), "compacted");
+                (Outcome::Cleaned, None)
+            }
+            Err(HistoryError::Outdated) => (Outcome::Outdated, None),
+            Err(error) => {
+                tracing::warn!(partition = %id, %error, "compaction failed and will be tried again; no record is lost");
+                (
+                    Outcome::Failed { partition: id, at: Instant::now(), took: began.elapsed() },
+                    Some(error.to_string()),
+                )
+            }
+        };
+        log.history().note_outcome(failure);
+        outcome
     }
 
     /// A round can take minutes, in which a replica may be removed, and another one may get its folder.
@@ -128,19 +155,19 @@ impl Cleaner {
         }
     }
 
-    async fn run_pass(&mut self, partition: &Partition, plan: PassPlan) -> Result<(), HistoryError> {
+    async fn run_pass(&self, partition: &Partition, plan: PassPlan) -> Result<(), HistoryError> {
         let (log, disk) = (Arc::clone(partition.log()), partition.log().disk());
         let mut pass = blocking(disk, move || Pass::begin(log, plan).map(Box::new)).await?;
         while self.still_hosts(partition) {
             self.throttle.set(self.cluster.settings().number_on(self.cluster.node(), &CLEANER_RATE).max(1));
-            let turn = self.throttle.turn().await;
+            drop(self.throttle.turn().await);
             let step;
             (step, pass) = blocking(disk, move || pass.step().map(|step| (step, pass))).await?;
-            turn.used(step.read_bytes + step.replacing_bytes);
-            self.unreleased_bytes += step.replacing_bytes;
+            self.throttle.charge(step.read_bytes + step.replacing_bytes);
+            self.unreleased_bytes.fetch_add(step.replacing_bytes, Relaxed);
             let spacing = self.replicas.host().store().checkpoint_spacing_bytes();
-            if self.unreleased_bytes >= UNRELEASED_BYTES_MAX.max(spacing) {
-                self.unreleased_bytes = 0;
+            if self.unreleased_bytes.load(Relaxed) >= UNRELEASED_BYTES_MAX.max(spacing) {
+                self.unreleased_bytes.store(0, Relaxed);
                 self.purge_segments().await;
                 if partition.log().awaits_checkpoint() {
                     self.checkpoints.take().await;
