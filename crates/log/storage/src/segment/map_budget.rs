@@ -9,9 +9,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use highwater_types::limits::MAPPED_SEGMENTS_MAX;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::error::SegmentError;
+
+/// Each gibibyte that was read through a mapping keeps 2 MiB of page tables, which the kernel cannot reclaim.
+const MAPPED_BYTES_MAX: u64 = 32 << 30;
+/// A replay opens segments without causing checkpoints, so the mappings are also counted after this many openings.
+const OPENINGS_PER_COUNT: usize = 16;
 
 /// An open segment that a [`MapBudget`] can close.
 pub(crate) trait Evictable: Send + Sync {
@@ -21,6 +26,8 @@ pub(crate) trait Evictable: Send + Sync {
     fn is_resident(&self) -> bool;
     /// Closes the segment, unless it is in use or has unsynced data. Returns whether it is now closed.
     fn evict(&self) -> bool;
+    /// Subtracts the mapping's length from `room`, or drops the mapping if it is longer. Skips a segment that is in use.
+    fn fit_mapping(&self, room: &mut u64);
     /// Syncs written data and closes the descriptor, unless the segment is in use.
     fn sync_and_close(&self) -> Result<(), SegmentError>;
 }
@@ -40,6 +47,8 @@ struct Residents {
     members: Vec<Weak<dyn Evictable>>,
     /// Number of open segments that triggers the next sweep.
     sweep_at: usize,
+    /// Segments opened since the mappings were last counted.
+    openings: usize,
 }
 
 impl MapBudget {
@@ -55,7 +64,7 @@ impl MapBudget {
     pub fn bounded(limit: usize, open_max: usize) -> Arc<Self> {
         let open_max = open_max.max(1);
         let limit = limit.clamp(1, open_max);
-        let state = Mutex::new(Residents { members: Vec::new(), sweep_at: limit + 1 });
+        let state = Mutex::new(Residents { members: Vec::new(), sweep_at: limit + 1, openings: 0 });
         Arc::new(Self { limit, open_max, clock: AtomicU64::new(0), state })
     }
 
@@ -116,6 +125,11 @@ impl MapBudget {
         if state.members.len() >= state.sweep_at {
             self.sweep(&mut state);
         }
+        state.openings += 1;
+        // With thousands of dirty segments, the counts get rarer, so that their total cost stays linear.
+        if state.openings >= OPENINGS_PER_COUNT.max(state.members.len().saturating_sub(self.limit)) {
+            limit_mappings(state);
+        }
     }
 
     /// Closes segments if more than `limit` are open. Call this after a checkpoint, when segments that were dirty can be
@@ -125,6 +139,7 @@ impl MapBudget {
         if state.members.len() > self.limit {
             self.sweep(&mut state);
         }
+        limit_mappings(state);
     }
 
     fn sweep(&self, state: &mut Residents) {
@@ -144,5 +159,49 @@ impl MapBudget {
         // Dirty segments stay open. The more there are, the rarer the sweeps, so that their total cost stays linear.
         state.sweep_at = members.len().max(self.limit) + slack.max(excess).max(1);
         state.members = members.iter().map(Arc::downgrade).collect();
+    }
+}
+
+/// Keeps only the mappings that were used last.
+fn limit_mappings(mut state: MutexGuard<'_, Residents>) {
+    state.openings = 0;
+    let mut members: Vec<_> = state.members.iter().filter_map(Weak::upgrade).collect();
+    // Unmapping a large segment takes milliseconds.
+    drop(state);
+    members.sort_by_cached_key(|member| member.last_used());
+    let mut room = MAPPED_BYTES_MAX;
+    members.iter().rev().for_each(|member| member.fit_mapping(&mut room));
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_types::Offset;
+
+    use super::super::segment_file::{Durable, Segment};
+    use super::*;
+    use crate::disk::{Disk, RealDisk};
+
+    #[test]
+    fn a_replay_of_many_large_segments_keeps_only_the_last_ones_mapped() {
+        let (directory, budget) = (tempfile::tempdir().unwrap(), MapBudget::for_node());
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(directory.path().to_path_buf()));
+        let replay = |base| {
+            let segment = Segment::new(
+                Arc::clone(&disk),
+                "".into(),
+                Offset(base),
+                4096,
+                Arc::clone(&budget),
+                Durable::default(),
+            );
+            segment.create_file().unwrap();
+            segment.mapping(1 << 30, true).unwrap();
+            segment
+        };
+        let segments: Vec<_> = (0..100).map(replay).collect();
+        let first_mapped = || segments.iter().position(|segment| segment.is_pinned()).unwrap();
+        assert!(first_mapped() >= 100 - 32 - OPENINGS_PER_COUNT);
+        budget.enforce();
+        assert_eq!(first_mapped(), 100 - 32);
     }
 }

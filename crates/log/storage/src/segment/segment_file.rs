@@ -363,6 +363,14 @@ impl Evictable for Segment {
         clean
     }
 
+    fn fit_mapping(&self, room: &mut u64) {
+        let Some(mut resident) = self.resident.try_lock() else { return };
+        match room.checked_sub(resident.mapping.as_ref().map_or(0, |mapping| mapping.len())) {
+            Some(left) => *room = left,
+            None => resident.mapping = None,
+        }
+    }
+
     fn sync_and_close(&self) -> Result<(), SegmentError> {
         let Some(mut has_failed) = self.has_sync_failed.try_lock() else { return Ok(()) };
         let Some(mut resident) = self.resident.try_lock() else { return Ok(()) };
