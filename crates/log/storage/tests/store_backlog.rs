@@ -195,3 +195,17 @@ async fn an_erasure_after_direct_writes_fills_no_file_with_zeros() {
     }
     node.assert_survives_a_power_cut(&look(&node.log), "a file that was only allocated");
 }
+
+#[tokio::test(start_paused = true)]
+async fn after_a_large_checkpoint_an_optional_one_waits() {
+    let node = Node::with_journal(1, JournalOptions { bytes_max: 64 << 20, ..small_journal() });
+    node.store.checkpoint().await.unwrap();
+    assert!(node.store.is_checkpoint_affordable().await);
+    for _ in 0..100 {
+        node.add_idle_state().await;
+    }
+    node.store.checkpoint().await.unwrap();
+    assert!(!node.store.is_checkpoint_affordable().await);
+    tokio::time::advance(std::time::Duration::from_secs(60)).await;
+    assert!(node.store.is_checkpoint_affordable().await);
+}
