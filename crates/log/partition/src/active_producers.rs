@@ -7,7 +7,11 @@ use highwater_types::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use tokio::time::Instant;
 
 use crate::partition::Partition;
+use crate::producer_state::ExpiryMark;
 use crate::replica::Replica;
+
+/// After an outage or a jump of all clocks, producers get this long to repeat their last batches.
+const RETRY_GRACE: Duration = Duration::from_secs(60 * 60);
 
 /// An idempotent producer that wrote to the partition recently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,17 +47,27 @@ impl<R: Replica> Partition<R> {
 
     /// Forgets the producers that have written nothing for [`PRODUCER_EXPIRY_MS`]. Call this regularly on every
     /// replica. It looks at the producers once in that time, so a producer is forgotten after twice the time at the
-    /// latest.
+    /// latest. The time runs on across restarts, because checkpoints contain the last look.
     pub fn forget_idle_producers(&self) {
         let expiry = Duration::from_millis(PRODUCER_EXPIRY_MS.unsigned_abs());
-        let mut last_look = self.inner.last_producer_look.lock();
-        if let Some((at, end)) = *last_look {
-            if at.elapsed() < expiry {
+        let (now, end) = (self.inner.clock.trusted(), self.inner.watermarks().high_watermark());
+        let mut seen = self.inner.expiry_mark_seen.lock();
+        let mark = self.inner.applied.producers.lock().expiry_mark;
+        if let Some(mark) = mark {
+            // A snapshot from the leader brings another mark.
+            seen.take_if(|(_, end)| *end != mark.end);
+            let watched = seen.get_or_insert((Instant::now(), mark.end)).0.elapsed();
+            let is_old = mark.at.zip(now).is_some_and(|(at, now)| at <= now.before(expiry));
+            if watched < if is_old { RETRY_GRACE } else { expiry } {
                 return;
             }
-            self.inner.applied.producers.lock().forget_before(end);
-            self.inner.applied.transactions.lock().forget_before(end);
+            self.inner.applied.producers.lock().forget_before(mark.end);
+            self.inner.applied.transactions.lock().forget_before(mark.end);
         }
-        *last_look = Some((Instant::now(), self.inner.watermarks().high_watermark()));
+        // The snapshot of an idle partition stays the same.
+        if mark.map_or(Offset::ZERO, |mark| mark.end) != end {
+            self.inner.applied.producers.lock().expiry_mark = Some(ExpiryMark { end, at: now });
+            *seen = Some((Instant::now(), end));
+        }
     }
 }

@@ -46,8 +46,8 @@ pub(crate) struct Inner<R> {
     pub(crate) queue: AppendQueue,
     /// The partition's remaining in-flight budget in bytes.
     pub(crate) in_flight_bytes: Arc<Semaphore>,
-    /// When [`Partition::forget_idle_producers`] last looked at the producers, and the high watermark at that time.
-    pub(crate) last_producer_look: Mutex<Option<(Instant, Offset)>>,
+    /// Since when this process has known the expiry mark at this offset.
+    pub(crate) expiry_mark_seen: Mutex<Option<(Instant, Offset)>>,
 }
 
 /// State of a partition's replica on this node.
@@ -98,7 +98,7 @@ impl<R: Replica> Partition<R> {
                 traffic,
                 queue: AppendQueue::default(),
                 in_flight_bytes: Arc::new(Semaphore::new(PARTITION_IN_FLIGHT_BYTES_MAX)),
-                last_producer_look: Mutex::new(None),
+                expiry_mark_seen: Mutex::new(None),
             }),
         }
     }

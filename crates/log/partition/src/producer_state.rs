@@ -44,6 +44,7 @@ mod state;
 pub use error::{ProducerSnapshotError, SequenceError};
 pub use in_flight::{InFlight, Verdict};
 pub use sequenced::FirstSequence;
+pub(crate) use state::ExpiryMark;
 pub use state::ProducerState;
 
 #[cfg(test)]

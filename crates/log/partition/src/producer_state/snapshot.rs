@@ -11,6 +11,7 @@ use super::entry::{ProducerEntry, Written};
 use super::error::ProducerSnapshotError;
 use super::forgotten::ForgottenProducers;
 use super::sequenced::Position;
+use super::state::ExpiryMark;
 
 /// Current version of the format.
 const VERSION: u32 = 1;
@@ -29,6 +30,11 @@ struct Snapshot {
     /// In the order in which they were forgotten. Older builds ignore this field.
     #[prost(message, repeated, tag = "4")]
     forgotten: Vec<Forgotten>,
+    /// The [`ExpiryMark`]. Older builds ignore these two fields, and set a new mark at each start.
+    #[prost(int64, optional, tag = "5")]
+    marked_end: Option<i64>,
+    #[prost(sint64, optional, tag = "6")]
+    marked_at_ms: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -67,7 +73,11 @@ struct Batch {
 }
 
 /// Encodes the known producers and the forgotten ones.
-pub(super) fn encode(producers: &BTreeMap<ProducerId, ProducerEntry>, forgotten: &ForgottenProducers) -> Bytes {
+pub(super) fn encode(
+    producers: &BTreeMap<ProducerId, ProducerEntry>,
+    forgotten: &ForgottenProducers,
+    mark: Option<ExpiryMark>,
+) -> Bytes {
     let producers = producers.iter().map(|(id, entry)| write(*id, entry)).collect();
     let forgotten = forgotten.iter().map(|(id, position)| Forgotten {
         id: id.0,
@@ -75,11 +85,14 @@ pub(super) fn encode(producers: &BTreeMap<ProducerId, ProducerEntry>, forgotten:
         last_sequence: position.last.0,
     });
     let forgotten = forgotten.collect();
-    Snapshot { version: VERSION, log_time_ms: NEVER_EXPIRES_MS, producers, forgotten }.encode_to_vec().into()
+    let (marked_end, marked_at_ms) = (mark.map(|mark| mark.end.0), mark.and_then(|mark| Some(mark.at?.0)));
+    Snapshot { version: VERSION, log_time_ms: NEVER_EXPIRES_MS, producers, forgotten, marked_end, marked_at_ms }
+        .encode_to_vec()
+        .into()
 }
 
 /// The known producers and the forgotten ones.
-type Decoded = (BTreeMap<ProducerId, ProducerEntry>, ForgottenProducers);
+type Decoded = (BTreeMap<ProducerId, ProducerEntry>, ForgottenProducers, Option<ExpiryMark>);
 
 /// Decodes and validates the output of [`encode`].
 pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, ProducerSnapshotError> {
@@ -110,7 +123,8 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, ProducerSnapshotError> {
         }
         forgotten.push(id, position);
     }
-    Ok((producers, forgotten))
+    let at = snapshot.marked_at_ms.map(TimestampMs);
+    Ok((producers, forgotten, snapshot.marked_end.map(|end| ExpiryMark { end: Offset(end), at })))
 }
 
 fn read_forgotten(producer: &Forgotten) -> Result<(ProducerId, Position), ProducerSnapshotError> {

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use highwater_records::BatchHeader;
 use highwater_types::limits::PRODUCERS_PER_PARTITION_MAX;
-use highwater_types::{Gather as _, Offset, ProducerId};
+use highwater_types::{Gather as _, Offset, ProducerId, TimestampMs};
 
 use super::entry::{ProducerEntry, Written};
 use super::error::ProducerSnapshotError;
@@ -29,6 +29,15 @@ pub struct ProducerState {
     /// These are never forgotten, because a transaction must not commit a batch twice.
     in_transaction: BTreeSet<ProducerId>,
     producers_max: usize,
+    pub(crate) expiry_mark: Option<ExpiryMark>,
+}
+
+/// Where the log ended at some time. Producers whose newest batch is below `end` have been idle since then.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ExpiryMark {
+    pub(crate) end: Offset,
+    /// `None` if the nodes did not agree on the time.
+    pub(crate) at: Option<TimestampMs>,
 }
 
 impl Default for ProducerState {
@@ -47,6 +56,7 @@ impl ProducerState {
             forgotten: ForgottenProducers::default(),
             in_transaction: BTreeSet::new(),
             producers_max,
+            expiry_mark: None,
         }
     }
 
@@ -101,7 +111,7 @@ impl ProducerState {
 
     /// Encodes the state as versioned protobuf. Equal states have equal encodings.
     pub fn snapshot(&self) -> Bytes {
-        snapshot::encode(&self.producers, &self.forgotten)
+        snapshot::encode(&self.producers, &self.forgotten, self.expiry_mark)
     }
 
     /// Decodes a snapshot.
@@ -114,10 +124,10 @@ impl ProducerState {
     }
 
     pub(super) fn restore_with(snapshot: &[u8], producers_max: usize) -> Result<Self, ProducerSnapshotError> {
-        let (producers, forgotten) = snapshot::decode(snapshot)?;
+        let (producers, forgotten, expiry_mark) = snapshot::decode(snapshot)?;
         let age = |(id, entry): (&ProducerId, &ProducerEntry)| (entry.newest().base_offset, *id);
         let by_age = producers.iter().map(age).gather();
-        Ok(Self { producers, by_age, forgotten, in_transaction: BTreeSet::new(), producers_max })
+        Ok(Self { producers, by_age, forgotten, in_transaction: BTreeSet::new(), producers_max, expiry_mark })
     }
 
     /// Returns the entry for a producer, if the producer is known.
