@@ -430,3 +430,16 @@ async fn a_publisher_without_confirms_is_told_if_its_message_cannot_be_stored() 
     let code = publisher.closed().await;
     assert!([ReplyCode::ResourceError.code(), ReplyCode::ConnectionForced.code()].contains(&code), "{code}");
 }
+
+#[tokio::test]
+async fn an_idle_consumer_loses_its_session_when_its_node_hangs() {
+    let nodes = cluster().await;
+    let coordinator = coordinator(&nodes[0].node, QUEUE).await;
+    let others: Vec<_> = nodes.iter().filter(|node| node.id() != coordinator).collect();
+    let (mut idle, mut observer) =
+        (AmqpClient::connect(&others[0].node).await, AmqpClient::connect(&others[1].node).await);
+    idle.consume(QUEUE, 1).await.expect("a consumer");
+    observer.until_count(QUEUE, 0, 1).await;
+    others[0].hang();
+    observer.until_count(QUEUE, 0, 0).await;
+}

@@ -37,6 +37,7 @@ mod healing;
 mod hidden_names;
 mod hung_client;
 mod hung_leader;
+mod idle_consumers;
 mod inbound_memory;
 mod isolated_leader;
 mod kafka_access;

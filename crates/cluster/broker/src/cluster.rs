@@ -132,7 +132,7 @@ impl Cluster {
     }
 
     /// Returns this node's id.
-    pub(crate) fn node(&self) -> NodeId {
+    pub fn node(&self) -> NodeId {
         self.own.id
     }
 

@@ -78,6 +78,11 @@ impl Origin {
     }
 }
 
+/// Returns the node that has forwarded a request.
+pub fn forwarded_by<T>(request: &Request<T>) -> Option<NodeId> {
+    request.metadata().get(FORWARDED)?.to_str().ok()?.parse().ok().map(NodeId)
+}
+
 /// Forwards calls to other nodes. Clones share the connections.
 #[derive(Clone)]
 pub struct Forwarding {

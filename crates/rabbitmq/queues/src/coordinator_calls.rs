@@ -111,7 +111,7 @@ impl CoordinatorCalls {
         wait_max: Duration,
     ) -> Result<Vec<ShareDelivery>, BrokerError> {
         let Some(coordinator) = self.coordinator_elsewhere(&request.group).await? else {
-            return self.broker.groups().take(request, wait_max).await;
+            return self.broker.groups().take(request, wait_max, Some(self.broker.cluster().node())).await;
         };
         let call = |mut client: Client, request| async move { client.take(request).await };
         let taken = self.call(&coordinator, wait_max, messages::write_take(request, wait_max), call).await?;

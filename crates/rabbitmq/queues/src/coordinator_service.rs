@@ -9,6 +9,7 @@ use highwater_broker::BrokerError;
 use highwater_consumer_groups::share::PartitionLog;
 use highwater_consumer_groups::{GroupName, MemberId};
 use highwater_gateway::convert::broker_error::status;
+use highwater_gateway::forward::forwarded_by;
 use highwater_proto::internal::v1;
 use highwater_proto::internal::v1::share_group_service_server::{ShareGroupService, ShareGroupServiceServer};
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, limits};
@@ -48,10 +49,10 @@ impl ShareGroupService for ShareGroups {
     }
 
     async fn take(&self, request: Request<v1::TakeRequest>) -> Result<Response<v1::Deliveries>, Status> {
-        let request = request.into_inner();
+        let (caller, request) = (forwarded_by(&request), request.into_inner());
         let wait_max = Duration::from_millis(u64::from(request.max_wait_ms));
         let take = read_take(&request).map_err(status)?;
-        let taken = self.0.broker.groups().take(take, wait_max).await.map_err(status)?;
+        let taken = self.0.broker.groups().take(take, wait_max, caller).await.map_err(status)?;
         Ok(Response::new(write_deliveries(&taken)))
     }
 

@@ -10,7 +10,7 @@ use highwater_consumer_groups::share::{
 };
 use highwater_consumer_groups::{Coordinator, Decision, GroupName, GroupsError, MemberId, Now, TopicCatalog};
 use highwater_group_coordinator::{CoordinatorError, HeartbeatWakeup, Shard};
-use highwater_types::{LeaderEpoch, Offset, PartitionId};
+use highwater_types::{LeaderEpoch, NodeId, Offset, PartitionId};
 use tokio::time::sleep;
 
 use super::ConsumerGroups;
@@ -33,8 +33,9 @@ impl ConsumerGroups {
         self.decide(&shard, move |coordinator, now, topics| coordinator.join_share(now, topics, &request)).await
     }
 
-    /// Returns the next records for a consumer. If there are none, waits for up to `wait_max`. Cancel-safe: if
-    /// the consumer repeats the request, it receives the same records.
+    /// Returns the next records for a consumer on the node `caller`. If there are none, waits for up to `wait_max`.
+    /// The wait counts as heartbeats for as long as that node is reachable. Cancel-safe: if the consumer repeats the
+    /// request, it receives the same records.
     ///
     /// # Errors
     /// Returns `UNKNOWN_MEMBER` if the consumer has to rejoin.
@@ -42,22 +43,32 @@ impl ConsumerGroups {
         &self,
         request: ShareTake,
         wait_max: Duration,
+        caller: Option<NodeId>,
     ) -> Result<Vec<ShareDelivery>, BrokerError> {
         let shard = self.share_shard(&request.group).await?;
         let woken = shard.wait_for(request.group.clone(), request.consumer.clone());
-        let take = |request: ShareTake| {
-            self.decide(&shard, move |coordinator, now, topics| coordinator.take(now, topics, &request))
-        };
-        let taken = take(request.clone()).await?;
-        if !taken.is_empty() || wait_max.is_zero() {
-            return Ok(taken);
+        let process = || self.cluster.process_epoch(caller?);
+        let (first_process, mut left) = (process(), wait_max);
+        loop {
+            let request = request.clone();
+            let taken = self
+                .decide(&shard, move |coordinator, now, topics| coordinator.take(now, topics, &request))
+                .await?;
+            if !taken.is_empty() || left.is_zero() {
+                return Ok(taken);
+            }
+            let pause = left.min(self.config.heartbeat_interval);
+            tokio::select! {
+                () = woken.woken() => left = Duration::ZERO,
+                () = sleep(pause) => {
+                    left -= pause;
+                    if left.is_zero() || first_process.is_none() || process() != first_process {
+                        return Ok(taken);
+                    }
+                }
+                () = self.stopping.cancelled() => return Err(BrokerError::stopping()),
+            }
         }
-        tokio::select! {
-            () = woken.woken() => {}
-            () = sleep(wait_max.min(self.config.heartbeat_interval)) => return Ok(taken),
-            () = self.stopping.cancelled() => return Err(BrokerError::stopping()),
-        }
-        take(request).await
     }
 
     /// Stores the outcomes that a consumer reports. An outcome says whether a record was processed or must be

@@ -138,8 +138,8 @@ impl Dispatcher {
     /// Returns a consumer that prevents the given one from joining, if any. This is a consumer with exclusive
     /// access, or any other consumer if `is_exclusive` is true.
     pub(crate) fn obstacle(&self, consumer: &MemberId, is_exclusive: bool) -> Option<&MemberId> {
-        let others = self.consumers.iter().filter(|(id, other)| *id != consumer && other.is_consuming());
-        others.filter(|(_, other)| is_exclusive || other.is_exclusive).map(|(id, _)| id).next()
+        let mut rivals = self.consumers.iter().filter(|(_, other)| is_exclusive || other.is_exclusive);
+        rivals.find(|(id, other)| *id != consumer && other.is_consuming()).map(|(id, _)| id)
     }
 
     /// Returns whether consumers may still hold records that they have not claimed from this coordinator.

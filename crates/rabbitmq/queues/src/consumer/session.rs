@@ -30,6 +30,9 @@ use crate::settler::{Held, HeldMessages, Outcomes, Reporting, Settler, Taken};
 
 /// Maximum time that a request for messages waits for new ones. Each request also serves as a heartbeat.
 const TAKE_WAIT: Duration = Duration::from_secs(3);
+/// The same for a consumer without messages, so that 10,000 of them make about 60 calls per second. Up to as much again
+/// is added at random, because they all connect at once after a failover.
+const IDLE_WAIT_MS: u64 = 120_000;
 /// Interval between heartbeats while the consumer requests no messages. Shorter than the time that a new coordinator gives
 /// the consumers to report which messages they hold.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -322,12 +325,22 @@ impl Session {
         }
     }
 
+    /// A request keeps its capacity while it waits, and only responses renew a tenure.
+    fn take_wait(&self) -> Duration {
+        let is_idle = self.held.lock().is_empty() && !self.places.is_in_line();
+        match is_idle && self.tenure.is_none() {
+            true => Duration::from_millis(IDLE_WAIT_MS + self.calls.broker.random().next_u64() % IDLE_WAIT_MS),
+            false => TAKE_WAIT,
+        }
+    }
+
     /// Waits for deliveries, or until the client has a place for the next message.
     async fn wait(&mut self) -> Result<(), BrokerError> {
         let mut request = self.request.take();
         if request.is_none() && self.waiting.is_empty() {
             let (calls, partition, next) = (self.calls.clone(), self.partition, self.next_request());
-            request = Some(Box::pin(async move { calls.take(partition, next, TAKE_WAIT).await }));
+            let wait = self.take_wait();
+            request = Some(Box::pin(async move { calls.take(partition, next, wait).await }));
         }
         let return_at = self.waiting.front().map(|(_, return_at)| *return_at);
         let taken = tokio::select! {
