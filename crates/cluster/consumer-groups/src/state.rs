@@ -37,6 +37,11 @@ impl GroupsState {
         self.groups.iter().map(|(name, group)| (name, group.as_ref()))
     }
 
+    /// Like [`GroupsState::groups`], for a caller that keeps them. A group that changes moves to a new `Arc`.
+    pub fn group_versions(&self) -> impl Iterator<Item = (&GroupName, &Arc<Group>)> {
+        self.groups.iter()
+    }
+
     /// Returns the share group with this name.
     pub fn share_group(&self, name: &GroupName) -> Option<&ShareGroup> {
         self.shares.get(name).map(Arc::as_ref)

@@ -165,13 +165,12 @@ impl Draft {
 
     async fn add_groups(&mut self, session: &Session) -> Vec<v1::TopicLag> {
         let groups = session.group_metrics().await;
-        self.items += groups.members.len() + groups.lags.len();
+        self.items += groups.members.len() + groups.partition_count();
         self.misses_lags = groups.misses_lags;
-        let topics = groups.lags.chunk_by(|a, b| (&a.group, &a.topic) == (&b.group, &b.topic));
-        let lags = topics.map(|partitions| v1::TopicLag {
-            group: partitions[0].group.clone(),
-            topic: partitions[0].topic.clone(),
-            lag: partitions.iter().map(|partition| partition.lag).sum(),
+        let lags = groups.lags.into_iter().map(|of| v1::TopicLag {
+            lag: of.total(),
+            group: of.group,
+            topic: of.topic,
         });
         let lags: Vec<_> = lags.collect();
         for lag in &lags {

@@ -20,22 +20,16 @@ pub(super) fn families(figures: &GroupMetrics) -> Vec<Family> {
         .fold(members, |family, (group, members)| family.with(vec![("group", group.clone())], *members as u64));
     let by_partition =
         Family::gauge("highwater_group_lag_records", format!("{what}, by group, topic and partition."));
-    let shown = if figures.lags.len() <= LAGS_MAX { figures.lags.as_slice() } else { &[] };
-    let by_partition = shown.iter().fold(by_partition, |family, of| {
-        let labels = vec![
-            ("group", of.group.clone()),
-            ("topic", of.topic.clone()),
-            ("partition", of.partition.to_string()),
-        ];
-        family.with(labels, of.lag)
+    let labels = |of: &GroupLag| vec![("group", of.group.clone()), ("topic", of.topic.clone())];
+    let shown = if figures.partition_count() <= LAGS_MAX { figures.lags.as_slice() } else { &[] };
+    let shown = shown.iter().flat_map(|of| of.partitions.iter().map(move |partition| (of, partition)));
+    let by_partition = shown.fold(by_partition, |family, (of, (index, lag))| {
+        let mut labels = labels(of);
+        labels.push(("partition", index.to_string()));
+        family.with(labels, *lag)
     });
     let by_topic = Family::gauge("highwater_group_topic_lag_records", format!("{what}, by group and topic."));
-    let topics = figures.lags.chunk_by(|a, b| (&a.group, &a.topic) == (&b.group, &b.topic));
-    let by_topic = topics.fold(by_topic, |family, topic| {
-        let lag: u64 = topic.iter().map(|partition| partition.lag).sum();
-        let GroupLag { group, topic, .. } = &topic[0];
-        family.with(vec![("group", group.clone()), ("topic", topic.clone())], lag)
-    });
+    let by_topic = figures.lags.iter().fold(by_topic, |family, of| family.with(labels(of), of.total()));
     vec![members, by_partition, by_topic]
 }
 
@@ -44,8 +38,8 @@ mod tests {
     use super::*;
     use crate::metrics::family::text;
 
-    fn lag(group: &str, topic: &str, partition: u32, lag: u64) -> GroupLag {
-        GroupLag { group: group.to_owned(), topic: topic.to_owned(), partition, lag }
+    fn lag(group: &str, topic: &str, partitions: Vec<(u32, u64)>) -> GroupLag {
+        GroupLag { group: group.to_owned(), topic: topic.to_owned(), partitions }
     }
 
     #[test]
@@ -53,7 +47,7 @@ mod tests {
         let figures = GroupMetrics {
             misses_lags: false,
             members: vec![("a \"b\"\n\\".to_owned(), 2)],
-            lags: vec![lag("g", "clicks", 0, 1), lag("g", "orders", 0, 3), lag("g", "orders", 1, 4)],
+            lags: vec![lag("g", "clicks", vec![(0, 1)]), lag("g", "orders", vec![(0, 3), (1, 4)])],
         };
         let text = text(families(&figures));
         assert!(text.contains("highwater_group_members{group=\"a \\\"b\\\"\\n\\\\\"} 2\n"), "{text}");
@@ -64,7 +58,7 @@ mod tests {
 
     #[test]
     fn with_too_many_partitions_the_lag_is_shown_by_topic_only() {
-        let lags = (0..=10_000).map(|partition| lag("g", "orders", partition, 1)).collect();
+        let lags = vec![lag("g", "orders", (0..=10_000).map(|partition| (partition, 1)).collect())];
         let text = text(families(&GroupMetrics { lags, ..GroupMetrics::default() }));
         assert!(text.contains("_topic_lag_records{group=\"g\",topic=\"orders\"} 10001\n"));
         assert!(!text.contains("partition="));

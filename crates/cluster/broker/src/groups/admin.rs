@@ -2,11 +2,11 @@
 //! internal topic.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use futures_util::future::join_all;
 use highwater_consumer_groups::{Coordinator, Group, GroupKind, GroupName, GroupPhase, GroupsError};
-use highwater_controller::MetadataImage;
-use highwater_types::{Gather as _, NodeId, PartitionId, PartitionIndex};
+use highwater_types::{NodeId, PartitionId, PartitionIndex};
 
 use super::ConsumerGroups;
 use super::coordinator::refused;
@@ -34,16 +34,12 @@ pub struct GroupDescription {
     /// Name of the group.
     pub name: GroupName,
     /// Durable state of the group.
-    pub group: Group,
+    pub group: Arc<Group>,
     /// Current phase of the group. For a classic group, this is more accurate than [`Group::phase`], because it
     /// also shows whether members have to rejoin.
     pub phase: GroupPhase,
     /// Node that coordinates the group.
     pub coordinator: NodeId,
-    /// Partitions that the group reads, or for which its starting position is known: all partitions of the
-    /// subscribed topics, partitions with a committed offset, and partitions added to a topic after the group
-    /// started reading it.
-    pub partitions: Vec<PartitionId>,
 }
 
 impl ConsumerGroups {
@@ -67,12 +63,28 @@ impl ConsumerGroups {
     pub async fn describe_all(&self) -> Vec<GroupDescription> {
         let coordinator = self.cluster.node();
         let all = self.read_led_shards(move |shard| {
-            let groups = shard.state().groups();
-            groups.map(|(name, group)| (name.clone(), group.clone(), shard.phase(name, group))).collect()
+            let groups = shard.state().group_versions().map(|(name, group)| GroupDescription {
+                name: name.clone(),
+                group: Arc::clone(group),
+                phase: shard.phase(name, group),
+                coordinator,
+            });
+            groups.collect()
         });
-        let (all, image) = (all.await.0, self.cluster.image());
-        let describe = |(name, group, phase)| description(&image, name, group, phase, coordinator);
-        all.into_iter().map(describe).collect()
+        all.await.0
+    }
+
+    /// Returns the partitions that a group reads, or for which its starting position is known: all partitions of the
+    /// subscribed topics, partitions with a committed offset, and partitions added to a topic after the group
+    /// started reading it.
+    pub fn partitions_of(&self, group: &Group) -> BTreeSet<PartitionId> {
+        let mut partitions = partitions_with_start(&self.cluster.image(), group);
+        for (_, read) in &group.head().topics {
+            partitions.extend(
+                (0..read.count).map(|index| PartitionId { topic: read.topic, index: PartitionIndex(index) }),
+            );
+        }
+        partitions
     }
 
     /// Runs `look` on each shard led by this node. Returns the combined results and the number of unreadable
@@ -111,7 +123,7 @@ impl ConsumerGroups {
             found.map(|group| (group.clone(), coordinator.phase(&named, group))).ok_or(unknown)
         };
         let (group, phase) = shard.read_coordinator(look).await.map_err(|error| self.explain(error))?;
-        Ok(description(&self.cluster.image(), name, group, phase, self.cluster.node()))
+        Ok(GroupDescription { name, group: Arc::new(group), phase, coordinator: self.cluster.node() })
     }
 
     /// Deletes a group and its offsets. On return, the deletion is durable on a majority.
@@ -135,20 +147,4 @@ fn summary(name: &GroupName, group: &Group, phase: GroupPhase) -> GroupSummary {
         kind: group.head().kind,
         protocol_type: group.protocol_type().map(str::to_owned),
     }
-}
-
-fn description(
-    image: &MetadataImage,
-    name: GroupName,
-    group: Group,
-    phase: GroupPhase,
-    coordinator: NodeId,
-) -> GroupDescription {
-    let read = group.head().topics.iter().flat_map(|(_, topic)| {
-        let (topic, count) = (topic.topic, topic.count);
-        (0..count).map(move |index| PartitionId { topic, index: PartitionIndex(index) })
-    });
-    let partitions: BTreeSet<PartitionId> = read.chain(partitions_with_start(image, &group)).gather();
-    let partitions = partitions.into_iter().collect();
-    GroupDescription { name, group, phase, coordinator, partitions }
 }

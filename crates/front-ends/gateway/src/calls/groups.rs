@@ -12,6 +12,7 @@ mod lost_positions;
 mod membership;
 mod offsets;
 pub(crate) mod stalls;
+mod time_slice;
 mod watch;
 
 use std::time::Duration;

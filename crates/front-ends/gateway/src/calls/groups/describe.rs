@@ -59,7 +59,8 @@ impl Session {
 
     /// Builds the response, without the lag.
     pub(super) fn render(&self, description: &GroupDescription) -> v1::DescribeGroupResponse {
-        let GroupDescription { name, group, phase, coordinator, partitions } = description;
+        let GroupDescription { name, group, phase, coordinator } = description;
+        let partitions = self.broker.groups().partitions_of(group);
         let members: Vec<v1::GroupMember> = group.members().map(|member| self.member(group, member)).collect();
         let owner = |member: &Member| (group.classic_partitions(member), member.description.member.clone());
         let owners = group.members().map(owner).flat_map(|(partitions, member)| {
@@ -105,14 +106,11 @@ impl Session {
     fn partition(&self, group: &Group, id: PartitionId, owner: Option<&MemberId>) -> v1::GroupPartition {
         let committed = group.offset(id);
         v1::GroupPartition {
-            topic: self.broker.cluster().topic_name(id.topic).unwrap_or_default(),
-            topic_id: id.topic.to_string(),
-            partition: id.index.0,
             member_id: owner.map(|member| member.as_str().to_owned()).unwrap_or_default(),
             committed_offset: group.resume_offset(id).map(|offset| offset.0),
             committed_at_ms: committed.map(|committed| committed.committed_at.0),
             metadata: committed.map(|committed| committed.metadata.clone()).unwrap_or_default(),
-            ..v1::GroupPartition::default()
+            ..self.named_partition(id)
         }
     }
 }

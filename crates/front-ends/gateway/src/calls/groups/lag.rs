@@ -1,17 +1,18 @@
 //! Lag of consumer groups. The partition leaders provide the log start offset and high watermark of each
 //! partition.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_broker::BrokerError;
+use highwater_broker::{BrokerError, GroupDescription};
 use highwater_proto::v1;
 use highwater_proto::v1::offset_query::Query;
 use highwater_proto::v1::offset_result::Result as Found;
-use highwater_types::{ErrorCode, Gather as _, LogEnds, Offset, limits};
+use highwater_types::{ErrorCode, Gather as _, LogEnds, Offset, PartitionId, limits};
 use tokio::time::timeout;
 
+use super::time_slice::TimeSlice;
 use crate::Session;
 use crate::calls::list_offsets::list_offsets;
 use crate::convert::broker_error::detail;
@@ -29,17 +30,22 @@ const PLACES: [v1::OffsetPlace; 2] = [v1::OffsetPlace::Earliest, v1::OffsetPlace
 /// the response is not delayed further.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Lag of a group in one partition.
+/// Lag of a group in one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupLag {
     /// Name of the group.
     pub group: String,
     /// Name of the topic.
     pub topic: String,
-    /// Index of the partition.
-    pub partition: u32,
-    /// Number of records that the group has yet to commit.
-    pub lag: u64,
+    /// The index of each partition, and the number of records that the group has yet to commit there.
+    pub partitions: Vec<(u32, u64)>,
+}
+
+impl GroupLag {
+    /// Returns the sum over the partitions.
+    pub fn total(&self) -> u64 {
+        self.partitions.iter().map(|(_, lag)| lag).sum()
+    }
 }
 
 /// Member counts and lag of the groups coordinated by this node.
@@ -47,10 +53,17 @@ pub struct GroupLag {
 pub struct GroupMetrics {
     /// Number of members, by the name of the group.
     pub members: Vec<(String, usize)>,
-    /// One entry for each group and partition.
+    /// One entry for each group and topic.
     pub lags: Vec<GroupLag>,
     /// Whether a leader did not respond.
     pub misses_lags: bool,
+}
+
+impl GroupMetrics {
+    /// Returns the number of pairs of a group and a partition.
+    pub fn partition_count(&self) -> usize {
+        self.lags.iter().map(|lag| lag.partitions.len()).sum()
+    }
 }
 
 impl Session {
@@ -62,20 +75,55 @@ impl Session {
             all.retain(|group| self.rights.lists_group(group.name.as_str()));
             let members = all.iter().map(|group| (group.name.as_str().to_owned(), group.group.members().len()));
             let members = members.collect();
-            let described: Vec<_> = all.iter().map(|group| self.render(group)).collect();
-            let bounds = self.bounds(described.iter().flat_map(|group| &group.partitions)).await;
-            let mut lags = Vec::new();
-            for v1::DescribeGroupResponse { group, partitions, .. } in described {
-                for mut partition in partitions {
-                    add_lag(&mut partition, &bounds);
-                    if let Some(lag) = partition.lag {
-                        let (group, topic, partition) = (group.clone(), partition.topic, partition.partition);
-                        lags.push(GroupLag { group, topic, partition, lag });
-                    }
-                }
+            let (mut slice, mut read) = (TimeSlice::default(), BTreeSet::new());
+            for GroupDescription { group, .. } in &all {
+                let partitions = self.broker.groups().partitions_of(group);
+                slice.spend(partitions.len()).await;
+                read.extend(partitions);
+            }
+            let (bounds, mut lags) = (self.bounds_by_id(read).await, Vec::new());
+            for group in &all {
+                slice.spend(group.group.offsets().len()).await;
+                lags.extend(self.lags_of(group, &bounds));
             }
             GroupMetrics { members, lags, misses_lags: bounds.values().any(Result::is_err) }
         })
+    }
+
+    fn lags_of(&self, description: &GroupDescription, bounds: &HashMap<PartitionId, Bounds>) -> Vec<GroupLag> {
+        let GroupDescription { name, group, .. } = description;
+        let lag_in = |id: PartitionId| {
+            let (start, end) = bounds.get(&id)?.as_ref().ok()?;
+            Some((id, lag(group.resume_offset(id).map(|offset| offset.0), start.offset(), end.log_ends())))
+        };
+        let lags: Vec<_> = self.broker.groups().partitions_of(group).into_iter().filter_map(lag_in).collect();
+        let topics = lags.chunk_by(|(a, _), (b, _)| a.topic == b.topic).filter_map(|lags| {
+            Some(GroupLag {
+                group: name.as_str().to_owned(),
+                topic: self.broker.cluster().topic_name(lags[0].0.topic)?,
+                partitions: lags.iter().map(|(id, lag)| (id.index.0, *lag)).collect(),
+            })
+        });
+        let mut topics: Vec<_> = topics.collect();
+        topics.sort_by(|a, b| a.topic.cmp(&b.topic));
+        topics
+    }
+
+    async fn bounds_by_id(&self, ids: BTreeSet<PartitionId>) -> HashMap<PartitionId, Bounds> {
+        let named: Vec<_> = ids.iter().map(|id| self.named_partition(*id)).collect();
+        let mut bounds = self.bounds(&named).await;
+        let pairs = ids.into_iter().zip(named);
+        pairs.filter_map(|(id, named)| Some((id, bounds.remove(&(named.topic_id, named.partition))?))).collect()
+    }
+
+    /// The name of a deleted topic is empty.
+    pub(super) fn named_partition(&self, id: PartitionId) -> v1::GroupPartition {
+        v1::GroupPartition {
+            topic: self.broker.cluster().topic_name(id.topic).unwrap_or_default(),
+            topic_id: id.topic.to_string(),
+            partition: id.index.0,
+            ..v1::GroupPartition::default()
+        }
     }
 
     /// Returns the log start offset and high watermark of each partition. Omits partitions of deleted topics.

@@ -60,14 +60,13 @@ impl Stalls {
         !group.members.is_empty() || self.groups.get(&group.group).is_some_and(is_stirring)
     }
 
-    /// Takes all groups of this node, and forgets the others.
-    pub(super) fn observe(&mut self, groups: &[v1::DescribeGroupResponse], now: Instant) {
-        let mut earlier = std::mem::take(&mut self.groups);
-        for group in groups {
-            let mut watch = earlier.remove(&group.group).unwrap_or_else(|| Watch::new(group));
-            watch.observe(group, now);
-            self.groups.insert(group.group.clone(), watch);
-        }
+    pub(super) fn observe(&mut self, group: &v1::DescribeGroupResponse, now: Instant) {
+        self.groups.entry(group.group.clone()).or_insert_with(|| Watch::new(group)).observe(group, now);
+    }
+
+    /// Forgets all other groups.
+    pub(super) fn retain(&mut self, groups: &HashSet<&str>) {
+        self.groups.retain(|name, _| groups.contains(name.as_str()));
     }
 
     /// Returns the stall of a partition, unless its offset has moved since the last look.
@@ -241,7 +240,7 @@ mod tests {
                 if !self.stalls.needs_lag(&group) {
                     group.partitions[0].lag = None;
                 }
-                self.stalls.observe(&[group], self.now);
+                self.stalls.observe(&group, self.now);
             }
             match self.stalls.of("", &self.partition) {
                 None => "fine",
