@@ -21,6 +21,8 @@ use crate::throttle::Throttle;
 const TURN_BYTES: u64 = 256 << 10;
 /// Delay between two passes over all segments.
 const PASS_PAUSE: Duration = Duration::from_secs(60);
+/// A node with thousands of replicas pauses longer. Each costs CPU time, however few bytes it has.
+const PAUSE_PER_REPLICA: Duration = Duration::from_millis(200);
 /// Saving costs no sync, and even a node that restarts often gets ahead.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the rate follows the stored bytes. Counting them visits every replica.
@@ -72,7 +74,8 @@ pub async fn scrub(
     };
     loop {
         scrub.finish_pass().await;
-        sleep(PASS_PAUSE).await;
+        let replicas = u32::try_from(scrub.host.store().groups().len()).unwrap_or(u32::MAX);
+        sleep(PASS_PAUSE.max(PAUSE_PER_REPLICA * replicas)).await;
     }
 }
 
