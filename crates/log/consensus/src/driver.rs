@@ -19,19 +19,21 @@
 mod campaign_limit;
 mod election;
 mod heartbeat;
+mod repeat_limit;
 mod write_activity;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
 use std::time::Duration;
 
 use highwater_storage::{LogId, Vote};
-use highwater_types::RaftGroupId;
+use highwater_types::{NodeId, RaftGroupId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use self::campaign_limit::{CampaignLimit, Priority};
+use self::repeat_limit::RepeatLimit;
 use crate::power_loss_recovery::{RECOVERY_DELAY, RECOVERY_INTERVAL};
 use crate::raft_group::{RaftGroup, RaftGroupStatus};
 use crate::raft_host::RaftHost;
@@ -41,6 +43,10 @@ pub(crate) use write_activity::{WriteActivity, wake_quiet_groups};
 
 /// Interval between the driver's visits to active groups.
 const ROUND: Duration = Duration::from_millis(25);
+/// After a long round, the driver rests this many times as long, so that the groups can do what it has started.
+const REST_FACTOR: u32 = 3;
+/// Keeps a single stall of the machine from delaying elections.
+const REST_MAX: Duration = Duration::from_millis(200);
 /// After this long without a leader, a replica sends its rejoin requests to all nodes, not only to the known
 /// voters.
 const REJOIN_ASK_ALL_AFTER: Duration = Duration::from_secs(10);
@@ -49,6 +55,8 @@ const REJOIN_ASK_ALL_AFTER: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(crate) struct Driver {
     active: Mutex<BTreeMap<RaftGroupId, ActiveGroup>>,
+    /// The next round wakes the groups with a member on these nodes.
+    changed_nodes: Mutex<BTreeSet<NodeId>>,
     woken: Notify,
     busy: write_activity::BusyGroups,
 }
@@ -59,6 +67,8 @@ struct ActiveGroup {
     /// Whether the group has been woken since the last round started.
     is_woken: bool,
     heartbeat_at: Option<Instant>,
+    /// The commit index in the last heartbeat, until all live followers know it.
+    unanswered: Option<LogId>,
     /// The leader's last entry at the first visit after the group was last woken.
     last_when_woken: Option<LogId>,
     /// A commit index that at least one live follower has not acknowledged, and when the driver first noticed.
@@ -91,9 +101,33 @@ impl Driver {
         }
     }
 
+    /// Wakes all groups that `node` is a member of. Leaves the search to the next round, because the caller also answers
+    /// pings. A late answer would look like a further lost node, and cause a further search.
+    pub(crate) fn wake_groups_with(&self, node: NodeId) {
+        self.changed_nodes.lock().insert(node);
+        self.woken.notify_one();
+    }
+
+    /// Returns the active groups. Replicas that wait to campaign come first, and leaders in the order of their last
+    /// heartbeats.
+    fn begin_round(&self, host: &RaftHost) -> Vec<(RaftGroupId, ActiveGroup)> {
+        let nodes = std::mem::take(&mut *self.changed_nodes.lock());
+        let affected = if nodes.is_empty() { Vec::new() } else { host.groups_with(&nodes) };
+        let mut active = self.active.lock();
+        for group in affected {
+            let state = active.entry(group).or_default();
+            (state.is_woken, state.unanswered) = (true, None);
+        }
+        let mut round: Vec<_> = active.iter().map(|(group, state)| (*group, *state)).collect();
+        active.values_mut().for_each(|state| state.is_woken = false);
+        drop(active);
+        round.sort_by_cached_key(|(_, state)| (state.waiting.is_none(), state.waiting, state.heartbeat_at));
+        round
+    }
+
     /// Waits until at least one group is active. Cancel-safe.
     async fn has_work(&self) {
-        while self.active.lock().is_empty() {
+        while self.active.lock().is_empty() && self.changed_nodes.lock().is_empty() {
             self.woken.notified().await;
         }
     }
@@ -101,27 +135,24 @@ impl Driver {
 
 /// Drives the active groups until the host is dropped.
 pub(crate) async fn drive(host: Weak<RaftHost>) {
+    let (mut rest, mut repeats) = (ROUND, RepeatLimit::default());
     loop {
         let Some(driver) = host.upgrade().map(|host| host.driver().clone()) else { return };
         // Uses no timer while all groups are parked. A call to `wake` ends the wait.
         driver.has_work().await;
-        sleep(ROUND).await;
+        sleep(rest).await;
         let Some(host) = host.upgrade() else { return };
-        let mut round: Vec<(RaftGroupId, ActiveGroup)> = {
-            let mut active = driver.active.lock();
-            let round = active.iter().map(|(group, state)| (*group, *state)).collect();
-            active.values_mut().for_each(|state| state.is_woken = false);
-            round
-        };
-        // Replicas that wait to campaign come first. The order of the others stays.
-        round.sort_by_key(|(_, state)| (state.waiting.is_none(), state.waiting));
+        let (began, round) = (Instant::now(), driver.begin_round(&host));
+        repeats.begin_round();
         let mut limit = CampaignLimit::new(round.iter().map(|(_, state)| state));
         for (id, state) in round {
             if state.waiting.is_some() && !state.is_woken && limit.is_reached() {
                 continue;
             }
             let next = match host.group(id) {
-                Some(group) => visit(&host, &group, ActiveGroup { waiting: None, ..state }, &mut limit).await,
+                Some(group) => {
+                    visit(&host, &group, ActiveGroup { waiting: None, ..state }, &mut limit, &mut repeats).await
+                }
                 None => None,
             };
             let mut active = driver.active.lock();
@@ -133,6 +164,7 @@ pub(crate) async fn drive(host: Weak<RaftHost>) {
                 None => drop(active.remove(&id)),
             }
         }
+        rest = (began.elapsed() * REST_FACTOR).clamp(ROUND, REST_MAX);
     }
 }
 
@@ -143,6 +175,7 @@ async fn visit(
     group: &RaftGroup,
     state: ActiveGroup,
     limit: &mut CampaignLimit,
+    repeats: &mut RepeatLimit,
 ) -> Option<ActiveGroup> {
     let status = group.shared.status.borrow().clone();
     let raft = group.raft()?;
@@ -167,9 +200,9 @@ async fn visit(
         host.notify_change_of(group.id());
     }
     if status.is_leader {
-        return heartbeat::lead(group, &status, state).await;
+        return heartbeat::lead(group, &status, state, repeats).await;
     }
-    if group.has_live_leader(&status) || !status.all_voters().contains(&group.shared.node) {
+    if group.has_live_leader(&status) || !status.is_voter(group.shared.node) {
         // Stay active while this replica may have lost acknowledged entries, because only the driver checks
         // whether it has caught up.
         let state = ActiveGroup { leaderless_since: None, elections: 0, campaign_until: None, ..state };

@@ -191,17 +191,13 @@ impl RaftHost {
         Ok(Pong { vitals: Some(self.vitals()), ..pong })
     }
 
-    /// Wakes all groups that `node` is a member of.
-    pub(crate) fn wake_groups_with(&self, node: NodeId) {
-        let groups: Vec<RaftGroup> = self.groups.read().values().cloned().collect();
-        for group in groups {
+    /// Returns the groups with a member on one of these nodes. Visits all groups.
+    pub(crate) fn groups_with(&self, nodes: &BTreeSet<NodeId>) -> Vec<RaftGroupId> {
+        let has_member = |group: &RaftGroup| {
             let status = group.shared.status.borrow();
-            let is_member =
-                status.voters.iter().any(|set| set.contains(&node)) || status.learners.contains(&node);
-            if is_member {
-                self.driver.wake(group.id());
-            }
-        }
+            status.voters.iter().flatten().chain(&*status.learners).any(|member| nodes.contains(member))
+        };
+        self.groups.read().iter().filter(|(_, group)| has_member(group)).map(|(id, _)| *id).collect()
     }
 
     pub(crate) fn liveness(&self) -> &Liveness {

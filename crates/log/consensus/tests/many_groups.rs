@@ -62,3 +62,31 @@ async fn the_groups_of_a_dead_node_get_new_leaders_within_two_seconds() {
     cluster.kill(NODES[0]);
     until_all_served(&cluster, &NODES[1..], Duration::from_secs(2)).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn heartbeats_to_a_node_that_returns_do_not_keep_it_overloaded() {
+    let cluster = start_cluster(3).await;
+    cluster.isolate(NODES[0]);
+    until_all_served(&cluster, &NODES[1..], Duration::from_secs(2)).await;
+    cluster.heal();
+    until_all_parked(&cluster).await;
+    // Now the node leads nothing, so its second absence causes only heartbeats.
+    cluster.isolate(NODES[0]);
+    sleep(Duration::from_secs(1)).await;
+    cluster.heal();
+    cluster.limit_capacity(2 * SERVICE_TIME);
+    until_all_parked(&cluster).await;
+}
+
+async fn until_all_parked(cluster: &Cluster) {
+    let deadline = Instant::now() + Duration::from_secs(10);
+    loop {
+        let before = cluster.requests();
+        sleep(Duration::from_secs(1)).await;
+        let sent = cluster.requests() - before;
+        if sent == 0 {
+            return;
+        }
+        assert!(Instant::now() < deadline, "the nodes still send {sent} requests per second");
+    }
+}

@@ -28,6 +28,8 @@ const READY_AT_ONCE: usize = 32;
 /// Check interval while a reachable replica is not in sync. No event signals that it has caught up, and rolling
 /// restarts wait for that.
 const CATCH_UP_INTERVAL: Duration = Duration::from_secs(1);
+/// During a failover, each election asks for a check. The elections themselves need most of the time.
+const REST_FACTOR: u32 = 4;
 
 /// Supervises the partitions led by this node.
 pub(super) struct PartitionSupervisor {
@@ -95,7 +97,7 @@ impl PartitionSupervisor {
                 }
             }
             // After a slow check, wait longer, so that the next one covers more changes.
-            sleep(took.clamp(SETTLE, LOOK_AGAIN)).await;
+            sleep((took * REST_FACTOR).clamp(SETTLE, LOOK_AGAIN)).await;
         }
     }
 

@@ -6,6 +6,7 @@ use highwater_storage::LogId;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
 
+use super::repeat_limit::RepeatLimit;
 use super::{ActiveGroup, recover_from_power_loss};
 use crate::follower_acks::Ack;
 use crate::openraft_adapter::convert;
@@ -22,9 +23,14 @@ const COMMIT_HEARTBEAT_DELAY: Duration = Duration::from_millis(50);
 pub(super) async fn lead(
     group: &RaftGroup,
     status: &RaftGroupStatus,
-    state: ActiveGroup,
+    mut state: ActiveGroup,
+    repeats: &mut RepeatLimit,
 ) -> Option<ActiveGroup> {
-    let state = match group.status().is_serving {
+    if state.unanswered.take_if(|sent| is_known(group, status, Some(*sent))).is_some() {
+        repeats.note_answer();
+    }
+    let is_serving = group.status().is_serving;
+    let state = match is_serving {
         true => ActiveGroup { leaderless_since: None, elections: 0, campaign_until: None, ..state },
         false => recover_from_power_loss(group, status, state),
     };
@@ -39,7 +45,7 @@ pub(super) async fn lead(
     };
     let last_when_woken = if state.is_woken { last } else { state.last_when_woken };
     // A busy group is woken again when its writes pause.
-    let is_left_to_writes = group.shared.activity.is_busy() && group.status().is_serving;
+    let is_left_to_writes = group.shared.activity.is_busy() && is_serving;
     let awaited = if is_left_to_writes { last_when_woken } else { last };
     if awaited <= committed && is_known(group, status, awaited) && !group.log().may_lack_acked_entries() {
         return None;
@@ -50,17 +56,18 @@ pub(super) async fn lead(
     let state = ActiveGroup { last_when_woken, unknown_commit, ..state };
     // A heartbeat that only carries the commit index can wait, because requests with new entries carry it too.
     // A leader that is not serving needs acknowledgements immediately.
-    let is_wanted = !group.status().is_serving
-        || unknown_commit.is_none_or(|(_, since)| since.elapsed() >= COMMIT_HEARTBEAT_DELAY);
+    let is_wanted =
+        !is_serving || unknown_commit.is_none_or(|(_, since)| since.elapsed() >= COMMIT_HEARTBEAT_DELAY);
     let is_due = state.heartbeat_at.is_none_or(|sent_at| sent_at.elapsed() >= HEARTBEAT_INTERVAL);
     // Under load, requests with new entries take the place of heartbeats.
     let is_busy = group.has_lease(HEARTBEAT_INTERVAL) && group.log().tail_bytes() > 0;
-    if !is_wanted || !is_due || is_busy {
+    let is_repeat = state.unanswered.is_some() && state.unanswered == committed;
+    if !is_wanted || !is_due || is_busy || (is_repeat && !repeats.admit()) {
         return Some(state);
     }
     // Ignore errors, because they occur only if the core has shut down, which `StatusPublisher` reports.
     let _ = raft.trigger().heartbeat().await;
-    Some(ActiveGroup { heartbeat_at: Some(Instant::now()), ..state })
+    Some(ActiveGroup { heartbeat_at: Some(Instant::now()), unanswered: unknown_commit.and(committed), ..state })
 }
 
 /// Returns whether every live member has all entries up to `committed` and has received that commit index.

@@ -35,7 +35,7 @@ pub(crate) async fn ping_nodes(host: Weak<RaftHost>) {
                 received: host.liveness().support_from(*peer, Duration::ZERO),
             };
             if known.insert(*peer, found) != Some(found) {
-                host.wake_groups_with(*peer);
+                host.driver().wake_groups_with(*peer);
             }
             tokio::spawn(ping(host.clone(), *peer, round == 0));
         }
@@ -56,6 +56,6 @@ async fn ping(host: Arc<RaftHost>, peer: NodeId, is_padded: bool) {
     // replicas as live, so these replicas may be missing a heartbeat. Wake the groups here, because the loop in
     // `ping_nodes` does not notice a loss of support that ends before its next round.
     if host.liveness().receive_pong(peer, pong) {
-        host.wake_groups_with(peer);
+        host.driver().wake_groups_with(peer);
     }
 }
