@@ -301,3 +301,31 @@ fn uneven_topics_with_even_totals_move_only_if_an_operator_asks() {
     accept(&mut world.state, &reassign(moves));
     assert!(widest_gap_in_a_topic(&world) <= 2);
 }
+
+/// The balancer and each `cluster status` plan on an async worker.
+#[test]
+fn the_time_to_plan_for_uneven_leaders_grows_only_with_the_number_of_partitions() {
+    let seconds = |partitions: u64| {
+        // Node 9 leads nothing, and only node 8 can hand over to it.
+        let replicas = |number: u64| {
+            let leader = number % 8;
+            let third = if leader == 7 { 8 } else { (leader + 2 + number / 8 % 6) % 8 };
+            [leader, (leader + 1) % 8, third].map(|node| NodeId(1 + node)).to_vec()
+        };
+        let world = World::new(&[1; 9], (0..partitions).map(replicas).collect());
+        let mut seen = world.observe();
+        // No replica fits on another disk.
+        seen.partitions.values_mut().for_each(|partition| partition.size_bytes = DISK_GIB * GIB);
+        let times = (0..5).map(|seed| {
+            let began = std::time::Instant::now();
+            assert_eq!(
+                plan_next_moves(world.state.image(), &seen, seed).next.unwrap().reason,
+                MoveReason::LeaderCount
+            );
+            began.elapsed()
+        });
+        times.min().unwrap().as_secs_f64()
+    };
+    let (small, large) = (seconds(500), seconds(10_000));
+    assert!(large < 150.0 * small, "20 times the partitions take {large} s instead of {small} s");
+}

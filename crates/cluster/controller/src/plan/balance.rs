@@ -20,6 +20,8 @@ use crate::seeded_shuffle::shuffle;
 
 /// A topic is uneven if two nodes differ by this many of its replicas or leaders. Placement can leave a difference of two.
 const TOPIC_GAP: u32 = 3;
+/// For one change of a leader. If all topics were tried, the time for a plan would grow with the square of their number.
+const TOPICS_TRIED_MAX: usize = 32;
 
 /// A partition that can be moved.
 #[derive(Clone)]
@@ -250,15 +252,40 @@ fn uneven_pair(
     None
 }
 
-/// Partitions whose preferred leader could change, identified by their indexes and grouped by current leader
-/// and possible successor. An entry becomes outdated when its partition's leader changes. The next search that
-/// finds such an entry removes it.
-type Handovers = BTreeMap<NodeId, BTreeMap<NodeId, Vec<usize>>>;
+/// Partitions whose preferred leader could change, grouped by current leader and possible successor.
+type Handovers = BTreeMap<NodeId, BTreeMap<NodeId, Candidates>>;
 
-fn add_handovers(handovers: &mut Handovers, place: usize, replicas: &[NodeId]) {
-    let of_leader = handovers.entry(replicas[0]).or_default();
-    for other in &replicas[1..] {
-        of_leader.entry(*other).or_default().push(place);
+/// Indexes of partitions, in runs of the same topic. An entry becomes outdated when its partition's leader changes. The
+/// next search that finds such an entry removes it.
+#[derive(Default)]
+struct Candidates(VecDeque<(TopicId, Vec<usize>)>);
+
+impl Candidates {
+    /// Returns a partition of a topic that `fits`. The topics take turns.
+    fn find(&mut self, is_current: impl Fn(usize) -> bool, fits: impl Fn(TopicId) -> bool) -> Option<usize> {
+        let mut left = self.0.len().min(TOPICS_TRIED_MAX);
+        while left > 0 {
+            let (topic, mut places) = self.0.pop_front()?;
+            while places.pop_if(|place| !is_current(*place)).is_some() {}
+            let Some(&place) = places.last() else { continue };
+            self.0.push_back((topic, places));
+            if fits(topic) {
+                return Some(place);
+            }
+            left -= 1;
+        }
+        None
+    }
+}
+
+fn add_handovers(handovers: &mut Handovers, place: usize, partition: &Movable<'_>) {
+    let of_leader = handovers.entry(partition.leader()).or_default();
+    for other in &partition.replicas[1..] {
+        let Candidates(runs) = of_leader.entry(*other).or_default();
+        match runs.back_mut() {
+            Some((topic, places)) if *topic == partition.id.topic => places.push(place),
+            _ => runs.push_back((partition.id.topic, vec![place])),
+        }
     }
 }
 
@@ -267,8 +294,9 @@ fn add_handovers(handovers: &mut Handovers, place: usize, replicas: &[NodeId]) {
 pub(super) fn even_leaders(load: &mut Load, partitions: &mut [Movable<'_>]) {
     let serving: BTreeSet<NodeId> = load.serving().map(|(node, _)| node).gather();
     let mut handovers = Handovers::new();
+    partitions.sort_by_key(|partition| partition.id.topic);
     for (place, partition) in partitions.iter().enumerate() {
-        add_handovers(&mut handovers, place, &partition.replicas);
+        add_handovers(&mut handovers, place, partition);
     }
     let mut counts = Counted::Leaders.by_topic(partitions);
     let mut settled = BTreeSet::new();
@@ -277,9 +305,7 @@ pub(super) fn even_leaders(load: &mut Load, partitions: &mut [Movable<'_>]) {
         let Some((from, _)) = unsettled.max_by_key(|(_, held)| (held.leaders, held.rank)) else { return };
         // A longer chain is better than one that makes a topic less even.
         let chain = [1, 0, i32::MIN].into_iter().find_map(|surplus_min| {
-            let fits = |partition: &Movable<'_>, to| {
-                counts.surplus(partition.id.topic, partition.leader(), to) >= surplus_min
-            };
+            let fits = |topic, from, to| counts.surplus(topic, from, to) >= surplus_min;
             chain_to_fewer(load, &serving, partitions, &mut handovers, from, fits)
         });
         let Some(chain) = chain else {
@@ -292,7 +318,7 @@ pub(super) fn even_leaders(load: &mut Load, partitions: &mut [Movable<'_>]) {
             let position = replicas.iter().position(|replica| *replica == to).expect("it is a replica");
             load.move_leader(replicas[0], to);
             replicas.swap(0, position);
-            add_handovers(&mut handovers, place, replicas);
+            add_handovers(&mut handovers, place, &partitions[place]);
         }
     }
 }
@@ -307,22 +333,20 @@ fn chain_to_fewer(
     partitions: &[Movable<'_>],
     handovers: &mut Handovers,
     from: NodeId,
-    fits: impl Fn(&Movable<'_>, NodeId) -> bool,
+    fits: impl Fn(TopicId, NodeId, NodeId) -> bool,
 ) -> Option<Vec<(usize, NodeId)>> {
     let most = load.node(from).leaders;
     let mut reached: BTreeMap<NodeId, (usize, NodeId)> = BTreeMap::new();
     let mut queue = VecDeque::from([from]);
     while let Some(leader) = queue.pop_front() {
         let Some(of_leader) = handovers.get_mut(&leader) else { continue };
-        for (next, places) in of_leader {
+        for (next, candidates) in of_leader {
             if *next == from || reached.contains_key(next) || !serving.contains(next) {
                 continue;
             }
-            while places.pop_if(|place| partitions[*place].replicas[0] != leader).is_some() {}
-            let is_usable =
-                |place: &&usize| partitions[**place].leader() == leader && fits(&partitions[**place], *next);
-            let Some(place) = places.iter().rfind(is_usable) else { continue };
-            reached.insert(*next, (*place, leader));
+            let is_current = |place: usize| partitions[place].leader() == leader;
+            let Some(place) = candidates.find(is_current, |topic| fits(topic, leader, *next)) else { continue };
+            reached.insert(*next, (place, leader));
             if load.node(*next).leaders + 2 <= most {
                 return Some(chain_back(&reached, *next, from));
             }

@@ -228,7 +228,7 @@ impl<'a> Round<'a> {
         self.room = self.room.max(1);
         let planned = self.spread_over_racks(&partitions).or_else(|| self.even_replicas(&partitions, is_busy));
         // Moves change the preferred leaders too, so these are evened out last.
-        let planned = planned.or_else(|| self.even_leaders(&partitions).filter(|_| !is_busy));
+        let planned = planned.or_else(|| if is_busy { None } else { self.even_leaders(&partitions) });
         let mut waits = self.unsettled_nodes(delay);
         if planned.is_none() {
             waits.retain(|wait| !matches!(wait, Obstacle::New(..)));
