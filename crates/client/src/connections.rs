@@ -32,9 +32,13 @@ const AVOID_FAILED_FOR: Duration = Duration::from_secs(10);
 /// How long to wait for the response to a read before also sending the read to the next server. This covers hung
 /// servers, whose connections stay open. A dead server is detected sooner, because its connections break.
 const HEDGE_AFTER: Duration = Duration::from_millis(500);
+/// Longer than the two seconds for which a server waits for the other nodes.
+const SURVEY_HEDGE_AFTER_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 struct Pool {
+    /// How long the server took that answered the last [`Connections::survey`].
+    survey_time: Duration,
     servers: BTreeMap<Arc<str>, Server>,
     /// Candidates for the current server: the cluster's nodes, plus any other configured addresses. Never
     /// empty.
@@ -193,6 +197,33 @@ impl Connections {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
+        self.read_hedged(HEDGE_AFTER, HEDGE_AFTER, call).await
+    }
+
+    /// Like [`Connections::read_any`], for a call that makes all nodes visit all their partitions. That is slow in a large
+    /// cluster, and each further server would repeat the work.
+    pub(crate) async fn survey<T, F>(&self, call: impl Fn(Server) -> F) -> Result<T, ClientError>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let first = (self.pool.lock().survey_time * 4).clamp(HEDGE_AFTER, SURVEY_HEDGE_AFTER_MAX);
+        let timed = |server| {
+            let (began, answer) = (Instant::now(), call(server));
+            async move { answer.await.inspect(|_| self.pool.lock().survey_time = began.elapsed()) }
+        };
+        self.read_hedged(first, SURVEY_HEDGE_AFTER_MAX.min(first * 4), timed).await
+    }
+
+    /// Waits for `first` before it adds a second server, and for `later` before each further one.
+    async fn read_hedged<T, F>(
+        &self,
+        first: Duration,
+        later: Duration,
+        call: impl Fn(Server) -> F,
+    ) -> Result<T, ClientError>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
         let (mut left, timeout) = (self.by_preference().into_iter(), self.config.request_timeout);
         // `silent` lists the servers that have not responded, in the order in which they were called.
         let (mut asked, mut silent) = (FuturesUnordered::new(), Vec::<Arc<str>>::new());
@@ -210,7 +241,7 @@ impl Connections {
                 None if asked.is_empty() => return outcome,
                 None => {}
             }
-            let next_turn = tokio::time::sleep(HEDGE_AFTER);
+            let next_turn = tokio::time::sleep(if silent.len() > 1 { later } else { first });
             tokio::select! {
                 Some((address, answer)) = asked.next() => {
                     if !answer.as_ref().is_err_and(is_out_of_service) {

@@ -13,6 +13,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// Maximum delay between polls.
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
+/// A question can make each node visit all its partitions. If that is slow, the nodes need most of their time for the
+/// awaited work.
+const REST_FACTOR: u32 = 4;
+const REST_MAX: Duration = Duration::from_secs(4);
 /// How long the cluster can be unreachable before a wait without `--timeout` fails.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
 
@@ -100,6 +104,7 @@ impl Wait {
         let (mut interval, mut answered) = (POLL_INTERVAL_MIN, Instant::now());
         let mut state = NO_ANSWER.to_owned();
         loop {
+            let asked = Instant::now();
             let polled = tokio::select! {
                 polled = poll() => polled,
                 () = self.until_deadline() => return Err(self.timed_out(state, &self.hint)),
@@ -121,7 +126,7 @@ impl Wait {
             };
             status.show(&state);
             tokio::select! {
-                () = sleep(interval) => {}
+                () = sleep(interval.max((asked.elapsed() * REST_FACTOR).min(REST_MAX))) => {}
                 () = self.until_deadline() => return Err(self.timed_out(state, &self.hint)),
                 _ = interrupts.recv() => return Err(self.interrupted()),
             }

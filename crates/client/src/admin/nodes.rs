@@ -89,7 +89,9 @@ impl Admin {
         let request =
             DescribeClusterSettingsRequest { min_metadata_version: self.cluster.metadata_version_min() };
         Ok(self
-            .read(|server: Server| async move { server.admin().describe_cluster_settings(request).await })
+            .cluster
+            .connections
+            .read_any(|server: Server| async move { server.admin().describe_cluster_settings(request).await })
             .await?
             .settings)
     }
@@ -101,7 +103,7 @@ impl Admin {
     /// are reported in the response.
     pub async fn cluster_status(&self) -> Result<GetClusterStatusResponse, ClientError> {
         let request = GetClusterStatusRequest { min_metadata_version: self.cluster.metadata_version_min() };
-        self.read(|server: Server| async move { server.admin().get_cluster_status(request).await }).await
+        self.survey(|server: Server| async move { server.admin().get_cluster_status(request).await }).await
     }
 
     /// Returns a node's state and, if the node is being drained or removed, the remaining work. Cancel-safe.
@@ -111,7 +113,7 @@ impl Admin {
     pub async fn describe_node(&self, node: NodeId) -> Result<DescribeNodeResponse, ClientError> {
         let min_metadata_version = self.cluster.metadata_version_min();
         let request = DescribeNodeRequest { node_id: node.0, min_metadata_version };
-        self.read(|server: Server| async move { server.admin().describe_node(request).await }).await
+        self.survey(|server: Server| async move { server.admin().describe_node(request).await }).await
     }
 
     /// Plans replica moves for [`Admin::apply_reassignment`] without changing anything. Cancel-safe.
@@ -128,7 +130,7 @@ impl Admin {
             let request = request.clone();
             async move { server.admin().plan_reassignment(request).await }
         };
-        self.read(call).await
+        self.survey(call).await
     }
 
     /// Returns the replica moves in progress. Cancel-safe.
@@ -137,13 +139,13 @@ impl Admin {
     /// Returns an error if the cluster rejects the request or is unreachable.
     pub async fn list_reassignments(&self) -> Result<ListReassignmentsResponse, ClientError> {
         let request = ListReassignmentsRequest { min_metadata_version: self.cluster.metadata_version_min() };
-        self.read(|server: Server| async move { server.admin().list_reassignments(request).await }).await
+        self.survey(|server: Server| async move { server.admin().list_reassignments(request).await }).await
     }
 
-    async fn read<T, F>(&self, call: impl Fn(Server) -> F) -> Result<T, ClientError>
+    async fn survey<T, F>(&self, call: impl Fn(Server) -> F) -> Result<T, ClientError>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.cluster.connections.read_any(call).await
+        self.cluster.connections.survey(call).await
     }
 }

@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
-use highwater_consensus::RaftGroup;
+use highwater_consensus::MemberStatus;
 use highwater_controller::PartitionPhase;
 use highwater_types::{Distribution, limits};
 
@@ -39,7 +39,6 @@ impl Admin {
     /// Creates the status report of this node.
     pub async fn node_report(&self) -> NodeReport {
         let groups = self.replicas.groups();
-        let size = |group: &RaftGroup| group.log().size_bytes();
         let disk = self.replicas.disk_use().await;
         let free = disk.total_bytes - disk.used_bytes;
         let is_only_journal_full = !disk.is_full && self.replicas.is_journal_disk_full().await;
@@ -50,7 +49,6 @@ impl Admin {
             metadata_version: self.cluster.version(),
             disk_total_bytes: disk.total_bytes,
             disk_free_bytes: if is_full { free.min(limits::DISK_RESERVE_BYTES) } else { free },
-            data_bytes: groups.iter().map(|(_, group)| size(group)).sum(),
             replicas: u32::try_from(groups.len()).unwrap_or(u32::MAX),
             set_aside_bytes: self.replicas.damage().set_aside_bytes.load(Ordering::Relaxed),
             read_only: self.cluster.read_only(),
@@ -65,7 +63,8 @@ impl Admin {
         }
         let image = self.cluster.image();
         for (id, group) in groups {
-            let status = group.status();
+            let (status, size) = (group.status(), group.log().size_bytes());
+            report.data_bytes += size;
             let has_log = status.voters.iter().flatten().next().is_some() || status.quarantined.is_some();
             if !has_log && image.partition(id).is_some_and(|record| record.phase == PartitionPhase::Ready) {
                 report.empty.push(id);
@@ -73,12 +72,13 @@ impl Admin {
             if !status.is_serving {
                 continue;
             }
-            report.led.push((id, size(&group)));
+            report.led.push((id, size));
             let Some(record) = image.partition(id) else { continue };
-            let states = self.replicas.replica_states(id, record);
-            let is_whole = states.iter().all(|state| state.is_in_sync || state.is_leaving);
+            let members = group.member_statuses().unwrap_or_default();
+            let is_whole =
+                record.replicas.iter().all(|node| members.get(node).is_some_and(MemberStatus::is_in_sync));
             if !is_whole || record.reassignment.is_some() {
-                report.attention.push((id, states));
+                report.attention.push((id, self.replicas.replica_states(id, record)));
             }
         }
         report
