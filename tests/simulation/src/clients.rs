@@ -4,6 +4,7 @@
 mod administrator;
 mod amqp_connection;
 mod backups;
+pub(crate) mod churn;
 pub(crate) mod classic_member;
 mod committed_offsets;
 mod compacted_topic;

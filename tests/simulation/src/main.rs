@@ -16,6 +16,7 @@
 //!
 //! Each seed runs in a separate process, so seeds cannot influence each other.
 
+mod aging;
 mod certificates;
 mod clients;
 mod clock;
@@ -44,6 +45,8 @@ use std::process::ExitCode;
 use clap::Parser;
 use clap::builder::ArgPredicate;
 use highwater_harness::random_seed;
+use mimalloc::MiMalloc;
+use stats_alloc::StatsAlloc;
 
 use crate::clients::mix::stubs::StubLoad;
 use crate::faults::FaultKind;
@@ -52,9 +55,9 @@ use crate::hardship::Hardship;
 use crate::impairment::Impairment;
 use crate::run::Options;
 
-/// A seed spends a tenth of its time in the system's allocator otherwise.
+/// A seed spends a tenth of its time in the system's allocator otherwise. The wrapper counts the bytes for `--days`.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: StatsAlloc<MiMalloc> = StatsAlloc::new(MiMalloc);
 
 /// Simulates clusters, injects faults, and checks every promise.
 #[derive(Parser, Clone)]
@@ -96,6 +99,13 @@ struct Arguments {
     /// What clients with nothing but generated stubs do in the mix. By default, the seed decides.
     #[arg(long, value_enum, requires = "mix")]
     stubs: Option<StubLoad>,
+    /// Instead of faults, let topics, groups, producers, connections and queues come and go for this many days. From 30
+    /// days on, check that the nodes level off.
+    #[arg(long, conflicts_with_all = [
+        "nodes", "classic_group", "only_queue", "faults", "operator", "half_working", "hardship", "mix", "compaction",
+        "transactions", "bucket", "tls",
+    ])]
+    days: Option<usize>,
     /// Add a compacted topic, whose keys are set, deleted and read as a table.
     #[arg(long)]
     compaction: bool,
@@ -135,6 +145,7 @@ impl Arguments {
         Options {
             seed: self.seed,
             nodes: self.nodes,
+            days: self.days,
             has_classic_group: self.classic_group,
             has_only_queue: self.only_queue,
             has_operator: self.operator,

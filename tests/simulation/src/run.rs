@@ -9,8 +9,9 @@ use std::time::{Duration, SystemTime};
 use highwater_checker::{QueueStats, RecordStats, Violation};
 use highwater_types::NodeId;
 use tokio::sync::watch;
-use turmoil::Builder;
+use turmoil::{Builder, Sim};
 
+use crate::aging;
 use crate::certificates::Certificates;
 use crate::clients::mix::stubs::StubLoad;
 use crate::clients::{Load, Phase, Shared, classic_member, group_member, mix, operator, queue_worker};
@@ -31,7 +32,7 @@ const PREPARE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for the cluster to heal after the last fault, including the final check.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of trace lines printed after a failure.
-const TRACE_LINES: usize = 40;
+pub(crate) const TRACE_LINES: usize = 40;
 
 /// Parameters of a run.
 #[derive(Debug, Clone)]
@@ -39,6 +40,8 @@ pub(crate) struct Options {
     pub(crate) seed: u64,
     /// Number of nodes, or `None` to let the seed decide.
     pub(crate) nodes: Option<u64>,
+    /// Length of a run that only ages the cluster.
+    pub(crate) days: Option<usize>,
     /// True if there is a group whose members use Kafka's classic protocol.
     pub(crate) has_classic_group: bool,
     /// True if workers of a queue are almost the only load.
@@ -80,6 +83,9 @@ pub(crate) fn run(options: &Options) -> Outcome {
     let trace = Arc::new(Trace::new(options.prints_trace));
     exit_on_panic(Arc::clone(&trace));
     let seed = options.seed;
+    if let Some(days) = options.days {
+        return aging::run(seed, days, &trace);
+    }
     let (phase, phases) = watch::channel(Phase::Prepare);
     let schedule = schedule(options);
     let load = Load::draw(seed, options, &schedule.kinds);
@@ -141,6 +147,20 @@ fn schedule(options: &Options) -> Schedule {
     schedule
 }
 
+/// Creates a simulation without machines.
+pub(crate) fn empty_world<'a>(seed: u64) -> Sim<'a> {
+    Builder::new()
+        .rng_seed(seed)
+        .epoch(SystemTime::UNIX_EPOCH)
+        .tick_duration(TICK)
+        .simulation_duration(Duration::from_secs(3600))
+        .min_message_latency(TICK)
+        .max_message_latency(LATENCY_MAX)
+        .tcp_capacity(4096)
+        .enable_random_order()
+        .build()
+}
+
 /// Creates the simulated machines of all nodes and clients.
 fn build<'a>(
     options: &Options,
@@ -149,16 +169,7 @@ fn build<'a>(
     schedule: Schedule,
     trace: &Arc<Trace>,
 ) -> Simulator<'a> {
-    let mut sim = Builder::new()
-        .rng_seed(options.seed)
-        .epoch(SystemTime::UNIX_EPOCH)
-        .tick_duration(TICK)
-        .simulation_duration(Duration::from_secs(3600))
-        .min_message_latency(TICK)
-        .max_message_latency(LATENCY_MAX)
-        .tcp_capacity(4096)
-        .enable_random_order()
-        .build();
+    let mut sim = empty_world(options.seed);
     let machine = |node| {
         let certificate = certificates.map(|certificates| certificates.of_node(NodeId(node)));
         Machine::new(options.seed, node, certificate, shared.bucket.clone(), Arc::clone(trace))

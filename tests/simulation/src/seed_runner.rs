@@ -190,6 +190,7 @@ fn command(arguments: &Arguments, seed: u64) -> std::io::Result<Command> {
 fn seed_arguments(arguments: &Arguments, seed: u64) -> Vec<String> {
     let mut line = vec![format!("--seed={seed}")];
     line.extend(arguments.nodes.map(|nodes| format!("--nodes={nodes}")));
+    line.extend(arguments.days.map(|days| format!("--days={days}")));
     if arguments.classic_group {
         line.push("--classic-group".to_owned());
     }

@@ -52,6 +52,12 @@ fn a_cluster_loses_no_acknowledged_record_under_faults_and_heals() {
 }
 
 #[test]
+fn nothing_grows_in_a_month_of_churn() {
+    let output = simulate(&["--seed", "1", "--days", count("30")]);
+    assert!(output.status.success(), "the output names what has grown");
+}
+
+#[test]
 fn replicas_with_damaged_batches_on_all_nodes_heal_by_themselves() {
     let output = simulate(&["--faults", "damaged-batches,isolate", "--seed", "1", "--seeds", count("4")]);
     assert!(output.status.success(), "a promise was broken; the output has the command that repeats the seed");
