@@ -25,9 +25,16 @@ class ConstantLoad:
 
     def end_window(self) -> dict[str, float]:
         """Returns the figures since the previous call. Latencies last from a record's due time until its acknowledgement."""
+        return self._ask("")
+
+    def count(self) -> int:
+        """Stops the producer, and returns its number of records. Fails unless the topic has each of them exactly once."""
+        return int(self._ask("count")["records"])
+
+    def _ask(self, line: str) -> dict[str, float]:
         output = self._program.output
         known = output.read_text().count("\n")
-        self._program.write_line("")
+        self._program.write_line(line)
         self._servers.wait("the load prints its figures", lambda: output.read_text().count("\n") > known, poll_seconds=0.01)
         figures: dict[str, float] = json.loads(output.read_text().splitlines()[-1])
         return figures

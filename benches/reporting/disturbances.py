@@ -8,6 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from statistics import mean
 
+from backup.bucket_clusters import Directory
+
 from .constant_load import SHORT_RATE, ConstantLoad
 from .lengths import Lengths
 from .limited_disks import DELAY_MS, DIGITS, LIMITS, LimitedCluster, highwater_clusters, skipped_without_disks
@@ -51,12 +53,14 @@ class Events:
 
     def __init__(self, servers: Servers, system: LimitedCluster, window_seconds: float) -> None:
         self._servers, self._cluster, self._disks, self.window_seconds = servers, system.cluster, system.disks, window_seconds
+        self._add_bucket()
         for topic in [TOPIC, "old"]:
             kafka_load(topic, self._cluster, "-create", "-partitions", PARTITIONS)
         for setting in RETENTION:
             kafka_load(TOPIC, self._cluster, "-set", setting)
         self._command("topic create table --partitions=3 --config=cleanup.policy=compact")
-        for topic in ["old", "table"]:
+        self._command("topic create moved --partitions=3 --replication-factor=2")
+        for topic in ["old", "table", "moved"]:
             kafka_load(topic, self._cluster, "-fill", round(10_000 * window_seconds), "-keys=10000")
 
     def by_name(self) -> dict[str, Callable[[], object]]:
@@ -66,8 +70,11 @@ class Events:
             "a small topic is deleted and erased every 10 s": self._churn,
             "a topic is compacted": lambda: self._command("topic compact table"),
             "a node's leaders move away and back": self._move_leaders,
+            "replicas are copied, and others dropped": self._move_replicas,
+            "a backup is made": self._back_up,
             "a disk stalls for 10 s": self._stall,
             "a node is killed and restarts": lambda: self._servers.crash(self._cluster, 3),
+            "none again": lambda: None,
         }
 
     def rates_around(self, load: ConstantLoad, event: Callable[[], object]) -> tuple[list[float], list[float]]:
@@ -95,11 +102,29 @@ class Events:
         self._command("node maintenance 3")
         self._command("node activate 3")
 
+    def _move_replicas(self) -> None:
+        for factor in [3, 2]:
+            plan = self._servers.folder / f"plan-{factor}.json"
+            self._command(f"reassign plan --replication-factor=moved={factor} --file", plan)
+            self._command("reassign apply", plan)
+
+    def _add_bucket(self) -> None:
+        nodes, bucket = self._cluster.nodes, Directory(self._servers.folder)
+        assert nodes
+        for node in nodes.nodes:
+            nodes.settings[node]["storage.url"] = bucket.url
+            self._servers.crash(self._cluster, node)
+        nodes.wait_until_healthy()
+
+    def _back_up(self) -> None:
+        for words in ["cluster set backup.enable=true", "backup create", "cluster set backup.enable=false"]:
+            self._command(words)
+
     def _stall(self) -> None:
         with signals_deferred():
             run(Path("fsfreeze"), "--freeze", self._disks[2].folder)
             time.sleep(2 * self.window_seconds)
             run(Path("fsfreeze"), "--unfreeze", self._disks[2].folder)
 
-    def _command(self, words: str) -> None:
-        self._servers.command_line(self._cluster, *words.split())
+    def _command(self, words: str, *arguments: object) -> None:
+        self._servers.command_line(self._cluster, *words.split(), *arguments)

@@ -10,12 +10,11 @@ from pathlib import Path
 from statistics import median
 
 from .lengths import Lengths
-from .measurement import heading, kafka_load, queue_load, rounded, row, wait_until_quiet
+from .measurement import heading, idle_state, kafka_load, rounded, row, wait_until_quiet
 from .servers import Cluster, Servers
-from .tools import load_generator, run
 
 IDLE_ENTRIES, IDLE_PARTITIONS = 1_000_000, 200
-BUSY_PARTITIONS, CLUSTER_PARTITIONS, CONSUMERS = 5000, 10_000, 10_000
+BUSY_PARTITIONS, CLUSTER_PARTITIONS = 5000, 10_000
 # The short form divides all counts by this.
 SHORT_DIVISOR = 200
 VALUE_BYTES = 100_000
@@ -25,7 +24,7 @@ CHECKPOINTS = "highwater_checkpoint_duration_seconds"
 
 def growth(servers: Servers, lengths: Lengths) -> Iterator[str]:
     yield heading("what", "small", "large", "large to small")
-    for rows in [beside_offsets, beside_producers, beside_partitions, busy_checkpoints, beside_consumers]:
+    for rows in [beside_offsets, beside_producers, beside_partitions, busy_checkpoints]:
         yield from rows(servers, SHORT_DIVISOR if lengths.is_short else 1)
         servers.stop()
 
@@ -73,36 +72,11 @@ def busy_checkpoints(servers: Servers, divisor: int) -> Iterator[str]:
     yield compared(f"seconds for a checkpoint, with {few:,} and {many:,} busy partitions", seconds(few), seconds(many))
 
 
-def beside_consumers(servers: Servers, divisor: int) -> Iterator[str]:
-    cluster = servers.highwater_services(3)
-
-    def latencies() -> list[dict[str, float]]:
-        return [json.loads(queue_load(cluster, "-rate=200", "-seconds=3")) for _ in range(max(5 // divisor, 1))]
-
-    without = latencies()
-    command = [load_generator("idle-state"), *addresses(cluster), "-count", CONSUMERS // divisor, "consumers"]
-    consumers = servers.start_client("consumers", command)
-    servers.wait("all consumers wait", consumers.output.read_text)
-    beside = latencies()
-    servers.check()
-    for figure, name in [("p50_ms", "median"), ("p99_ms", "99th percentile")]:
-        small, large = (median(turn[figure] for turn in turns) for turns in [without, beside])
-        yield compared(f"{name} of a message in ms, beside 0 and {CONSUMERS:,} idle consumers", small, large)
-
-
 def single_node(servers: Servers, idle_partitions: int) -> Cluster:
     node = servers.highwater_services(1)
     kafka_load("idle", node, "-create", "-partitions", idle_partitions)
     kafka_load("bulk", node, "-create", "-partitions=1")
     return node
-
-
-def idle_state(cluster: Cluster, mode: str, count: int, partitions: int = 1) -> None:
-    run(load_generator("idle-state"), *addresses(cluster), "-count", count, "-partitions", partitions, mode)
-
-
-def addresses(cluster: Cluster) -> list[str]:
-    return ["-brokers", cluster.addresses("kafka"), f"-url=amqp://guest:guest@127.0.0.1:{cluster.ports['amqp'][0]}"]
 
 
 def write_until_checkpoint(node: Cluster, divisor: int) -> int:

@@ -113,7 +113,7 @@ def kafka_load(topic: str, cluster: Cluster, *options: object) -> str:
 
 def kafka_target(topic: str, cluster: Cluster) -> list[object]:
     """Returns the options that name a topic to `kafka-load`."""
-    return ["-brokers", cluster.addresses("kafka"), "-topic", topic, "-replicas", len(cluster.pids)]
+    return ["-brokers", cluster.addresses("kafka"), "-topic", topic, "-replicas", min(len(cluster.pids), 3)]
 
 
 def warmed_up(cluster: Cluster) -> Cluster:
@@ -124,6 +124,16 @@ def warmed_up(cluster: Cluster) -> Cluster:
 
 def queue_load(cluster: Cluster, *options: object) -> str:
     return run(load_generator("queue-load"), f"-url=amqp://guest:guest@127.0.0.1:{cluster.ports['amqp'][0]}", *options)
+
+
+def idle_state(cluster: Cluster, mode: str, count: int, partitions: int = 1, topic: str = "idle") -> None:
+    run(load_generator("idle-state"), *idle_target(cluster), "-topic", topic, "-count", count, "-partitions", partitions, mode)
+
+
+def idle_target(cluster: Cluster) -> list[str]:
+    """Returns the options that name a cluster to `idle-state`. All but Kafka's clients use only the first node."""
+    amqp, grpc = (f"127.0.0.1:{cluster.ports[protocol][0]}" for protocol in ["amqp", "grpc"])
+    return ["-brokers", cluster.addresses("kafka"), f"-url=amqp://guest:guest@{amqp}", "-grpc", grpc]
 
 
 def latency(load: str, others: Sequence[str], turns: Turns) -> Iterator[str]:

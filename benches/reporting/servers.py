@@ -21,6 +21,7 @@ from .tools import kafka_tools, load_generator, nats_server, rabbitmq_server, ru
 KAFKA_CLUSTER_ID = "aGlnaHdhdGVyLXJlcG9ydA"
 # An empty node may have to copy its partitions before it is ready, and its disk may be slow.
 CATCH_UP_SECONDS_MAX = 600
+FIRST_VOTERS = 3
 
 
 @dataclass(frozen=True)
@@ -37,8 +38,7 @@ class Cluster:
         return joined(f"127.0.0.1:{port}" for port in self.ports[protocol])
 
     def cpu_seconds(self) -> float:
-        stats = [Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in self.pids]
-        return sum(int(stat[11]) + int(stat[12]) for stat in stats) / os.sysconf("SC_CLK_TCK")
+        return sum(cpu_seconds(Path(f"/proc/{pid}")) for pid in self.pids)
 
     def total(self, series: str) -> float:
         """Adds up a metric of all Highwater nodes."""
@@ -90,6 +90,10 @@ class Servers:
         cluster = harness.Cluster(folder, nodes, settings, binary=binary or self.programs / "highwater")
         self._clusters.append(cluster)
         cluster.prefixes[1] = first_launcher
+        voters = joined(f"{node}@{cluster.address('grpc', node)}" for node in cluster.nodes[:FIRST_VOTERS])
+        for node in cluster.nodes:
+            joining = {"cluster.first_voters": None, "cluster.seeds": cluster.address("grpc")}
+            cluster.settings[node] |= {"cluster.first_voters": voters} if node <= FIRST_VOTERS else joining
         if zones:
             for node, disk, port in zip(cluster.nodes, zones.disks, self.delayed(folder.name, cluster.ports["peer"], zones.delay_ms)):
                 cluster.settings[node] |= {"data.dir": disk / folder.name, "advertise.peer": f"127.0.0.1:{port}"}
@@ -196,14 +200,14 @@ class Servers:
         assert cluster.nodes
         cluster.nodes.stop_node(node)
         shutil.rmtree(cluster.nodes.data(node))
-        self._start_again(cluster, node)
+        self.start_again(cluster, node)
 
     def crash(self, cluster: Cluster, node: int) -> float:
         """Kills a node of `highwater_services`, and starts it again. Returns the seconds until it is ready."""
         assert cluster.nodes
         cluster.nodes.kill_node(node)
         began = time.monotonic()
-        self._start_again(cluster, node)
+        self.start_again(cluster, node)
         return time.monotonic() - began
 
     def command_line(self, cluster: Cluster, *arguments: object) -> str:
@@ -247,7 +251,7 @@ class Servers:
                 program.stop()
         shutil.rmtree(self._data, ignore_errors=True)
 
-    def _start_again(self, cluster: Cluster, node: int) -> None:
+    def start_again(self, cluster: Cluster, node: int) -> None:
         assert cluster.nodes
         cluster.nodes.start_node(node)
         cluster.nodes.wait_until_ready(node, CATCH_UP_SECONDS_MAX)
@@ -268,6 +272,12 @@ class Servers:
     def _wait_for_line(self, programs: Sequence[Program], text: str) -> None:
         for program in programs:
             self.wait(f"{program.name} prints {text!r}", lambda: text in program.printed())
+
+
+def cpu_seconds(task: Path) -> float:
+    """Takes the folder of a process or a thread in /proc."""
+    stat = (task / "stat").read_text().rpartition(")")[2].split()
+    return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def joined(parts: Iterable[object]) -> str:

@@ -11,11 +11,14 @@ from collections.abc import Callable, Iterator
 from .bucket import bucket
 from .bucket_requests import bucket_requests
 from .busy_partitions import bursts, busy_partitions, fanout, long_overload, overload, repeated_values
+from .churn import churn
 from .compaction import compaction
 from .direct_writes import direct_writes
 from .disturbances import disturbances
 from .growth import growth
 from .grpc_stubs import CONFLUENT_KAFKA_VERSION, grpc_stubs
+from .idle_clients import idle_clients
+from .large_cluster import large_cluster
 from .lengths import Lengths
 from .limited_disks import limited_disks
 from .many_queues import many_queues
@@ -25,6 +28,7 @@ from .node_replacement import node_replacement
 from .ordered_queues import ordered_queues
 from .round_trip import round_trip
 from .schemas import schemas
+from .serial_stage import serial_stage
 from .servers import Cluster, Servers
 from .steady import steady
 from .tools import KAFKA_VERSION, NATS_VERSION, kafka_tools, load_generator
@@ -131,7 +135,8 @@ TABLES: dict[str, Callable[[Servers, int], Iterator[str]]] = {
 WITH_SHORT_FORM: dict[str, Callable[[Servers, Lengths], Iterator[str]]] = {
     "round-trip": round_trip, "node-replacement": node_replacement, "steady": steady, "schemas": schemas,
     "ordered-queues": ordered_queues, "many-queues": many_queues, "growth": growth, "disturbances": disturbances,
+    "idle-clients": idle_clients, "serial-stage": serial_stage, "large-cluster": large_cluster, "churn": churn,
 }
-# `steady` alone takes as long as all others together.
-ONLY_BY_NAME = {"steady"}
+# These take as long as all others together.
+ONLY_BY_NAME = {"steady", "large-cluster", "churn"}
 NEED_COMPARE = {"kafka", "nats", "tls"}

@@ -5,6 +5,9 @@
 //	idle-state -brokers … topics              creates and deletes a topic
 //	idle-state -url … queues                  declares and deletes an exclusive queue
 //	idle-state -url … consumers               adds a consumer to an empty queue; all stay until the input ends
+//	idle-state -grpc … -url … takes           adds a worker that waits for a message; all stay until the input ends
+//	idle-state -grpc … -topic … fetches       adds a reader that waits at offset 1 of one of the -partitions, likewise
+//	idle-state -brokers … -url … churn        uses and drops a topic, a group, queues, producers and their connections
 package main
 
 import (
@@ -35,6 +38,7 @@ const (
 var (
 	brokers    = flag.String("brokers", "127.0.0.1:9092", "addresses of the brokers, separated by commas")
 	url        = flag.String("url", "amqp://guest:guest@127.0.0.1:5672", "address for queues")
+	grpc       = flag.String("grpc", "127.0.0.1:7400", "address for long polls")
 	topic      = flag.String("topic", "idle", "name of an existing topic")
 	partitions = flag.Int("partitions", 100, "partitions of the topic")
 	count      = flag.Int("count", 1, "how often to act")
@@ -46,10 +50,13 @@ var (
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
-	modes := map[string]func(){"offsets": offsets, "producers": producers, "topics": topics, "queues": queues, "consumers": consumers}
+	modes := map[string]func(){
+		"offsets": offsets, "producers": producers, "topics": topics, "queues": queues, "consumers": consumers,
+		"takes": takes, "fetches": fetches, "churn": churn,
+	}
 	mode, isKnown := modes[flag.Arg(0)]
 	if !isKnown {
-		log.Fatal("the last argument must be offsets, producers, topics, queues or consumers")
+		log.Fatal("the last argument must be offsets, producers, topics, queues, consumers, takes, fetches or churn")
 	}
 	mode()
 }
@@ -112,7 +119,11 @@ func consumers() {
 			}()
 		}
 	})
-	fmt.Println("all consumers wait")
+	stay()
+}
+
+func stay() {
+	fmt.Println("all clients wait")
 	must(io.Copy(io.Discard, os.Stdin))
 }
 
@@ -128,8 +139,9 @@ func concurrently(times int, act func(number int)) {
 	running.Wait()
 }
 
-func connect() *kgo.Client {
-	return must(kgo.NewClient(kgo.SeedBrokers(strings.Split(*brokers, ",")...), kgo.RecordPartitioner(kgo.ManualPartitioner())))
+func connect(options ...kgo.Opt) *kgo.Client {
+	options = append(options, kgo.SeedBrokers(strings.Split(*brokers, ",")...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	return must(kgo.NewClient(options...))
 }
 
 func must[T any](value T, err error) T {

@@ -50,6 +50,7 @@ var (
 	content     = flag.String("content", "json", "what values consist of: json, random or repeated")
 	rate        = flag.Int("rate", 0, "records per second; 0 means as many as possible")
 	backlog     = flag.Int("backlog", 16, "MiB that may be unacknowledged; a deeper backlog makes the batches larger")
+	batchBytes  = flag.Int("batch", 1000012, "largest batch, in bytes")
 	fill        = flag.Int("fill", 0, "only write this many records")
 	readCount   = flag.Int("read", 0, "only read this many records, from the start")
 	fetchCount  = flag.Int("fetch", 0, "like -read, from one broker and partition, without decoding the records")
@@ -156,7 +157,8 @@ func measure(ctx context.Context) {
 	began, produced := time.Now(), make(chan int, 1)
 	producing, allAcknowledged := context.WithCancel(ctx)
 	go func() {
-		produced <- produce(ctx, producer, nextValue, began, *duration, func(*kgo.Record) {})
+		isOver := func(due time.Duration) bool { return due >= *duration }
+		produced <- produce(ctx, producer, nextValue, began, isOver, func(*kgo.Record) {})
 		allAcknowledged()
 	}()
 	var latencies []time.Duration
@@ -214,14 +216,14 @@ func joinAtEnd(ctx context.Context) *kgo.Client {
 
 // produce returns the number of records once all are acknowledged. At a constant rate, a late record counts with its delay.
 func produce(
-	ctx context.Context, producer *kgo.Client, nextValue func() []byte, began time.Time, length time.Duration,
+	ctx context.Context, producer *kgo.Client, nextValue func() []byte, began time.Time, isOver func(due time.Duration) bool,
 	acknowledged func(*kgo.Record),
 ) (records int) {
 	answered := func(record *kgo.Record, err error) {
 		check(err)
 		acknowledged(record)
 	}
-	for due := time.Duration(0); due < length; {
+	for due := time.Duration(0); !isOver(due); {
 		time.Sleep(due - time.Since(began))
 		record := kgo.KeySliceRecord(binary.AppendUvarint(nil, uint64(records)), nextValue())
 		binary.LittleEndian.PutUint64(record.Value, uint64(due))
@@ -246,6 +248,7 @@ func connect(options ...kgo.Opt) *kgo.Client {
 		kgo.SeedBrokers(strings.Split(*brokers, ",")...),
 		kgo.DefaultProduceTopic(*topic),
 		kgo.ProducerLinger(linger),
+		kgo.ProducerBatchMaxBytes(int32(*batchBytes)),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.MaxBufferedRecords(max((*backlog<<20) / *size, 1)),
 	}, options...)...)

@@ -3,13 +3,17 @@ package main
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"encoding/json"
-	"math"
+	"fmt"
+	"log"
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -22,18 +26,24 @@ type window struct {
 }
 
 // measureWindows writes and reads until its input ends. For each line of input, it prints the figures
-// since the previous one. A record belongs to the window in which it is acknowledged.
+// since the previous one. A record belongs to the window in which it is acknowledged. The line "count" stops
+// the producer, and checks the topic.
 func measureWindows(setup context.Context) {
 	producer, consumer := connectedPair(setup)
 	ctx, began := context.Background(), time.Now()
 	var lock sync.Mutex
 	current := window{began: began}
-	go produce(ctx, producer, values(*content, *size), began, math.MaxInt64, func(record *kgo.Record) {
+	acknowledged := func(record *kgo.Record) {
 		latency := time.Since(began) - dueTime(record)
 		lock.Lock()
 		defer lock.Unlock()
 		current.latencies = append(current.latencies, latency)
-	})
+	}
+	var isOver atomic.Bool
+	produced := make(chan int)
+	go func() {
+		produced <- produce(ctx, producer, values(*content, *size), began, func(time.Duration) bool { return isOver.Load() }, acknowledged)
+	}()
 	go func() {
 		for {
 			records := consumer.PollFetches(ctx).NumRecords()
@@ -43,12 +53,40 @@ func measureWindows(setup context.Context) {
 		}
 	}()
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+		if input.Text() == "count" {
+			isOver.Store(true)
+			countStored(<-produced)
+			continue
+		}
 		lock.Lock()
 		ended, now := current, time.Now()
 		current = window{began: now}
 		lock.Unlock()
 		ended.print(now)
 	}
+}
+
+// countStored reads the whole topic, and fails unless it has each record exactly once.
+func countStored(records int) {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	reader, copies, unread := connect(kgo.ConsumeTopics(*topic)), make([]int, records), int64(0)
+	ends, err := kadm.NewClient(reader).ListEndOffsets(ctx, *topic)
+	check(err)
+	check(ends.Error())
+	ends.Each(func(end kadm.ListedOffset) { unread += end.Offset })
+	for ; unread > 0; check(ctx.Err()) {
+		reader.PollFetches(ctx).EachRecord(func(record *kgo.Record) {
+			unread--
+			if number, length := binary.Uvarint(record.Key); length > 0 {
+				copies[number]++
+			}
+		})
+	}
+	if wrong := slices.IndexFunc(copies, func(count int) bool { return count != 1 }); wrong >= 0 {
+		log.Fatalf("record %d is stored %d times", wrong, copies[wrong])
+	}
+	fmt.Printf("{\"records\": %d}\n", records)
 }
 
 func (w window) print(end time.Time) {
