@@ -145,7 +145,7 @@ async fn no_secret_is_in_the_log_the_metrics_or_an_answer() {
         Secret::new("the expired token", refused.as_bytes()),
         Secret::new("the malformed token", malformed.as_bytes()),
     ];
-    for (user, credentials) in &node.node.node.broker().cluster().access().users {
+    for (user, credentials) in node.node.node.broker().cluster().access().users.iter() {
         for ScramCredential { stored_key, server_key, .. } in credentials {
             secrets.push(Secret::new(format!("the stored key of {user}"), stored_key));
             secrets.push(Secret::new(format!("the server key of {user}"), server_key));

@@ -1,16 +1,18 @@
 //! The access rules of a cluster. Decides whether a user is allowed to perform an operation.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use crate::rule::{AccessRule, Operation, Pattern, Permission, Resource, ResourceKind, RuleUser};
-use crate::{ADMIN, ANONYMOUS};
+use crate::{ADMIN, ANONYMOUS, SharedMap};
 
 /// Access rules, indexed by user. An access check reads only the rules for that user and the rules for
 /// everyone.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AccessList {
-    rules: BTreeMap<RuleUser, BTreeSet<AccessRule>>,
+    rules: SharedMap<RuleUser, Arc<BTreeSet<AccessRule>>>,
+    len: usize,
 }
 
 /// The user whose rights are checked.
@@ -32,22 +34,39 @@ impl<'a> From<&'a str> for Requester<'a> {
 impl AccessList {
     /// Adds a rule. Returns false if it already exists.
     pub fn add(&mut self, rule: AccessRule) -> bool {
-        self.rules.entry(rule.user.clone()).or_default().insert(rule)
+        let user = rule.user.clone();
+        self.change_rules_of(user, |rules| rules.insert(rule))
     }
 
     /// Removes a rule. Returns false if it does not exist.
     pub fn remove(&mut self, rule: &AccessRule) -> bool {
-        let Some(rules) = self.rules.get_mut(&rule.user) else { return false };
-        let is_removed = rules.remove(rule);
-        if rules.is_empty() {
-            self.rules.remove(&rule.user);
+        self.change_rules_of(rule.user.clone(), |rules| rules.remove(rule))
+    }
+
+    fn change_rules_of(
+        &mut self,
+        user: RuleUser,
+        change: impl FnOnce(&mut BTreeSet<AccessRule>) -> bool,
+    ) -> bool {
+        // Taken out, so that only the first of many changes copies the user's rules.
+        let mut rules = self.rules.remove(&user).unwrap_or_default();
+        let others = self.len - rules.len();
+        let is_changed = change(Arc::make_mut(&mut rules));
+        self.len = others + rules.len();
+        if !rules.is_empty() {
+            self.rules.insert(user, rules);
         }
-        is_removed
+        is_changed
+    }
+
+    /// Returns the number of rules.
+    pub fn count(&self) -> usize {
+        self.len
     }
 
     /// Returns all rules, ordered by user.
     pub fn iter(&self) -> impl Iterator<Item = &AccessRule> {
-        self.rules.values().flatten()
+        self.rules.values().flat_map(|rules| rules.iter())
     }
 
     /// Returns whether a user is allowed to perform an operation. `host` is the client's address.
@@ -113,7 +132,7 @@ impl AccessList {
     pub fn naming(&self, user: &str) -> impl Iterator<Item = &AccessRule> {
         // Every message of an account comes here, and a cluster of accounts often has no rules to allocate a key for.
         let key = (!self.rules.is_empty()).then(|| RuleUser::Named(user.to_owned()));
-        key.and_then(|key| self.rules.get(&key)).into_iter().flatten()
+        key.and_then(|key| self.rules.get(&key)).map(Arc::as_ref).into_iter().flatten()
     }
 
     /// Returns whether a rule denies a user an operation. If its address is unknown, the rules for all addresses count.
@@ -207,7 +226,7 @@ impl AccessList {
     }
 
     fn rules_anywhere(&self, user: Requester<'_>) -> impl Iterator<Item = &AccessRule> {
-        let shared = self.rules.get(&RuleUser::Everyone).into_iter().flatten();
+        let shared = self.rules.get(&RuleUser::Everyone).map(Arc::as_ref).into_iter().flatten();
         self.naming(user.name)
             .chain(shared.filter(move |rule| !user.is_account || rule.permission == Permission::Deny))
     }

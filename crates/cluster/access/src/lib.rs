@@ -19,6 +19,7 @@ mod permissions;
 mod quota;
 mod rule;
 mod scram;
+mod shared_map;
 mod token;
 
 pub use access_list::{AccessList, Requester};
@@ -30,6 +31,7 @@ pub use permissions::{HostRight, Permissions, TopicPermissions};
 pub use quota::{Quota, QuotaEntity, QuotaKind, Transfer};
 pub use rule::{AccessRule, Operation, Pattern, Permission, Resource, ResourceKind, RuleUser};
 pub use scram::{ITERATIONS_ACCEPTED, Mechanism, ScramCredential, ScramError, ScramExchange};
+pub use shared_map::SharedMap;
 pub use token::{TokenError, TokenKeys, TokenRules, TokenUser, is_token};
 
 /// User with full access. No rule can restrict this user, so administrators cannot lock themselves out.

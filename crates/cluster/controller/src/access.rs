@@ -2,27 +2,26 @@
 
 mod accounts;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_access::{AccessList, Account, Quota, QuotaEntity, ScramCredential};
+use highwater_access::{AccessList, Account, Quota, QuotaEntity, ScramCredential, SharedMap};
 use highwater_types::{NodeId, TimestampMs};
 
 /// Users, access rules, quotas and revoked certificates of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AccessRecords {
     /// Each user's credentials, keyed by user name and sorted by mechanism.
-    pub users: BTreeMap<String, Vec<ScramCredential>>,
+    pub users: SharedMap<String, Vec<ScramCredential>>,
     /// RabbitMQ's users, by name. A name that is also in `users` logs in only with the password there.
-    pub accounts: BTreeMap<String, Arc<Account>>,
+    pub accounts: SharedMap<String, Arc<Account>>,
     /// Access rules.
     pub rules: AccessList,
     /// Quotas, each with at least one limit.
-    pub quotas: BTreeMap<QuotaEntity, Quota>,
+    pub quotas: SharedMap<QuotaEntity, Quota>,
     /// Revocation time of each user's certificates, keyed by user name. All certificates issued to the user
     /// before this time are revoked. Also contains nodes that were removed and have joined again, with the keys from
     /// [`AccessRecords::revoked_node`].
-    pub revocations: BTreeMap<String, TimestampMs>,
+    pub revocations: SharedMap<String, TimestampMs>,
 }
 
 impl AccessRecords {

@@ -127,9 +127,9 @@ fn merged_hosts(current: &VirtualHosts, saved: &VirtualHosts) -> Result<VirtualH
 fn merged_access(current: &AccessRecords, saved: &AccessRecords) -> AccessRecords {
     let mut access = saved.clone();
     access.accounts = current.accounts_merged_with(saved);
-    access.users.extend(current.users.clone());
-    access.quotas.extend(current.quotas.clone());
-    access.revocations.extend(current.revocations.clone());
+    access.users.overlay(&current.users);
+    access.quotas.overlay(&current.quotas);
+    access.revocations.overlay(&current.revocations);
     for rule in current.rules.iter() {
         access.rules.add(rule.clone());
     }

@@ -48,7 +48,7 @@ fn users_and_rules_survive_commands_and_snapshots() {
     let restored = MetadataState::restore(&state.snapshot()).unwrap();
     assert_eq!(restored, state);
     let access = restored.image().access();
-    assert!(access.users["ada"][0].matches("secret"));
+    assert!(access.users.get("ada").unwrap()[0].matches("secret"));
     assert!(access.rules.allows("ada", Some([10, 0, 0, 1].into()), Operation::Read, Resource::topic("x")));
 
     accept(&mut state, &MetadataCommand::ChangeAccessRules { add: Vec::new(), remove: rules });
@@ -95,10 +95,10 @@ fn a_quota_changes_limit_by_limit_and_goes_with_the_last_one() {
     assert_eq!(restored, state);
     let quotas = &restored.image().access().quotas;
     let ada = QuotaEntity { kind: User, name: Some("ada".to_owned()) };
-    assert_eq!((quotas.len(), quotas[&ada]), (3, Quota { produce: Some(10), consume: Some(20) }));
+    assert_eq!((quotas.len(), quotas.get(&ada)), (3, Some(&Quota { produce: Some(10), consume: Some(20) })));
 
     accept(&mut state, &change_quota(User, Some("ada"), (Some(0), None)));
-    assert_eq!(state.image().access().quotas[&ada], Quota { produce: None, consume: Some(20) });
+    assert_eq!(state.image().access().quotas.get(&ada), Some(&Quota { produce: None, consume: Some(20) }));
     accept(&mut state, &change_quota(User, Some("ada"), (None, Some(0))));
     assert!(!state.image().access().quotas.contains_key(&ada));
     let refused = state.apply(&change_quota(User, Some(""), (Some(1), None))).result.unwrap_err();
@@ -120,8 +120,33 @@ fn a_revocation_is_never_taken_back_and_forgotten_when_the_certificates_have_exp
     let restored = MetadataState::restore(&state.snapshot()).unwrap();
     assert_eq!(restored, state);
     let revoked = |name: &str, before| (name.to_owned(), TimestampMs(before));
-    assert_eq!(restored.image().access().revocations, [revoked("ada", 20), revoked("bob", 30)].into());
+    assert_eq!(
+        restored.image().access().revocations,
+        [revoked("ada", 20), revoked("bob", 30)].into_iter().collect()
+    );
     let later = 25 + CERTIFICATE_LIFETIME_MS_MAX;
     accept(&mut state, &revoke("eve", later, later));
-    assert_eq!(state.image().access().revocations, [revoked("bob", 30), revoked("eve", later)].into());
+    assert_eq!(
+        state.image().access().revocations,
+        [revoked("bob", 30), revoked("eve", later)].into_iter().collect()
+    );
+}
+
+#[test]
+fn a_change_copies_neither_all_users_nor_all_rules() {
+    let (mut state, credentials) = (cluster(), credentials("secret"));
+    let mut add = |number: usize| {
+        let name = format!("user-{number:04}");
+        accept(&mut state, &set_user(&name, credentials.clone()));
+        let add = vec![rule(&name, Pattern::Any)];
+        accept(&mut state, &MetadataCommand::ChangeAccessRules { add, remove: Vec::new() });
+        state.image().clone()
+    };
+    let before = (0..1000).map(&mut add).reduce(|_, later| later).unwrap();
+    let after = add(1000);
+    let (before, after) = (before.access(), after.access());
+    let users = before.users.values().zip(after.users.values()).filter(|(old, new)| !std::ptr::eq(*old, *new));
+    let rules = before.rules.iter().zip(after.rules.iter()).filter(|(old, new)| !std::ptr::eq(*old, *new));
+    assert!(users.count() + rules.count() < 200);
+    assert_eq!((after.users.len(), after.rules.count()), (1001, 1001));
 }

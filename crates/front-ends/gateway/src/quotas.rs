@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use highwater_access::{ANONYMOUS, Quota, QuotaEntity, QuotaKind, Transfer};
+use highwater_access::{ANONYMOUS, Quota, QuotaEntity, QuotaKind, SharedMap, Transfer};
 use highwater_broker::Broker;
 use highwater_types::limits::{ACCESS_NAME_BYTES_MAX, QUOTA_USES_MAX};
 use parking_lot::Mutex;
@@ -114,7 +114,7 @@ impl Quotas {
 /// Kafka, a quota for users takes precedence over one for client ids, and a quota for a specific name over the
 /// default.
 fn find(
-    quotas: &BTreeMap<QuotaEntity, Quota>,
+    quotas: &SharedMap<QuotaEntity, Quota>,
     transfer: Transfer,
     user: &str,
     client_id: Option<&str>,
@@ -142,8 +142,8 @@ mod tests {
         };
         let user_quotas = [quota(QuotaKind::User, Some("ada"), 1), quota(QuotaKind::User, None, 2)];
         let client_quotas = [quota(QuotaKind::ClientId, Some("app"), 3), quota(QuotaKind::ClientId, None, 4)];
-        let all: BTreeMap<_, _> = user_quotas.into_iter().chain(client_quotas.clone()).collect();
-        let of_clients = BTreeMap::from(client_quotas);
+        let all: SharedMap<_, _> = user_quotas.into_iter().chain(client_quotas.clone()).collect();
+        let of_clients = SharedMap::from_iter(client_quotas);
         let limit = |quotas, user, client_id| {
             find(quotas, Transfer::Produce, user, client_id).map(|(shared_by, limit)| {
                 (shared_by.name.expect("each name has a use of its own"), limit.get())

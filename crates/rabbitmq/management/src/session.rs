@@ -236,7 +236,7 @@ impl ManagementSession {
         let (records, authority) = self.session.accounts()?;
         let is_chosen = |name: &HostName| hosts.binary_search_by(|host| host.name.cmp(name)).is_ok();
         let mut objects = Vec::new();
-        for (user, account) in &records.accounts {
+        for (user, account) in records.accounts.iter() {
             if kind == Kind::User {
                 let hash = records.shown_password(user, authority).cloned();
                 objects.push(Object::User(User {

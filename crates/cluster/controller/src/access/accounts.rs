@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_access::{
-    Account, AccountChange, AccountError, AccountPassword, Authority, PasswordHash, Permission,
+    Account, AccountChange, AccountError, AccountPassword, Authority, PasswordHash, Permission, SharedMap,
 };
 use highwater_routing::HostName;
+use highwater_types::Gather as _;
 use highwater_types::limits::USERS_MAX;
 
 use super::AccessRecords;
@@ -73,20 +74,22 @@ impl AccessRecords {
 
     /// Removes all permissions in a host, so that a new host of the same name starts without any.
     pub(crate) fn remove_host(&mut self, host: &HostName) {
-        for account in self.accounts.values_mut() {
+        for (user, account) in self.accounts.clone().iter() {
             if account.permissions.contains_key(host) || account.topic_permissions.contains_key(host) {
-                let account = Arc::make_mut(account);
+                let mut account = Account::clone(account);
                 account.permissions.remove(host);
                 account.topic_permissions.remove(host);
+                self.accounts.insert(user.clone(), Arc::new(account));
             }
         }
     }
 
     /// Returns the accounts after a restore, in which the current ones take precedence. A password is dropped if the
     /// other side has a user of that name, whose rules it would open.
-    pub(crate) fn accounts_merged_with(&self, saved: &Self) -> BTreeMap<String, Arc<Account>> {
-        let mut merged = saved.accounts.clone();
-        for (user, current) in &self.accounts {
+    pub(crate) fn accounts_merged_with(&self, saved: &Self) -> SharedMap<String, Arc<Account>> {
+        let mut merged: BTreeMap<_, _> =
+            saved.accounts.iter().map(|(user, account)| (user.clone(), Arc::clone(account))).gather();
+        for (user, current) in self.accounts.iter() {
             let account = Arc::make_mut(merged.entry(user.clone()).or_default());
             (account.tags, account.limits) = (current.tags.clone(), current.limits);
             account.permissions.extend(current.permissions.clone());
@@ -103,7 +106,7 @@ impl AccessRecords {
             };
             Arc::make_mut(account).password = kept(self, saved).or_else(|| kept(saved, self));
         }
-        merged
+        merged.into_iter().collect()
     }
 
     /// Returns whether a name has rights or a login apart from its account. Only a revocation shows a certificate.

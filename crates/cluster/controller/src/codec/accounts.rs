@@ -1,11 +1,10 @@
 //! Encoding of RabbitMQ's accounts. A snapshot contains the changes that create them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_access::{
     Account, AccountChange, AccountEdit, AccountError, AccountLimits, AccountPassword, Authority,
-    HashAlgorithm, PasswordChange, PasswordHash, Permissions, TopicPermissions,
+    HashAlgorithm, PasswordChange, PasswordHash, Permissions, SharedMap, TopicPermissions,
 };
 use highwater_routing::HostName;
 
@@ -13,7 +12,7 @@ use super::access::{read_user, write_user};
 use super::{Reader, wire};
 use crate::{MetadataCommand, MetadataError};
 
-type Accounts = BTreeMap<String, Arc<Account>>;
+type Accounts = SharedMap<String, Arc<Account>>;
 
 pub(super) fn write_command(changes: &[AccountChange], by: Authority) -> wire::ChangeAccounts {
     let changes = changes.iter().map(|change| write_change(&change.user, &change.edit)).collect();
@@ -31,7 +30,7 @@ pub(super) fn read_command(
 
 pub(super) fn write_accounts(accounts: &Accounts) -> Vec<wire::AccountChange> {
     let mut changes = Vec::new();
-    for (user, account) in accounts {
+    for (user, account) in accounts.iter() {
         let Account { password, tags, limits, permissions, topic_permissions } = Account::clone(account);
         let mut write = |edit| changes.push(write_change(user, &edit));
         write(AccountEdit::Put { password: password.map_or(PasswordChange::Keep, PasswordChange::Set), tags });
@@ -57,7 +56,7 @@ pub(super) fn read_accounts(
     changes: Vec<wire::AccountChange>,
     has_host: &dyn Fn(&HostName) -> bool,
 ) -> Result<Accounts, MetadataError> {
-    let mut accounts = Accounts::new();
+    let mut accounts = Accounts::default();
     for change in changes {
         let change = read_change(reader, change)?;
         let account = change.applied_to(accounts.remove(&change.user).map(Arc::unwrap_or_clone), has_host);

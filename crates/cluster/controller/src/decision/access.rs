@@ -33,12 +33,13 @@ pub(super) fn set_user(
         return Err(MetadataError::InvalidAccess { reason: "a user has two credentials of one kind" });
     }
     let mut access = AccessRecords::clone(image.access());
+    let name = name.to_owned();
     match credentials.is_empty() {
         true => {
-            access.users.remove(name);
-            access.accounts.remove(name);
+            access.users.remove(&name);
+            access.accounts.remove(&name);
         }
-        false => drop(access.users.insert(name.to_owned(), credentials)),
+        false => drop(access.users.insert(name, credentials)),
     }
     if access.users.len() > USERS_MAX {
         return Err(MetadataError::TooManyAccessRecords { what: "users", max: USERS_MAX });
@@ -82,7 +83,7 @@ pub(super) fn change_rules(
         }
         access.rules.add(rule.clone());
     }
-    if access.rules.iter().count() > ACCESS_RULES_MAX {
+    if access.rules.count() > ACCESS_RULES_MAX {
         return Err(MetadataError::TooManyAccessRecords { what: "access rules", max: ACCESS_RULES_MAX });
     }
     Ok(decision(image, access))
@@ -121,9 +122,13 @@ pub(super) fn revoke_certificates(
 ) -> Result<Decision, MetadataError> {
     check_name("user", user)?;
     let mut access = AccessRecords::clone(image.access());
-    access.revocations.retain(|_, before| before.0.saturating_add(CERTIFICATE_LIFETIME_MS_MAX) > at.0);
-    let revoked = access.revocations.entry(user.to_owned()).or_insert(issued_before);
-    *revoked = issued_before.max(*revoked);
+    for (user, before) in image.access().revocations.iter() {
+        if before.0.saturating_add(CERTIFICATE_LIFETIME_MS_MAX) <= at.0 {
+            access.revocations.remove(user);
+        }
+    }
+    let latest = access.revocations.get(user).map_or(issued_before, |earlier| issued_before.max(*earlier));
+    access.revocations.insert(user.to_owned(), latest);
     if access.revocations.len() > REVOCATIONS_MAX {
         let what = "users with revoked certificates";
         return Err(MetadataError::TooManyAccessRecords { what, max: REVOCATIONS_MAX });
