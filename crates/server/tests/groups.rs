@@ -453,3 +453,22 @@ async fn invalid_requests_are_refused() {
     assert!(described.internal);
     assert!(described.partitions.iter().all(|shard| shard.leader_node_id == Some(1) && shard.error.is_none()));
 }
+
+#[test]
+fn a_full_group_lets_a_further_member_retry_until_one_leaves() {
+    live(async {
+        let node = Simulated::with_running_clock(|mut config| {
+            config.groups.members_max = 1;
+            config
+        })
+        .await;
+        node.create("orders", 2).await;
+        let join = async |id| Member::join(groups(&node).await, "g", id, &["orders"]).await;
+        let mut first = join("a").await.expect("joined");
+        let refused = join("b").await.err().expect("the group is full");
+        assert_eq!(code(&refused), "THROTTLED");
+        assert!(refused.message().contains("groups.members_max"), "{refused}");
+        first.leave("g").await;
+        join("b").await.expect("joined");
+    });
+}

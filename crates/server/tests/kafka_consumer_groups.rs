@@ -384,3 +384,18 @@ async fn a_topic_that_is_younger_than_its_group_is_read_from_the_start_only_if_t
     assert_eq!(offsets(&mut member.client, Some(parcels)).await, [1, 0]);
     assert_eq!(offsets(&mut member.client, None).await, [1], "tools list only what somebody has committed");
 }
+
+#[test]
+fn a_full_group_refuses_a_further_member_for_good() {
+    live(async {
+        let node = Simulated::with_running_clock(|mut config| {
+            config.groups.members_max = 1;
+            config
+        })
+        .await;
+        node.create("orders", 2).await;
+        let _first = Member::join_over(node.kafka_client(), "a", "orders").await;
+        let mut second = Member::join_over(node.kafka_client(), "b", "orders").await;
+        assert_eq!(second.beat(second.complete("orders")).await, ErrorCode::GroupMaxSizeReached.code());
+    });
+}

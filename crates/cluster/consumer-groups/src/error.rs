@@ -1,6 +1,7 @@
 //! Errors returned by this crate: reasons for rejecting a request, and decoding failures. A rejected request
 //! changes nothing.
 
+use highwater_types::limits::GROUP_MEMBERS_MAX;
 use highwater_types::{ErrorCode, LeaderEpoch, PartitionId, TopicId};
 
 use crate::ids::{Epoch, GroupName, InstanceId, MemberId};
@@ -41,8 +42,11 @@ pub enum GroupsError {
         /// Maximum timeout in milliseconds.
         max: u64,
     },
-    /// The coordinator has reached its maximum number of groups.
-    #[error("group '{group}' cannot be created: there are already {max} groups; delete empty ones")]
+    /// The group's shard has reached its maximum number of groups.
+    #[error(
+        "group '{group}' cannot be created: the partition of __groups that its name belongs to already has {max} \
+         groups; delete unused groups, or lower groups.offsets_retention"
+    )]
     TooManyGroups {
         /// Group that the request would have created.
         group: GroupName,
@@ -51,13 +55,21 @@ pub enum GroupsError {
     },
     /// The group has reached its maximum number of members (`GROUP_MAX_SIZE_REACHED`).
     #[error(
-        "group '{group}' is full: it has {max} members; stop some of them, or ask the operator to raise the \
-         limit"
+        "group '{group}' is full: it has {max} members; stop some of them{}",
+        if *.max < GROUP_MEMBERS_MAX { ", or ask the operator to raise groups.members_max" } else { "" }
     )]
     GroupFull {
         /// Group name.
         group: GroupName,
         /// Maximum number of members per group.
+        max: usize,
+    },
+    /// The share group has reached its maximum number of consumers.
+    #[error("the queue or share group '{group}' already has {max} consumers; stop some of them")]
+    TooManyConsumers {
+        /// Group name.
+        group: GroupName,
+        /// Maximum number of consumers.
         max: usize,
     },
     /// The group does not exist (`GROUP_ID_NOT_FOUND`).
@@ -316,17 +328,6 @@ pub enum GroupsError {
         /// Maximum timeout in milliseconds.
         max: u128,
     },
-    /// The classic group has reached its maximum number of members (`GROUP_MAX_SIZE_REACHED`).
-    #[error(
-        "group '{group}' is full: it has {max} members; stop some of them, or ask the operator to raise the \
-         limit"
-    )]
-    ClassicGroupFull {
-        /// Group name.
-        group: GroupName,
-        /// Maximum number of members per group.
-        max: usize,
-    },
     /// The metadata or assignments of a classic group are too large.
     #[error(
         "the members of group '{group}' have {bytes} bytes of metadata or assignments; at most {max} are \
@@ -480,7 +481,7 @@ impl GroupsError {
             Self::TooManyGroups { .. }
             | Self::TooManyCopies { .. }
             | Self::TooManyLeases { .. }
-            | Self::GroupFull { .. }
+            | Self::TooManyConsumers { .. }
             | Self::TooManyOffsets { .. } => ErrorCode::Throttled,
             Self::NoTopicYet | Self::ClaimsPending { .. } | Self::PrioritiesPending { .. } => {
                 ErrorCode::Unavailable
@@ -501,7 +502,7 @@ impl GroupsError {
                 ErrorCode::InconsistentGroupProtocol
             }
             Self::SessionTimeout { .. } => ErrorCode::InvalidSessionTimeout,
-            Self::ClassicGroupFull { .. } | Self::ClassicGroupTooLarge { .. } => ErrorCode::GroupFull,
+            Self::GroupFull { .. } | Self::ClassicGroupTooLarge { .. } => ErrorCode::GroupFull,
             Self::IllegalGeneration { .. } | Self::PartitionReassigned { .. } => ErrorCode::IllegalGeneration,
             Self::RebalanceInProgress { .. } => ErrorCode::RebalanceInProgress,
             Self::UnknownTopic { .. } => ErrorCode::UnknownTopicId,

@@ -136,7 +136,7 @@ impl DecisionBuilder<'_> {
             self.check_worker(dispatcher, request)?;
         }
         match dispatcher.members() >= GROUP_MEMBERS_MAX {
-            true => Err(GroupsError::GroupFull { group: group.clone(), max: GROUP_MEMBERS_MAX }),
+            true => Err(GroupsError::TooManyConsumers { group: group.clone(), max: GROUP_MEMBERS_MAX }),
             false => Ok(()),
         }
     }

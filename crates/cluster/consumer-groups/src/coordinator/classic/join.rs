@@ -107,7 +107,7 @@ impl DecisionBuilder<'_> {
         let is_crowded = issued.is_some_and(|issued| issued.len() >= ISSUED_MEMBER_IDS_MAX);
         let members = self.group(&group).map_or(0, |group| group.members().len());
         if phase.len().max(members) >= max || (request.is_new && is_crowded) {
-            return Err(GroupsError::ClassicGroupFull { group, max });
+            return Err(GroupsError::GroupFull { group, max });
         }
         match request.is_new && request.needs_id_first && request.instance.is_none() {
             true => Ok(Place::Unissued),

@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use highwater_broker::{BrokerError, Heartbeat};
 use highwater_consumer_groups::{Epoch, HeartbeatRequest, JoinRequest, Leave, LeaveRequest, Revision};
 use highwater_proto::v1;
+use highwater_types::ErrorCode;
 use highwater_types::dynamic_settings::CONSUMER_SESSION_TIMEOUT;
 
 use super::{Client, convert};
@@ -42,7 +43,7 @@ impl Session {
                 let membership = joined.membership.map(|membership| self.without_hidden_names(membership));
                 return Ok(v1::JoinGroupResponse { membership, coordinator: Some(hint(coordinator)) });
             }
-            let joined = self.broker.groups().join(join).await?;
+            let joined = self.broker.groups().join(join).await.map_err(wait_for_place)?;
             let membership = Some(self.without_hidden_names(convert::membership(&self.broker, &joined)));
             Ok(v1::JoinGroupResponse { membership, coordinator: None })
         })
@@ -136,4 +137,12 @@ fn heartbeat_request(request: v1::HeartbeatRequest) -> Result<HeartbeatRequest, 
         reports_late: false,
         subscription: (!is_as_before).then(|| convert::subscription(request.topics)).transpose()?,
     })
+}
+
+/// Kafka's clients give up on a full group. Those of this API retry until a member leaves.
+fn wait_for_place(error: BrokerError) -> BrokerError {
+    match error.code {
+        ErrorCode::GroupFull => BrokerError { code: ErrorCode::Throttled, ..error },
+        _ => error,
+    }
 }
