@@ -472,3 +472,32 @@ fn a_full_group_lets_a_further_member_retry_until_one_leaves() {
         join("b").await.expect("joined");
     });
 }
+
+#[test]
+fn pages_of_any_size_have_each_matching_group_once() {
+    live(async {
+        let node = Simulated::with_running_clock(|config| config).await;
+        node.create("orders", 1).await;
+        let mut client = groups(&node).await;
+        let names: BTreeSet<_> =
+            (0..60).map(|number| format!("{}{}", ["a", "b", "c"][number % 3], number / 3)).collect();
+        for name in &names {
+            once_led(async || client.commit_offsets(commit(name, "", 0, &[("orders", 0, 0)])).await).await;
+        }
+        for (prefix, part, page_size) in [("", "", 7), ("", "", 60), ("b", "", 1), ("b1", "", 4), ("", "9", 2)]
+        {
+            let (name_prefix, name_contains) = (prefix.to_owned(), part.to_owned());
+            let mut request =
+                v1::ListGroupsRequest { name_prefix, name_contains, page_size, ..Default::default() };
+            let mut listed = Vec::new();
+            while listed.is_empty() || !request.page_token.is_empty() {
+                let page = client.list_groups(request.clone()).await.expect("listed").into_inner();
+                assert!((1..=page_size as usize).contains(&page.groups.len()), "{page:?}");
+                listed.extend(page.groups.into_iter().map(|listed| listed.group));
+                request.page_token = page.next_page_token;
+            }
+            let expected = names.iter().filter(|name| name.starts_with(prefix) && name.contains(part));
+            assert_eq!(listed, expected.cloned().collect::<Vec<_>>(), "{request:?}");
+        }
+    });
+}

@@ -34,7 +34,7 @@ use crate::replicas::LocalReplicas;
 use crate::topics::Topics;
 use crate::transactions::Transactions;
 
-pub use admin::{GroupDescription, GroupSummary};
+pub use admin::{GroupDescription, GroupRange, GroupSummary};
 pub use membership::Heartbeat;
 pub use offsets::{CommitOffsets, FetchedOffset, NewOffset, OffsetReader};
 pub use share_admin::{QueueMetrics, ShareGroupDescription, ShareProgress};

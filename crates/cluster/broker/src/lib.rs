@@ -68,8 +68,8 @@ pub use cluster::{
 };
 pub use error::{BrokerError, LeaderHint};
 pub use groups::{
-    CommitOffsets, ConsumerGroups, FetchedOffset, GroupDescription, GroupSummary, Heartbeat, NewOffset,
-    OffsetReader, QueueMetrics, ShareGroupDescription, ShareProgress,
+    CommitOffsets, ConsumerGroups, FetchedOffset, GroupDescription, GroupRange, GroupSummary, Heartbeat,
+    NewOffset, OffsetReader, QueueMetrics, ShareGroupDescription, ShareProgress,
 };
 pub use highwater_controller::{
     AccessRecords, ChangedDefaults, NodeMode, RestoreTime, SettingsRecords, SettingsScope,

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -35,6 +36,12 @@ impl GroupsState {
     /// Returns all groups, ordered by name.
     pub fn groups(&self) -> impl ExactSizeIterator<Item = (&GroupName, &Group)> {
         self.groups.iter().map(|(name, group)| (name, group.as_ref()))
+    }
+
+    /// Returns the groups whose names are at least `first`, ordered by name.
+    pub fn groups_from(&self, first: &str) -> impl Iterator<Item = (&GroupName, &Group)> + use<'_> {
+        let groups = self.groups.range::<str, _>((Bound::Included(first), Bound::Unbounded));
+        groups.map(|(name, group)| (name, group.as_ref()))
     }
 
     /// Like [`GroupsState::groups`], for a caller that keeps them. A group that changes moves to a new `Arc`.

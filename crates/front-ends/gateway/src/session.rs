@@ -5,11 +5,11 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
 use highwater_broker::{
-    Broker, BrokerError, GroupSummary, ListTopics, ListedTopics, ProducerIdentity, RestorableTopic,
+    Broker, BrokerError, GroupRange, GroupSummary, ListTopics, ListedTopics, ProducerIdentity, RestorableTopic,
     ShareGroupDescription, TransactionFilter, TransactionList,
 };
 use highwater_consumer_groups::{PartitionSet, Subscription, TopicPartitions};
-use highwater_types::{PartitionId, PartitionIndex, TopicName};
+use highwater_types::{NamePart, PartitionId, PartitionIndex, TopicName};
 use parking_lot::Mutex;
 
 use crate::access::Rights;
@@ -109,12 +109,18 @@ impl Session {
     }
 
     /// Returns the visible consumer groups that this node coordinates, and the number of shards that it cannot read.
-    pub fn local_groups<'a>(&'a self, name_prefix: &'a str) -> BoxFuture<'a, (Vec<GroupSummary>, usize)> {
-        Box::pin(async {
-            let (mut groups, unreadable) = self.broker.groups().list(name_prefix).await;
-            groups.retain(|group| self.rights.lists_group(group.name.as_str()));
-            (groups, unreadable)
-        })
+    pub fn local_groups(&self) -> BoxFuture<'_, (Vec<GroupSummary>, usize)> {
+        Box::pin(self.local_groups_in(GroupRange::ALL, NamePart::default()))
+    }
+
+    /// Like [`Session::local_groups`], for the groups of a range whose names contain `part`.
+    pub(crate) async fn local_groups_in(
+        &self,
+        range: GroupRange,
+        part: NamePart,
+    ) -> (Vec<GroupSummary>, usize) {
+        let rights = self.rights.clone();
+        self.broker.groups().list(range, move |name| part.is_in(name) && rights.lists_group(name)).await
     }
 
     /// Returns the visible transactions of the cluster.

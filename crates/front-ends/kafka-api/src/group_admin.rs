@@ -30,7 +30,7 @@ const NOT_FOUND_SINCE: i16 = 6;
 impl Handler {
     /// Lists the groups that this node coordinates.
     pub(crate) async fn list_groups(&self, call: &Call, request: ListGroupsRequest) -> ListGroupsResponse {
-        let (groups, unreadable) = call.session.local_groups("").await;
+        let (groups, unreadable) = call.session.local_groups().await;
         let is_wanted = |filter: &[String], text: &str| {
             filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(text))
         };

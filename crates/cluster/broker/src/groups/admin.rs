@@ -13,6 +13,22 @@ use super::coordinator::refused;
 use super::offsets::partitions_with_start;
 use crate::error::BrokerError;
 
+/// Consecutive groups in the order of their names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupRange {
+    /// The start of each name.
+    pub prefix: String,
+    /// Exclusive.
+    pub after: String,
+    /// Maximum number of groups.
+    pub limit: usize,
+}
+
+impl GroupRange {
+    /// Every group.
+    pub const ALL: Self = Self { prefix: String::new(), after: String::new(), limit: usize::MAX };
+}
+
 /// An entry in a list of consumer groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupSummary {
@@ -43,19 +59,28 @@ pub struct GroupDescription {
 }
 
 impl ConsumerGroups {
-    /// Lists the groups that this node coordinates and whose names start with `name_prefix`, sorted by name.
+    /// Lists the groups of a range that this node coordinates and that are wanted, sorted by name.
     /// Also returns the number of shards on this node that cannot be read at the moment, because they have lost
     /// their quorum.
-    pub async fn list(&self, name_prefix: &str) -> (Vec<GroupSummary>, usize) {
-        let prefix = name_prefix.to_owned();
-        let is_named = move |name: &GroupName| name.as_str().starts_with(&prefix);
+    pub async fn list(
+        &self,
+        range: GroupRange,
+        is_wanted: impl Fn(&str) -> bool + Clone + Send + 'static,
+    ) -> (Vec<GroupSummary>, usize) {
+        let GroupRange { prefix, after, limit } = range;
         let (mut listed, unreadable) = self
             .read_led_shards(move |coordinator| {
-                let named = coordinator.state().groups().filter(|(name, _)| is_named(name));
-                named.map(|(name, group)| summary(name, group, coordinator.phase(name, group))).collect()
+                let groups = coordinator.state().groups_from(prefix.as_str().max(&after));
+                let named = groups.take_while(|(name, _)| name.as_str().starts_with(&prefix));
+                let wanted = named.filter(|(name, _)| name.as_str() != after && is_wanted(name.as_str()));
+                wanted
+                    .take(limit)
+                    .map(|(name, group)| summary(name, group, coordinator.phase(name, group)))
+                    .collect()
             })
             .await;
         listed.sort_by(|a, b| a.name.cmp(&b.name));
+        listed.truncate(limit);
         (listed, unreadable)
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use highwater_broker::{BrokerError, LeaderHint};
+use highwater_broker::{BrokerError, GroupRange, LeaderHint};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, NamePart, limits};
 
@@ -58,10 +58,14 @@ impl Session {
 
     async fn list_local(&self, request: &v1::ListGroupsRequest, limit: usize) -> v1::ListGroupsResponse {
         let (_, node) = self.broker.cluster().identity();
-        let (listed, unseen) = self.local_groups(&request.name_prefix).await;
-        let part = NamePart::new(&request.name_contains);
-        let after = listed.into_iter().filter(|group| group.name.as_str() > request.page_token.as_str());
-        let groups = after.filter(|group| part.is_in(group.name.as_str())).map(|group| v1::GroupSummary {
+        // One group more shows whether another page follows.
+        let range = GroupRange {
+            prefix: request.name_prefix.clone(),
+            after: request.page_token.clone(),
+            limit: limit + 1,
+        };
+        let (listed, unseen) = self.local_groups_in(range, NamePart::new(&request.name_contains)).await;
+        let groups = listed.into_iter().map(|group| v1::GroupSummary {
             stall: self.stalls.lock().worst_of(group.name.as_str()),
             protocol: convert::protocol(group.kind).into(),
             group: group.name.as_str().to_owned(),
