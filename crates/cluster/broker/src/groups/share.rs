@@ -11,7 +11,7 @@ use highwater_consumer_groups::share::{
 use highwater_consumer_groups::{Coordinator, Decision, GroupName, GroupsError, MemberId, Now, TopicCatalog};
 use highwater_group_coordinator::{CoordinatorError, HeartbeatWakeup, Shard};
 use highwater_types::{LeaderEpoch, NodeId, Offset, PartitionId};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::ConsumerGroups;
 use super::coordinator::no_coordinator;
@@ -48,21 +48,21 @@ impl ConsumerGroups {
         let shard = self.share_shard(&request.group).await?;
         let woken = shard.wait_for(request.group.clone(), request.consumer.clone());
         let process = || self.cluster.process_epoch(caller?);
-        let (first_process, mut left) = (process(), wait_max);
+        let (first_process, mut deadline) = (process(), Instant::now() + wait_max);
         loop {
             let request = request.clone();
             let taken = self
                 .decide(&shard, move |coordinator, now, topics| coordinator.take(now, topics, &request))
                 .await?;
+            let left = deadline.saturating_duration_since(Instant::now());
             if !taken.is_empty() || left.is_zero() {
                 return Ok(taken);
             }
             let pause = left.min(self.config.heartbeat_interval);
             tokio::select! {
-                () = woken.woken() => left = Duration::ZERO,
+                () = woken.woken() => deadline = Instant::now(),
                 () = sleep(pause) => {
-                    left -= pause;
-                    if left.is_zero() || first_process.is_none() || process() != first_process {
+                    if pause == left || first_process.is_none() || process() != first_process {
                         return Ok(taken);
                     }
                 }
