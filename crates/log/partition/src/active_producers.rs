@@ -59,6 +59,9 @@ impl<R: Replica> Partition<R> {
             let watched = seen.get_or_insert((Instant::now(), mark.end)).0.elapsed();
             let is_old = mark.at.zip(now).is_some_and(|(at, now)| at <= now.before(expiry));
             if watched < if is_old { RETRY_GRACE } else { expiry } {
+                // The nodes may not have agreed on the time when the mark was set.
+                self.inner.applied.producers.lock().expiry_mark =
+                    Some(ExpiryMark { at: mark.at.or(now), ..mark });
                 return;
             }
             self.inner.applied.producers.lock().forget_before(mark.end);

@@ -37,9 +37,18 @@ const START: TimestampMs = TimestampMs(1_700_000_000_000);
 
 struct TestClock(AtomicI64);
 
+impl TestClock {
+    /// Stands for a time on which the nodes do not agree.
+    const DISPUTED: i64 = 0;
+}
+
 impl Clock for TestClock {
     fn now(&self) -> TimestampMs {
         TimestampMs(self.0.load(Ordering::SeqCst))
+    }
+
+    fn trusted(&self) -> Option<TimestampMs> {
+        Some(self.now()).filter(|now| now.0 != Self::DISPUTED)
     }
 }
 

@@ -166,12 +166,16 @@ async fn a_producer_is_forgotten_after_a_day_without_batches() {
 async fn a_restart_does_not_begin_the_day_anew_but_leaves_an_hour_for_retries() {
     let (before, after) = (Scenario::new(&[]), Scenario::new(&[]));
     before.append(sequenced(1, 0, 0, 1)).await.unwrap();
-    before.partition.forget_idle_producers();
+    // The first look of a node can come before it has compared its clock with the others.
+    for now in [TestClock::DISPUTED, START.0] {
+        before.clock.0.store(now, Ordering::SeqCst);
+        before.partition.forget_idle_producers();
+    }
     before.append(sequenced(2, 0, 0, 1)).await.unwrap();
     let snapshot = before.partition.inner.applied.producers.lock().snapshot();
     *after.partition.inner.applied.producers.lock() =
         crate::producer_state::ProducerState::restore(&snapshot).unwrap();
-    after.clock.0.fetch_add(highwater_types::limits::PRODUCER_EXPIRY_MS, std::sync::atomic::Ordering::SeqCst);
+    after.clock.0.fetch_add(highwater_types::limits::PRODUCER_EXPIRY_MS, Ordering::SeqCst);
     for expected in [vec![1, 2], vec![2]] {
         after.partition.forget_idle_producers();
         let known: Vec<_> = after.partition.active_producers().iter().map(|producer| producer.id.0).collect();
