@@ -3,7 +3,7 @@
 //!
 //! Channels connect on first use and reconnect after failures. If a server is unreachable, the call fails and
 //! the next server becomes current. Reads are hedged: if the current server does not respond within 500 ms,
-//! they are also sent to the next one. Retry delays are up to the caller.
+//! they are also sent to the next one. A survey of all nodes waits for up to 5 s. Retry delays are up to the caller.
 
 mod commit_stream;
 mod login_channel;

@@ -1,7 +1,7 @@
 //! Sends heartbeats and starts elections for partition groups, which have no timers of their own (R13).
 //!
 //! A parked group costs nothing: it has no timer and sends no messages. Any of the events below wakes it. The
-//! driver then visits the group every 25 ms until it can be parked again.
+//! driver then visits the group in each round until it can be parked again. Rounds are 25 to 200 ms apart.
 //!
 //! ```text
 //!             proposal · leader change or loss · node lost, reconnected or restarted

@@ -197,7 +197,9 @@ impl RaftHost {
             let status = group.shared.status.borrow();
             status.voters.iter().flatten().chain(&*status.learners).any(|member| nodes.contains(member))
         };
-        self.groups.read().iter().filter(|(_, group)| has_member(group)).map(|(id, _)| *id).collect()
+        // A writer that waits for a long scan would block all further readers, among them the thread for pings.
+        let groups: Vec<_> = self.groups.read().iter().map(|(id, group)| (*id, group.clone())).collect();
+        groups.into_iter().filter(|(_, group)| has_member(group)).map(|(id, _)| id).collect()
     }
 
     pub(crate) fn liveness(&self) -> &Liveness {
