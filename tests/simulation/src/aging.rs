@@ -26,6 +26,9 @@ const SETTLE: Duration = Duration::from_secs(2);
 const CHECKED_DAYS_MIN: usize = 30;
 /// How far the last third's peak may be above that of the second. What only grows with age has 50.
 const GROWTH_PERCENT_MAX: usize = 10;
+/// The memory has a large fixed part, beside which a leak looks small.
+const MEMORY_GROWTH_PERCENT_MAX: usize = 3;
+const MEMORY: &str = "KiB of memory and disks";
 const CLIENTS: &str = "clients";
 
 /// What the nodes use at the end of a day, by its name.
@@ -64,7 +67,8 @@ fn growth(days: &[Usage]) -> Vec<String> {
     let (middle, last) = days[days.len() / 3..].split_at(days.len() / 3);
     let grown = days[0].keys().filter_map(|name| {
         let [before, after] = [middle, last].map(|days| days.iter().map(|day| day[name]).max().unwrap_or(0));
-        (after * 100 > before * (100 + GROWTH_PERCENT_MAX))
+        let percent_max = if *name == MEMORY { MEMORY_GROWTH_PERCENT_MAX } else { GROWTH_PERCENT_MAX };
+        (after * 100 > before * (100 + percent_max))
             .then(|| format!("growth with age: {name}, from {before} to {after}"))
     });
     grown.collect()
@@ -118,7 +122,7 @@ impl AgingCluster<'_> {
         let (lasting, crashing) = (&self.machines[0], &self.machines[2]);
         let memory = ALLOCATOR.stats();
         Usage::from([
-            ("KiB of memory and disks", (memory.bytes_allocated - memory.bytes_deallocated) >> 10),
+            (MEMORY, (memory.bytes_allocated - memory.bytes_deallocated) >> 10),
             ("tasks", per_shift(&self.tasks)),
             ("connections", per_shift(&self.connections)),
             ("files", lasting.disk.files().len()),

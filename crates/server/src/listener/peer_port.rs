@@ -94,12 +94,15 @@ async fn accept(listener: Listener, dispatcher: Arc<ProtocolDispatcher>, closed:
     // The incoming stream of a simulated network can end. Keep running, because some connections might still be in
     // their handshake.
     let mut incoming = listener.incoming().chain(stream::pending());
-    let (mut opening, mut by_age) = (JoinSet::new(), VecDeque::new());
+    let (mut opening, mut by_age) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
     loop {
         tokio::select! {
             biased;
             () = closed.cancelled() => return,
-            Some(_) = opening.join_next() => {}
+            Some(_) = opening.join_next() => {
+                // A handle keeps the memory of its task.
+                while by_age.pop_front_if(|oldest| oldest.is_finished()).is_some() {}
+            }
             Some(accepted) = incoming.next() => {
                 // The listener has already logged the error.
                 let Ok(io) = accepted else { continue };

@@ -165,6 +165,8 @@ impl MapBudget {
 /// Keeps only the mappings that were used last.
 fn limit_mappings(mut state: MutexGuard<'_, Residents>) {
     state.openings = 0;
+    // Even a weak pointer keeps the memory of a deleted segment.
+    state.members.retain(|member| member.strong_count() > 0);
     let mut members: Vec<_> = state.members.iter().filter_map(Weak::upgrade).collect();
     // Unmapping a large segment takes milliseconds.
     drop(state);

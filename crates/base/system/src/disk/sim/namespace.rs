@@ -309,6 +309,9 @@ impl Namespace {
                     apply(&mut directory.durable, edit);
                 }
             }
+            if let Some(removed) = change.removes {
+                self.directories.remove(&removed);
+            }
         }
     }
 }
