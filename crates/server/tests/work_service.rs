@@ -226,3 +226,32 @@ async fn nothing_is_leased_while_a_node_may_go_back_to_a_version_without_leases(
     assert_eq!(refused.code(), Code::Unimplemented);
     assert!(refused.message().contains("feature level"), "{refused}");
 }
+
+#[test]
+fn a_crowd_of_workers_waits_on_its_node_and_each_gets_a_message_of_a_burst() {
+    const CROWD: usize = 200;
+    live(async {
+        let (_node, mut queues, worker) = start_simulated(v1::CreateQueueRequest::default()).await;
+        let take = |wait_ms| {
+            let (mut client, request) =
+                (worker.0.clone(), v1::TakeRequest { wait_ms: Some(wait_ms), ..at_once(1) });
+            tokio::spawn(async move { client.take(request).await.expect("taken").into_inner().messages })
+        };
+        let mut crowd = Vec::new();
+        for number in 1..=32 {
+            crowd.push(take(60_000));
+            until_waiting(&mut queues, number).await;
+        }
+        crowd.extend((32..CROWD).map(|_| take(60_000)));
+        assert_eq!(take(2000).await.expect("no panic"), []);
+        assert_eq!(describe(&mut queues, QUEUE).await.consumers.len(), 32);
+
+        put(&mut queues, QUEUE, &["work"; CROWD]).await;
+        let mut offsets = Vec::new();
+        for taken in crowd {
+            offsets.push(soon("the worker is served", taken).await.expect("no panic")[0].offset);
+        }
+        offsets.sort_unstable();
+        assert_eq!(offsets, Vec::from_iter(0..CROWD as i64));
+    });
+}

@@ -24,6 +24,7 @@ use crate::coordinator_calls::CoordinatorCalls;
 use crate::leader_calls::find_ends;
 use crate::recent_records::RecentRecords;
 use crate::record_source::{Read, Source, stored};
+use crate::work::WorkerLine;
 
 /// Maximum time that a leader waits for new records before it returns an empty response.
 pub(crate) const FETCH_WAIT: Duration = Duration::from_secs(10);
@@ -35,6 +36,7 @@ const TURN_WAIT: Duration = Duration::from_secs(1);
 
 /// Log of a queue.
 pub(crate) struct QueueLog {
+    pub(crate) workers: Arc<WorkerLine>,
     reader: Arc<Reader>,
     _task: AbortOnDropHandle<()>,
 }
@@ -115,7 +117,7 @@ impl QueueLog {
         let task = tokio::spawn(async move {
             stopping.run_until_cancelled(work).await;
         });
-        Arc::new(Self { reader, _task: AbortOnDropHandle::new(task) })
+        Arc::new(Self { workers: Arc::default(), reader, _task: AbortOnDropHandle::new(task) })
     }
 
     pub(crate) fn queue(&self) -> &QueueTopic {

@@ -1,5 +1,6 @@
 //! The calls of the `WorkService`. The leases are in the queue's ledger, so a node remembers nothing between two calls.
 
+mod line;
 mod receipt;
 mod selection;
 mod settle;
@@ -19,6 +20,7 @@ use crate::coordinator_calls::CoordinatorCalls;
 use crate::leader_calls::find_ends;
 use crate::{QueueGrant, QueueSession, QueueTopic, RulesByOffset};
 
+pub(crate) use self::line::WorkerLine;
 pub use self::receipt::is_receipt;
 
 /// Maximum number of messages in one call. They fit into one response of the coordinator.

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use highwater_access::Transfer;
 use highwater_broker::{BrokerError, OutboundBudget};
@@ -83,6 +84,7 @@ impl QueueSession {
                 memory,
                 abandoned,
                 log: None,
+                may_be_member: false,
             };
             // Its own task, which outlives a cancelled call and gives the messages back.
             let response = tokio::spawn(take.run()).await.map_err(|_| shutting_down())??;
@@ -104,9 +106,11 @@ struct Take {
     /// Cancelled when the client gives up, or the node stops.
     abandoned: CancellationToken,
     log: Option<Arc<QueueLog>>,
+    may_be_member: bool,
 }
 
 /// Messages that the coordinator has assigned to the worker.
+#[derive(Default)]
 struct Assigned {
     deliveries: Vec<ShareDelivery>,
     /// Whether they were in the queue before the worker waited for them.
@@ -130,7 +134,7 @@ impl Take {
             }
         };
         let has_left = taken.as_ref().is_ok_and(|response| !response.messages.is_empty());
-        if !has_left {
+        if self.may_be_member && !has_left {
             // Ignore the error: the session then expires, which costs no message a delivery either.
             let _ = self.queue.calls().leave(&self.queue.group, &self.worker, None).await;
         }
@@ -147,11 +151,7 @@ impl Take {
         // While the log is open, it reports new messages to the coordinator.
         let log = self.queue.ask_leader(self.queue.queues.engine.log(&self.queue.topic)).await?;
         self.log = Some(Arc::clone(&log));
-        let deliveries = self.join(give_up_at).await?;
-        let assigned = match deliveries.is_empty() {
-            true => Assigned { deliveries: self.while_wanted(self.wait()).await?, have_waited: false },
-            false => Assigned { deliveries, have_waited: true },
-        };
+        let assigned = self.wait_for_assignment(&log, give_up_at).await?;
         if assigned.deliveries.is_empty() {
             return Ok(Some(v1::TakeResponse::default()));
         }
@@ -173,6 +173,22 @@ impl Take {
         let counters = self.queue.queues.engine.counters_of(self.queue.grant.queue());
         counters.count_delivered(response.messages.len(), repeated);
         Ok(Some(response).filter(|response| !response.messages.is_empty() || !response.errors.is_empty()))
+    }
+
+    async fn wait_for_assignment(
+        &mut self,
+        log: &QueueLog,
+        give_up_at: Instant,
+    ) -> Result<Assigned, BrokerError> {
+        let turn = self.while_wanted(log.workers.wait_for_turn(self.wait_until).map(Ok)).await?;
+        let Some(mut turn) = turn else { return Ok(Assigned::default()) };
+        self.may_be_member = true;
+        let deliveries = self.join(give_up_at).await?;
+        if !deliveries.is_empty() {
+            return Ok(Assigned { deliveries, have_waited: !turn.has_stood_in_line });
+        }
+        turn.park();
+        Ok(Assigned { deliveries: self.while_wanted(self.wait()).await?, have_waited: false })
     }
 
     async fn while_wanted<T>(
