@@ -59,7 +59,7 @@ class Events:
         for setting in RETENTION:
             kafka_load(TOPIC, self._cluster, "-set", setting)
         self._command("topic create table --partitions=3 --config=cleanup.policy=compact")
-        self._command("topic create moved --partitions=3 --replication-factor=2")
+        self._command("topic create moved --partitions=3")
         for topic in ["old", "table", "moved"]:
             kafka_load(topic, self._cluster, "-fill", round(10_000 * window_seconds), "-keys=10000")
 
@@ -70,7 +70,7 @@ class Events:
             "a small topic is deleted and erased every 10 s": self._churn,
             "a topic is compacted": lambda: self._command("topic compact table"),
             "a node's leaders move away and back": self._move_leaders,
-            "replicas are copied, and others dropped": self._move_replicas,
+            "replicas are dropped, and copied again": self._move_replicas,
             "a backup is made": self._back_up,
             "a disk stalls for 10 s": self._stall,
             "a node is killed and restarts": lambda: self._servers.crash(self._cluster, 3),
@@ -103,7 +103,7 @@ class Events:
         self._command("node activate 3")
 
     def _move_replicas(self) -> None:
-        for factor in [3, 2]:
+        for factor in [2, 3]:
             plan = self._servers.folder / f"plan-{factor}.json"
             self._command(f"reassign plan --replication-factor=moved={factor} --file", plan)
             self._command("reassign apply", plan)
