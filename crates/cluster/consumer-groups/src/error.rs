@@ -45,7 +45,7 @@ pub enum GroupsError {
     /// The group's shard has reached its maximum number of groups.
     #[error(
         "group '{group}' cannot be created: the partition of __groups that its name belongs to already has {max} \
-         groups; delete unused groups, or lower groups.offsets_retention"
+         groups; delete groups or queues that nobody needs any more, which also deletes their offsets or messages"
     )]
     TooManyGroups {
         /// Group that the request would have created.
